@@ -114,9 +114,9 @@ from twinledger.twins.commands import Command as Command
 from twinledger.twins.content.records import Content as Content
 from twinledger.twins.content.records import Holder as Holder
 from twinledger.twins.models.records import ModelRecord as ModelRecord
-from twinledger.twins.range_totals import Totals as Totals
 from twinledger.twins.records import Action as Action
 from twinledger.twins.records import Origin as Origin
 from twinledger.twins.records import Property as Property
 from twinledger.twins.records import Relationship as Relationship
 from twinledger.twins.records import Series as Series
+from twinledger.twins.series.range_totals import Totals as Totals

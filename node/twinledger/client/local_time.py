@@ -15,7 +15,7 @@ from twinledger.ledger.canonical import EPOCH
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US, UNITS_US
 from twinledger.ledger.untrusted import excerpt
-from twinledger.twins.range_totals import PERIODS_MAX, check_range
+from twinledger.twins.series.range_totals import PERIODS_MAX, check_range
 
 _OFFSET: Final = re.compile(r"([+-])([01][0-9]|2[0-3])(?::?([0-5][0-9]))?")
 _EVERY: Final = re.compile(r"([1-9][0-9]{0,4})(ms|s|m|h|d|w|mo|y)")

@@ -11,7 +11,13 @@ from typing import Any, Final, TypeAlias
 from twinledger.arguments.checking import checked
 from twinledger.arguments.forms import Count, Microseconds, Time
 from twinledger.arguments.names import KeyName, LinkName, PathName, TwinName
-from twinledger.client.samples import Pairs, batch_message, cut_into_batches, samples_by_series
+from twinledger.client.samples import (
+    Pairs,
+    Samples,
+    batch_message,
+    cut_into_batches,
+    samples_by_series,
+)
 from twinledger.client.wire import (
     Value,
     check_stated_times,
@@ -32,10 +38,14 @@ from twinledger.ledger import json_form
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import escape_key, escape_path, escape_relationship, escape_twin_id
 from twinledger.ledger.heads.endorsement import KeyEndorsement
+from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.names import Section
 from twinledger.ledger.roles import Role
+from twinledger.ledger.values import to_wire
 from twinledger.ledger.wire import is_repeated
 from twinledger.twins.access_rules import Effect, Permission
+from twinledger.twins.approvals import LIFETIME_US_MAX
+from twinledger.twins.series.corrections import SampleChange
 from twinledger.v1 import (
     access_pb2,
     content_pb2,
@@ -156,6 +166,7 @@ def update_twin(
     desired: Mapping[PathName, Value] | None = None,
     expected_version: int | None = None,
     observed_at: Time | None = None,
+    unless_late: bool = False,
 ) -> Operation:
     """Changes properties in the order `delete`, `set`, `increment`, `desired`, `changes`.
 
@@ -168,6 +179,8 @@ def update_twin(
         desired: New values of desired properties, by path.
         expected_version: Fail with VERSION_MISMATCH unless the twin has this version.
         observed_at: When the values were observed.
+        unless_late: Fail with VALUE_IS_LATE if a value that it replaces was observed after
+            `observed_at`. It needs protocol 2.
     """
     # Filled in place: a constructor copies each message that it is given, which is much slower.
     operation = Operation()
@@ -179,6 +192,8 @@ def update_twin(
         update.expected_version = expected_version
     if observed_at is not None:
         update.observed_at_us = stated_microseconds(observed_at)
+    if unless_late:
+        update.unless_late = True
     return operation
 
 
@@ -206,6 +221,62 @@ def record(
 
 
 @checked
+def recount_samples(
+    twin_id: TwinName,
+    series: PathName,
+    samples: Samples,
+    changes: Sequence[SampleChange] = (),
+    *,
+    presented: Count = 0,
+) -> Operation:
+    """Presents one hour's samples in the order of recording, after `presented` earlier ones.
+
+    `correct_samples` needs that, with the same changes. Both need protocol 2.
+    """
+    time_us = samples.times_us[0] if samples.times_us else 0
+    return Operation(
+        recount_samples=telemetry_pb2.RecountSamples(
+            twin_id=twin_id,
+            series=series,
+            hour_us=time_us - time_us % HOUR_US,
+            presented=presented,
+            batches=[batch_message("", batch) for batch in cut_into_batches(samples)],
+            changes=map(_sample_change, changes),
+        )
+    )
+
+
+@checked
+def correct_samples(
+    twin_id: TwinName,
+    series: PathName,
+    changes: Sequence[SampleChange],
+    reason: str,
+    *,
+    expected_version: int | None = None,
+) -> Operation:
+    """Replaces or withdraws samples of one hour, which one of the authors has recounted."""
+    return Operation(
+        correct_samples=telemetry_pb2.CorrectSamples(
+            twin_id=twin_id,
+            series=series,
+            reason=reason,
+            changes=map(_sample_change, changes),
+            expected_version=expected_version,
+        )
+    )
+
+
+def _sample_change(change: SampleChange) -> telemetry_pb2.SampleChange:
+    message = telemetry_pb2.SampleChange(time_us=change.time_us, old_value=to_wire(change.old))
+    if change.withdrawn:
+        message.withdraw = True
+    else:
+        message.new_value.CopyFrom(to_wire(change.new))
+    return message
+
+
+@checked
 def relate(
     source_id: TwinName,
     name: LinkName,
@@ -213,8 +284,9 @@ def relate(
     *,
     expected_version: int | None = None,
     observed_at: Time | None = None,
+    properties: Mapping[str, Value] | None = None,
 ) -> Operation:
-    """Adds a relationship from one twin to another."""
+    """Adds a relationship from one twin to another. Its `properties` need protocol 2."""
     return Operation(
         relate=operation_pb2.Relate(
             source_id=source_id,
@@ -222,6 +294,7 @@ def relate(
             target_id=target_id,
             expected_version=expected_version,
             observed_at_us=_optional_us(observed_at),
+            properties=_value(dict(properties), "properties") if properties else None,
         )
     )
 
@@ -486,6 +559,24 @@ delete_access_rule = delete_rule
 
 
 @checked
+def put_fleet_rule(model: str, rule: access_pb2.AccessRule) -> Operation:
+    """Adds an access rule for all twins of a model that the signer's member owns (protocol 2)."""
+    return Operation(put_fleet_rule=operation_pb2.PutFleetRule(model=model, rule=rule))
+
+
+@checked
+def delete_fleet_rule(
+    model: str, subject: str, *, path: KeyName = "", effect: Effect = Effect.GRANT
+) -> Operation:
+    """Removes a rule of `put_fleet_rule`."""
+    return Operation(
+        delete_fleet_rule=operation_pb2.DeleteFleetRule(
+            model=model, path=path, subject=subject, effect=access_pb2.Effect.ValueType(effect)
+        )
+    )
+
+
+@checked
 def put_sign_off(
     twin_id: TwinName, sign_off: access_pb2.SignOff, *, expected_version: int | None = None
 ) -> Operation:
@@ -519,6 +610,40 @@ def transfer_twin(
             twin_id=twin_id, new_owner=new_owner, expected_version=expected_version
         )
     )
+
+
+@checked
+def ask_approval(
+    operations: Sequence[Operation],
+    parties: Sequence[str],
+    reason: str,
+    *,
+    required: Count = 1,
+    lifetime_us: int = LIFETIME_US_MAX,
+) -> Operation:
+    """Puts operations up for approval by at least `required` of some parties (protocol 2)."""
+    return Operation(
+        ask_approval=operation_pb2.AskApproval(
+            reason=reason,
+            lifetime_us=lifetime_us,
+            parties=parties,
+            required=required,
+            operations=operations,
+        )
+    )
+
+
+@checked
+def approve(number: Count, approval_hash: bytes) -> Operation:
+    """Approves an approval; `approval_hash` is that of what the signer has read."""
+    return Operation(approve=operation_pb2.Approve(approval=number, hash=approval_hash))
+
+
+@checked
+def decline(number: Count, approval_hash: bytes, reason: str = "") -> Operation:
+    """Declines an approval, or withdraws it if the signer asked for it."""
+    message = operation_pb2.Decline(approval=number, hash=approval_hash, reason=reason)
+    return Operation(decline=message)
 
 
 def _permission_numbers(permissions: Iterable[Permission]) -> list[access_pb2.Permission.ValueType]:
@@ -586,9 +711,12 @@ def rotate_key(
 
 
 @checked
-def propose(ground: bytes, change: ProposedChange) -> Operation:
-    """Proposes and approves a change; `ground` is the hash of the state that its plan assumes."""
-    message = governance_pb2.Propose(ground=ground)
+def propose(ground: bytes, change: ProposedChange, *, reason: str = "") -> Operation:
+    """Proposes and approves a change; `ground` is the hash of the state that its plan assumes.
+
+    A `reason` needs protocol 2.
+    """
+    message = governance_pb2.Propose(ground=ground, reason=reason)
     match change:
         case AdmitMember(join_file):
             message.admit_member.CopyFrom(request(governance_pb2.AdmitMember, join_file=join_file))
@@ -724,9 +852,8 @@ def from_json(content: Any, path: str = "") -> Operation:
         shorthands = {name: content[name] for name in _SHORTHANDS if name in content}
         content = {name: item for name, item in content.items() if name not in shorthands}
         shorthands = {name: item for name, item in shorthands.items() if item is not None}
-        if content.get("operation") == "relate" and (shorthands or "properties" in content):
-            problem = "the ledger stores no properties of a relationship; put them in a twin"
-            json_form.refuse(path, problem)
+        if content.get("operation") == "relate" and shorthands:
+            json_form.refuse(path, 'the values of a relationship belong in "properties"')
     operation = json_form.message_from_json(Operation, content, path)
     check_stated_times(operation)
     message = getattr(operation, str(operation.WhichOneof("kind")))

@@ -32,7 +32,7 @@ from twinledger.proofs.traces import TWINS_MAX, check_trace, encode_trace, targe
 from twinledger.proofs.verify import check_claim, trusted_head, verify
 from twinledger.twins.content.records import content_leaf_key
 from twinledger.twins.models import model_key
-from twinledger.twins.range_totals import covering_keys
+from twinledger.twins.series.range_totals import covering_keys
 from twinledger.v1 import ledger_service_pb2 as pb
 
 

@@ -37,7 +37,7 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import escape_relationship, escape_twin_id
 from twinledger.queries.trace import MAX_TWINS, Direction
 from twinledger.twins.commands import Command
-from twinledger.twins.range_totals import Totals
+from twinledger.twins.series.range_totals import Totals
 
 _update_twin: Final = unchecked(operations.update_twin)
 """`Twins.update` has the same parameters, and checking twice costs a tenth of the call."""

@@ -17,11 +17,11 @@ _BY_PACKAGE: Final = {
     "ledger.trees": "history_tree merkle signed_group state_tree state_tree_page",
     "consortium": "identities",
     "consortium.operations": "context",
-    "twins": "access access_rules change history policy reading records state_keys state_kinds "
-    "tallies tree",
+    "twins": "access access_rules change fleets history policy reading records state_keys "
+    "state_kinds tallies tree",
     "twins.models": "records",
     "twins.rules": "deciding definitions evaluating expressions operands operators records",
-    "twins.operations": "guard lifecycle registry",
+    "twins.operations": "guard lifecycle parsed registry",
     "execution": "checks faults judge prepare results step transaction trees work",
     "execution.rules": "book inputs rule_pass",
 }

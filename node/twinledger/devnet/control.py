@@ -22,6 +22,7 @@ from twinledger.devnet.following import (
 from twinledger.devnet.layout import DEFAULT_IDENTITY, FILE_NAME, Layout, NodeEntry, profile_path
 from twinledger.devnet.mirror import NAME as MIRROR
 from twinledger.devnet.mirror import MirrorProcess
+from twinledger.devnet.preview import has_preview
 from twinledger.devnet.process import PROGRAM, NodeProcess, Process, running_nodes
 from twinledger.devnet.status import NodeView, agreed_leader, leader_of, view_nodes
 from twinledger.devnet.updating import update_folder
@@ -120,8 +121,9 @@ class Devnet:
     def _start(self, node: NodeEntry) -> None:
         """Starts a node. One whose folder is gone stays down, which `_wait_until` reports."""
         peers = ("--peers", str(profile_path(self.layout.path))) if self.with_peers else ()
+        preview = ("--preview",) if has_preview(self.layout.path) else ()
         if self.process(node).folder.is_dir():
-            self.process(node).start((*PROGRAM, *peers))
+            self.process(node).start((*PROGRAM, *peers, *preview))
 
     async def _wait_until(
         self,

@@ -7,9 +7,9 @@ every rule is checked again here.
 Read in this order: ``results`` (input and output), ``step`` (the one function that executes a
 block), ``transaction`` and ``prepare`` (the checks that need no state, which may run ahead in
 threads), ``work`` (how much fits a block), ``judge`` and ``checks`` (one transaction), ``faults``
-(which errors refuse a transaction and which stop the node), ``rules`` (the rules that act after
-it) and ``trees`` (the Merkle trees). The operations themselves are in ``twins.operations`` and
-``consortium.operations``.
+(which errors refuse a transaction and which stop the node), ``approvals`` and ``rules`` (what acts
+after it) and ``trees`` (the Merkle trees). The operations themselves are in ``twins.operations``
+and ``consortium.operations``.
 """
 
 import twinledger.compiled  # noqa: F401 - chooses the form of the modules in this package

@@ -1,4 +1,6 @@
-"""The checks that a transaction must pass before its operations run: chain, time and authors.
+"""The checks that a transaction must pass before its operations run.
+
+They are about its chain, its protocol version, its time and its authors.
 
 Admission runs them too, with the node's newest state and its clock, so that it admits only
 transactions that execution will accept.
@@ -6,6 +8,7 @@ transactions that execution will accept.
 
 from __future__ import annotations
 
+from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.execution.transaction import Transaction
 from twinledger.ledger.errors import Code, LedgerError
@@ -19,6 +22,19 @@ def check_chain(transaction: Transaction, chain_id: bytes) -> None:
     """Raises WRONG_CHAIN if the transaction is meant for another chain."""
     if transaction.chain_id != chain_id:
         raise LedgerError(Code.WRONG_CHAIN, f"it names {transaction.chain_id.hex()}")
+
+
+def check_protocol(transaction: Transaction, state: StateView, height: int) -> None:
+    """Raises PROTOCOL_TOO_OLD if the block of a height lacks something that a transaction uses."""
+    if transaction.protocol == 1:
+        return
+    protocol = load_protocol(state)
+    if protocol.at(height) < transaction.protocol:
+        detail = f"it needs protocol {transaction.protocol}"
+        if protocol.version >= transaction.protocol:
+            begin = f"{protocol.activation_height:,}; the next is {height:,}"
+            detail += f", which is agreed and begins with block {begin}"
+        raise LedgerError(Code.PROTOCOL_TOO_OLD, detail)
 
 
 def check_time(transaction: Transaction, time_us: int, limits: Limits) -> None:

@@ -21,6 +21,7 @@ Arguments = TypeVarTuple("Arguments")
 T = TypeVar("T")
 
 _REFUSALS: Final = REJECTIONS.union(RECOVERY)
+_ENDS_THE_TRANSACTION: Final = frozenset({Code.RULE_TOO_COSTLY, Code.EXECUTION_FAULT})
 
 
 def attempt(judge: Callable[[*Arguments], T], *args: *Arguments) -> T | LedgerError:
@@ -39,6 +40,12 @@ def attempt(judge: Callable[[*Arguments], T], *args: *Arguments) -> T | LedgerEr
         raise
     except Exception as error:  # noqa: BLE001 - it goes on as a refusal
         return _refusal_of(error)
+
+
+def raise_if_final(error: LedgerError | None) -> None:
+    """Raises the refusal of an effect if it must end the whole transaction."""
+    if error is not None and error.code in _ENDS_THE_TRANSACTION:
+        raise error
 
 
 def _refusal_of(error: Exception) -> LedgerError:

@@ -6,7 +6,8 @@ from twinledger.compiled import offer_interpreter_lock
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.operations.context import Context
-from twinledger.execution.checks import check_chain, check_signers, check_time
+from twinledger.execution.approvals import ApprovalPass
+from twinledger.execution.checks import check_chain, check_protocol, check_signers, check_time
 from twinledger.execution.faults import OwnState
 from twinledger.execution.prepare import Prepared
 from twinledger.execution.results import AuthorWork, Consumed, Fault, Update
@@ -18,6 +19,7 @@ from twinledger.ledger.names import IdentityName, TwinId
 from twinledger.ledger.receipt import (
     NOT_CONSUMED_BYTES,
     Event,
+    EventKind,
     Outcome,
     Refusal,
     encode_receipt,
@@ -62,6 +64,7 @@ class BlockJudge:
         self._identities: dict[IdentityName, IdentityRecord] = {}
         """The authors' records in `draft`. An operation that may end a key empties it."""
         self._book = RuleBook(agreed)
+        self._approval_pass: ApprovalPass | None = None
         self._rule_pass: RulePass | None = None
         self._work = 0
         """The work of the transactions so far, with what they used of their budgets."""
@@ -71,13 +74,23 @@ class BlockJudge:
 
         The first always fits, because a transaction with more work than a block is malformed.
         """
-        return self._work + _work_of(prepared) <= self._agreed.limits.max_block_work
+        work = _work_of(self._under_protocol(prepared))
+        return self._work + work <= self._agreed.limits.max_block_work
 
     def execute(self, prepared: Prepared) -> None:
         """Executes or refuses the block's next transaction, and adds its receipt."""
         offer_interpreter_lock()
+        prepared = self._under_protocol(prepared)
         self._work += _work_of(prepared)
         self.receipts.append(self._receipt_of(len(self.receipts), prepared))
+
+    def _under_protocol(self, prepared: Prepared) -> Prepared:
+        """Returns a transaction as malformed if this block's protocol version cannot parse it."""
+        transaction = prepared.transaction
+        if transaction is None or transaction.protocol == 1:
+            return prepared
+        error = self._state.attempt(check_protocol, transaction, self._state, self._height)
+        return prepared if error is None else Prepared(prepared.raw, None, error, prepared.limits)
 
     def _receipt_of(self, index: int, prepared: Prepared) -> bytes:
         transaction = prepared.transaction
@@ -112,13 +125,16 @@ class BlockJudge:
         draft, budget = Overlay(self.draft), transaction_budget(self._agreed.limits)
         events: list[Event] = []
         error = self._state.attempt(self._apply, draft, index, transaction, authors, events, budget)
+        approvals, self._approval_pass = self._approval_pass, None
         rules, self._rule_pass = self._rule_pass, None
         self._count_work(transaction, authors[0], budget)
         if error is not None:
             if rules is None and error.code is Code.RULE_TOO_COSTLY:  # before any rule ran
                 error = LedgerError(Code.TOO_MUCH_REPLACED, f"that is work beyond {budget.limit:,}")
             self.note_fault(transaction.id, error)
-            failed = len(events) if rules is None else rules.failed_operation
+            failed = len(events) if approvals is None else approvals.failed_operation
+            if rules is not None and rules.failed_operation < len(transaction.operations):
+                failed = rules.failed_operation  # else an approval's effect caused it
             author, detail = authors[0].identity, stored_detail(error.detail)
             self.refusals.append(Refusal(index, error.code.value, failed, author, detail))
             return encode_receipt(transaction.id, Outcome.REJECTED, [])
@@ -127,10 +143,14 @@ class BlockJudge:
             if event.version > 0:  # only twins have versions
                 twin_id = TwinId(event.subject)
                 self.updates.append(Update(twin_id, event.version, index, position, event.effect))
-        if rules is None:
-            return encode_receipt(transaction.id, Outcome.COMMITTED, events)
-        self.refusals.extend(rules.refusals)
-        return encode_receipt(transaction.id, Outcome.COMMITTED, events, rules.effects)
+        effects: list[bytes] = []
+        if approvals is not None:
+            self.refusals.extend(approvals.refusals)
+            effects += approvals.effects
+        if rules is not None:
+            self.refusals.extend(rules.refusals)
+            effects += rules.effects
+        return encode_receipt(transaction.id, Outcome.COMMITTED, events, effects)
 
     def _count_work(self, transaction: Transaction, author: IdentityRecord, budget: Budget) -> None:
         """Counts an executed transaction's work, also if it was rejected."""
@@ -150,7 +170,7 @@ class BlockJudge:
         events: list[Event],
         budget: Budget,
     ) -> None:
-        """Applies the operations in order and then the rules, and appends their events."""
+        """Applies the operations in order, then approvals and rules, and appends their events."""
         authors_may_differ = False
         for operation_index, operation in enumerate(transaction.operations):
             offer_interpreter_lock()
@@ -172,6 +192,10 @@ class BlockJudge:
             authors_may_differ = operation.kind.may_end_keys
             if authors_may_differ:
                 self._identities.clear()
+        if transaction.protocol > 1 and any(each.kind is EventKind.APPROVED for each in events):
+            self._identities.clear()
+            self._approval_pass = ApprovalPass(self._state, context, events)
+            self._approval_pass.run(draft)
         self._apply_rules(draft, context, events, budget)
 
     def _apply_rules(

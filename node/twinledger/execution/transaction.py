@@ -24,7 +24,12 @@ from twinledger.ledger.transaction import (
 )
 from twinledger.ledger.trees.signed_group import is_group_signature
 from twinledger.ledger.wire import read_message
-from twinledger.twins.operations.registry import ParsedOperation, read_operation, work_of_operations
+from twinledger.twins.operations.parsed import (
+    ParsedOperation,
+    protocol_of_operations,
+    work_of_operations,
+)
+from twinledger.twins.operations.registry import read_operation
 from twinledger.v1 import transaction_pb2
 
 
@@ -43,6 +48,7 @@ class Transaction:
         salt: 16 random bytes.
         operations: The parsed operations, in order.
         work: The most that executing it costs (``execution.work``).
+        protocol: The first protocol version under which it is well-formed.
     """
 
     id: Final[TransactionId]
@@ -55,6 +61,7 @@ class Transaction:
     salt: Final[bytes]
     operations: Final[tuple[ParsedOperation, ...]]
     work: Final[int]
+    protocol: Final[int]
 
     def __init__(
         self,
@@ -79,6 +86,7 @@ class Transaction:
         self.salt = salt
         self.operations = operations
         self.work = work
+        self.protocol = protocol_of_operations(operations)
 
 
 def parse(raw: bytes, limits: Limits) -> Transaction:

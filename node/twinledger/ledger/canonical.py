@@ -422,6 +422,10 @@ class MapForm:
             out.write(values[position])
         return out.getvalue()
 
+    def has_size_of(self, raw: bytes) -> bool:
+        """Returns whether a canonical map has as many entries as this form."""
+        return raw[:_HEADER_BYTES] == self._prefixes[0][:_HEADER_BYTES]
+
     def _check_size(self, count: int) -> None:
         if count != len(self._prefixes):
             raise ValueError(f"a form of size {len(self._prefixes)} was given {count} values")

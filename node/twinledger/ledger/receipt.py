@@ -74,10 +74,23 @@ class EventKind(StrEnum):
     NODE_UPDATED = "NODE_UPDATED"
     NODE_REPLACED = "NODE_REPLACED"
     WITNESS_DISQUALIFIED = "WITNESS_DISQUALIFIED"
+    # Since protocol 2.
+    SAMPLES_RECOUNTED = "SAMPLES_RECOUNTED"
+    SAMPLES_CORRECTED = "SAMPLES_CORRECTED"
+    FLEET_RULES_CHANGED = "FLEET_RULES_CHANGED"
+    APPROVAL_ASKED = "APPROVAL_ASKED"
+    APPROVED = "APPROVED"
+    DECLINED = "DECLINED"
+    APPROVAL_DECLINED = "APPROVAL_DECLINED"
+    APPROVAL_WITHDRAWN = "APPROVAL_WITHDRAWN"
+    APPROVAL_EXECUTED = "APPROVAL_EXECUTED"
+    APPROVAL_DEFERRED = "APPROVAL_DEFERRED"
 
 
 RULE_KINDS: Final = (EventKind.RULE_FIRED, EventKind.RULE_FAILED)
 """The kinds of the events that begin a firing. They have no operation."""
+APPROVAL_KINDS: Final = (EventKind.APPROVAL_EXECUTED, EventKind.APPROVAL_DEFERRED)
+"""The kinds of the events that begin the execution of an approval. They have none either."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +102,7 @@ class Event:
         subject: The twin, model, identity, proposal (its number), node or witness affected.
             For a firing, the rule's version and the twin: ``acme/service@2 pump-7``.
         version: The twin's new version; 0 for any other subject.
-        effect: The id of the effect, if a rule generated the operation; else empty.
+        effect: The id of the effect, if a rule or an approval generated the operation; else empty.
     """
 
     kind: EventKind
@@ -111,8 +124,8 @@ class Receipt:
         transaction_id: Its id; empty when it is NOT_CONSUMED, so that nobody mistakes that for the
             final outcome of the transaction.
         outcome: Its outcome in this block.
-        events: When COMMITTED, one for each signed operation; then, for each firing of a rule, its
-            own event and one for each of its effects. Else none.
+        events: When COMMITTED, one for each signed operation; then, for each executed approval and
+            each firing of a rule, its own event and one for each of its effects. Else none.
         effects: The canonical effects, in the order of their events; none in a leaf.
     """
 
@@ -211,8 +224,8 @@ def receipts_match(receipts: Sequence[bytes], root: bytes) -> bool:
 
 
 def _lacks_effects(raw: bytes) -> bool:
-    # Effects follow a RULE_FIRED, so most receipts need no decoding.
-    if raw.startswith(_WITH_EFFECTS) or b"RULE_FIRED" not in raw:
+    # Effects follow one of these events, so most receipts need no decoding.
+    if raw.startswith(_WITH_EFFECTS) or not (b"RULE_FIRED" in raw or b"APPROVAL_EXECUTED" in raw):
         return False
     return any(event.effect for event in Receipt.decode(raw).events)
 
@@ -228,6 +241,7 @@ class Refusal:
 
     Transactions that the block had no room for have none. A committed transaction has one for each
     RULE_FAILED: `failed_operation` is then that event's position, and `author` the rule's version.
+    It has one for each APPROVAL_DEFERRED too, whose `author` is the asker.
 
     Attributes:
         index: The transaction's position in the block.

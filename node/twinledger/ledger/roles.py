@@ -13,7 +13,11 @@ class Role(IntEnum):
     OPERATOR = 2
     DEVICE = 3
     AUDITOR = 4
+    DELEGATE = 5
+    """Since protocol 2: an operator who also votes and accepts rules for its member."""
 
 
-STAFF: Final = frozenset({Role.ADMIN, Role.OPERATOR, Role.AUDITOR})
+STAFF: Final = frozenset({Role.ADMIN, Role.DELEGATE, Role.OPERATOR, Role.AUDITOR})
 """The roles that may ask how a node is doing."""
+VOTERS: Final = frozenset({Role.ADMIN, Role.DELEGATE})
+"""The roles that may vote on proposals, and accept rules for their member."""

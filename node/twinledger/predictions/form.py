@@ -15,7 +15,7 @@ from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.twins.operations.telemetry import SAMPLE_MAGNITUDE_MAX
-from twinledger.twins.totals import CALENDAR_END_US
+from twinledger.twins.series.totals import CALENDAR_END_US
 
 PROPERTY: Final = "prediction"
 PEAK_PROPERTY: Final = "peak"

@@ -19,6 +19,7 @@ from twinledger.ledger.state import StateView
 from twinledger.ledger.trees.state_proof import End, StateProof
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.claims import AbsentClaim, PropertyClaim, StateClaim
+from twinledger.twins.approvals import ApprovalRecord
 from twinledger.twins.state_kinds import (
     Readers,
     StateLeafKind,
@@ -78,7 +79,11 @@ class ProofVisibility:
         kind = kind_of(key, Code.ACCESS_DENIED)
         if kind.readers is Readers.EVERYONE:
             return
-        if isinstance(kind, StateLeafKind) and kind.readers is not Readers.NOBODY_ELSE:
+        if kind.readers is Readers.APPROVAL_READERS:
+            raw = self.visibility.state.get(key)
+            if raw and self.visibility.reads_approval(ApprovalRecord.decode(0, raw)):
+                return
+        elif isinstance(kind, StateLeafKind) and kind.readers is not Readers.NOBODY_ELSE:
             twin_id, path = kind.part(key[len(kind.prefix) :].decode("ascii", "replace"))
             if self.visibility.reads_kind(kind, twin_id, path):
                 return

@@ -23,10 +23,12 @@ from twinledger.ledger.untrusted import quoted
 from twinledger.twins.content.records import CONTENT_VERSIONS
 from twinledger.twins.models.records import COMPILED_MODELS
 from twinledger.twins.operations.kind import TwinOperationKind
-from twinledger.twins.operations.registry import ParsedOperation, read_operation
+from twinledger.twins.operations.parsed import ParsedOperation
+from twinledger.twins.operations.registry import read_operation
 from twinledger.twins.reading import find_twin, load_twin
 from twinledger.twins.records import Origin, TwinRecord
 from twinledger.twins.rules.deciding import transaction_budget
+from twinledger.twins.series.totals import TOTALS
 from twinledger.twins.state_keys import twin_key
 from twinledger.twins.state_kinds import (
     COMMAND,
@@ -36,7 +38,6 @@ from twinledger.twins.state_kinds import (
     record_origin,
     twin_leaves,
 )
-from twinledger.twins.totals import TOTALS
 from twinledger.twins.tree import TwinLeaf
 from twinledger.v1.operation_pb2 import Operation
 

@@ -46,7 +46,7 @@ def transaction_updates(
         cursor=pb.Cursor(height=header.height, index=index),
     )
     signed = operation_messages(body)
-    for number, event, operation, by, _ in applied_operations(receipt, signed, authors):
+    for number, event, operation, by, effect in applied_operations(receipt, signed, authors):
         if event.version:
             update = pb.TwinUpdate(
                 twin_id=event.subject,
@@ -55,6 +55,7 @@ def transaction_updates(
                 operation_index=number,
                 origin=origin,
                 effect_id=event.effect,
+                approval=effect.approval if effect else 0,
             )
             update.origin.authors.extend(by)
             observed_at_us = registry.observed_at_us(operation)

@@ -7,11 +7,11 @@ Read in this order: ``records`` and ``state_keys`` (a twin in the state), ``read
 ``tree_proof`` (a twin's Merkle tree), ``state_kinds`` (the table of all kinds of state, the
 consortium's too), ``access_rules``, ``policy`` and ``access`` (access control), ``change`` and
 ``history`` (the part that all updates share), ``tallies`` (derived counts), ``numbers`` (ints and
-doubles), ``totals`` (of a series, by hour, day and month), ``range_totals`` (their sums),
+doubles), ``series/`` (totals and corrections), ``fleets`` (access rules for all twins of a model),
 ``commands`` (requests to devices), ``content/`` (private properties and files), ``models/`` (the
-types of twins), ``operations/``, ``visibility`` (what one identity may read), ``exposure`` (plain
-values that are meant for private paths), ``rules/`` (rules that act by themselves) and ``effects``
-(the operations that those generate).
+types of twins), ``operations/``, ``visibility`` (what one identity may read), ``rules/`` (rules
+that act by themselves), ``approvals`` and ``approval_ground`` (operations that wait for others) and
+``effects`` (the operations that those two generate).
 """
 
 import twinledger.compiled  # noqa: F401 - chooses the form of the modules in this package

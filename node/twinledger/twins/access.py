@@ -10,8 +10,9 @@ wrong rule:
 * the admins and auditors of every member read it, since their own node stores all of it.
 
 The default rules cover the whole of every twin and yield to any deeper rule. They are for the
-owner's identities: admins may do everything, operators everything but administer, and devices read
-and write. A transaction with several authors may do what any one of them may.
+owner's identities: admins may do everything, operators and delegates everything but administer,
+and devices read and write. They let nobody correct a series who may not write it. A transaction
+with several authors may do what any one of them may.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ from twinledger.twins.access_rules import (
 )
 from twinledger.twins.policy import NO_POLICY, Policy
 
-KEEPERS = frozenset({Role.ADMIN, Role.OPERATOR})
+KEEPERS = frozenset({Role.ADMIN, Role.DELEGATE, Role.OPERATOR})
 """The roles that may create their member's twins, and accept twins from another member."""
 READ_ALL = frozenset({Role.ADMIN, Role.AUDITOR})
 """The roles that may read everything."""
@@ -78,7 +79,7 @@ class Access:
 
     Attributes:
         owner: The member that owns the twin.
-        policy: The twin's policy.
+        policy: The twin's policy, with its owner's fleet rules.
         time_us: The block time against which expiries are checked.
     """
 
@@ -103,24 +104,34 @@ class Access:
                 return Decision(deciding.effect is Effect.GRANT, Ground.RULE, deciding)
         if caller.member != self.owner:
             return _CLOSED
+        if permission is Permission.CORRECT and role in KEEPERS:
+            writing = self.decide(caller, Permission.WRITE, path)
+            if not writing.allowed:
+                return writing
         return _default_decision(self.owner, role, permission)
 
     def sign_offs(self, permission: Permission, *paths: str) -> Iterator[SignOff]:
-        """Yields every sign-off that applies at these paths; deeper ones add to those above."""
+        """Yields every sign-off that applies at these paths; deeper ones add to those above.
+
+        One for writing also guards corrections, or they would be a way around it.
+        """
         for sign_off in self.policy.sign_offs_above(paths):
-            if permission in sign_off.permissions and in_force(sign_off, self.time_us):
+            guarded = sign_off.permissions
+            if Permission.WRITE in guarded:
+                guarded |= Permission.CORRECT
+            if permission in guarded and in_force(sign_off, self.time_us):
                 yield sign_off
 
     def shows(self, caller: IdentityRecord) -> bool:
         """Returns whether an identity may read any part of the twin. If not, it is hidden."""
-        granted = [rule.path for rule in self.policy.rules if rule.effect is Effect.GRANT]
+        granted = self.policy.paths_with(Effect.GRANT)
         return any(
             self.decide(caller, Permission.READ, path).allowed for path in (WHOLE_TWIN, *granted)
         )
 
     def reads_all(self, caller: IdentityRecord) -> bool:
         """Returns whether an identity may read every path that the twin has or could have."""
-        revoked = [rule.path for rule in self.policy.rules if rule.effect is Effect.REVOKE]
+        revoked = self.policy.paths_with(Effect.REVOKE)
         return all(
             self.decide(caller, Permission.READ, path).allowed for path in (WHOLE_TWIN, *revoked)
         )
@@ -129,7 +140,9 @@ class Access:
 @lru_cache(maxsize=4096)
 def _default_decision(owner: MemberName, role: Role, permission: Permission) -> Decision:
     """Returns what the default rules decide for an identity of the twin's owner."""
-    permissions = _DEFAULTS.get(role)
+    # Correcting has a rule of its own, because programs for protocol 1 do not know the permission.
+    is_correcting = permission is Permission.CORRECT and role in KEEPERS
+    permissions = permission if is_correcting else _DEFAULTS.get(role)
     if permissions is None or permission not in permissions:
         return _CLOSED
     subject = Subject.parse(f"member:{owner}:{role.name.lower()}")
@@ -137,8 +150,9 @@ def _default_decision(owner: MemberName, role: Role, permission: Permission) -> 
 
 
 _DEFAULTS: Final = {
-    Role.ADMIN: ~Permission(0),
-    Role.OPERATOR: ~Permission.ADMINISTER,
+    Role.ADMIN: ~Permission.CORRECT,
+    Role.DELEGATE: ~(Permission.ADMINISTER | Permission.CORRECT),
+    Role.OPERATOR: ~(Permission.ADMINISTER | Permission.CORRECT),
     Role.DEVICE: Permission.READ | Permission.WRITE,
 }
 _OWNER_ADMIN_KEEPS: Final = frozenset({Permission.ADMINISTER, Permission.READ})

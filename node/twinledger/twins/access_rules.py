@@ -41,6 +41,8 @@ class Permission(IntFlag):
     TRANSFER = 8
     ADMINISTER = 16
     COMMAND = 32
+    CORRECT = 64
+    """Since protocol 2."""
 
 
 class Effect(IntEnum):
@@ -129,6 +131,20 @@ class Rule:
 
 
 @dataclass(frozen=True, slots=True)
+class FleetRule(Rule):
+    """A rule of an owner for all its twins of a model, which is named without its version."""
+
+    model: str = ""
+
+    @staticmethod
+    def of(rule: Rule, model: str) -> FleetRule:
+        """Returns a rule as one for a model."""
+        return FleetRule(
+            rule.path, rule.subject, rule.effect, rule.permissions, rule.expires_at_us, model
+        )
+
+
+@dataclass(frozen=True, slots=True)
 class SignOff:
     """A rule that requires several signatures at and below a path.
 
@@ -185,7 +201,7 @@ _TOPS: dict[str, _Top] = {
     names.Section.REPORTED: _Top(names.path, Permission.WRITE),
     names.Section.DESIRED: _Top(names.path, Permission.WRITE),
     RELATIONSHIPS: _Top(_check_relationship, Permission.RELATE),
-    TELEMETRY: _Top(names.path, Permission.WRITE),
+    TELEMETRY: _Top(names.path, Permission.WRITE | Permission.CORRECT),
     COMMANDS: _Top(names.path, Permission.WRITE | Permission.COMMAND),
     EVENTS: _Top(names.path, Permission.WRITE),
     FILE: _Top(names.path, Permission.WRITE),
@@ -249,6 +265,12 @@ def read_sign_off(message: access_pb2.SignOff, limits: Limits) -> SignOff:
     return SignOff(path, permissions, message.required, parties, _expiry(message))
 
 
+def protocol_of(subjects: Iterable[str], permissions: Iterable[int] = ()) -> int:
+    """Returns the first protocol version that has these valid subjects and wire permissions."""
+    names_delegates = any(Subject.parse(text).role is Role.DELEGATE for text in subjects)
+    return 2 if names_delegates or access_pb2.PERMISSION_CORRECT in permissions else 1
+
+
 def _expiry(message: Any) -> int | None:
     return message.expires_at_us if message.HasField("expires_at_us") else None
 
@@ -287,4 +309,5 @@ _PERMISSIONS: dict[int, Permission] = {
     access_pb2.PERMISSION_TRANSFER: Permission.TRANSFER,
     access_pb2.PERMISSION_ADMINISTER: Permission.ADMINISTER,
     access_pb2.PERMISSION_COMMAND: Permission.COMMAND,
+    access_pb2.PERMISSION_CORRECT: Permission.CORRECT,
 }

@@ -1,7 +1,8 @@
-"""Effects: the operations that rules generate, and the pairing of events with operations.
+"""Effects: the operations of rules and approvals, and the pairing of events with operations.
 
-Nobody signs an effect, so it is a canonical value and never protobuf bytes. Receipts and histories
-commit to it by its id alone, and its salt keeps others from testing guesses against that id.
+Nobody signs a rule's operation, so it is a canonical value and never protobuf bytes. That of an
+approval stays the bytes that its asker signed. Receipts and histories commit to an effect by its id
+alone, and its salt keeps others from testing guesses against that id.
 """
 
 from __future__ import annotations
@@ -16,42 +17,60 @@ from twinledger.ledger import names
 from twinledger.ledger.canonical import MAX_DEPTH, CanonicalValue, decode, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
-from twinledger.ledger.receipt import RULE_KINDS, Event, Receipt, effect_id
+from twinledger.ledger.receipt import APPROVAL_KINDS, RULE_KINDS, Event, Receipt, effect_id
 from twinledger.ledger.values import from_wire, to_wire
+from twinledger.ledger.wire import read_message
 from twinledger.v1 import operation_pb2, value_pb2
 
 _KINDS: Final = ("create_twin", "update_twin", "relate", "send_command", "raise_event")
+_WITHOUT_OPERATION: Final = frozenset({*RULE_KINDS, *APPROVAL_KINDS})
 _ANY_DEPTH: Final = Limits(max_value_depth=MAX_DEPTH)
 
 
 @dataclass(frozen=True, slots=True)
-class RuleEffect:
-    """One operation of a rule. Make it with `of` or `decode`.
+class EffectRecord:
+    """One operation of a rule or an approval. Make it with `of_rule`, `of_approval` or `decode`.
 
     Attributes:
-        cause_id: The id of the transaction after which the rule fired.
+        cause_id: The id of the transaction after which the rule fired or the approval ran.
         index: The position of its event in that transaction's receipt.
-        rule: The rule's version, like ``acme/service@2``: the operation's only author.
+        authors: The rule's version, like ``acme/service@2``; or the asker and the approvers.
         salt: Bytes that only the readers of the effect know.
         raw: Its canonical encoding, as a receipt holds it.
+        approval: The approval's number; 0 for a rule.
     """
 
     cause_id: bytes
     index: int
-    rule: str
+    authors: tuple[str, ...]
     salt: bytes
     raw: bytes
+    approval: int = 0
 
     @classmethod
-    def of(
+    def of_rule(
         cls, cause_id: bytes, index: int, rule: str, salt: bytes, operation: operation_pb2.Operation
-    ) -> RuleEffect:
+    ) -> EffectRecord:
         """Returns the effect that performs an operation."""
         raw = encode([cause_id, index, rule, salt, _to_canonical(operation)])
-        return cls(cause_id, index, rule, salt, raw)
+        return cls(cause_id, index, (rule,), salt, raw)
 
     @classmethod
-    def decode(cls, raw: bytes) -> RuleEffect:
+    def of_approval(
+        cls,
+        cause_id: bytes,
+        index: int,
+        authors: Sequence[str],
+        salt: bytes,
+        operation: bytes,
+        approval: int,
+    ) -> EffectRecord:
+        """Returns the effect that performs a serialized operation of an approval."""
+        raw = encode([cause_id, index, [*authors], salt, operation, approval])
+        return cls(cause_id, index, tuple(authors), salt, raw, approval)
+
+    @classmethod
+    def decode(cls, raw: bytes) -> EffectRecord:
         """Reads a canonical effect, or raises MALFORMED."""
         match decode(raw):
             case [bytes(cause_id), int(index), str(rule), bytes(salt), dict(content)] if (
@@ -60,8 +79,22 @@ class RuleEffect:
                 and len(content) == 1
                 and next(iter(content)) in _KINDS
             ):
-                return cls(cause_id, index, rule, salt, raw)
-        raise LedgerError(Code.MALFORMED, "it is no effect of a rule")
+                return cls(cause_id, index, (rule,), salt, raw)
+            case [
+                bytes(cause_id),
+                int(index),
+                list(authors),
+                bytes(salt),
+                bytes(),
+                int(number),
+            ] if (
+                type(index) is type(number) is int
+                and number > 0
+                and authors
+                and all(type(each) is str for each in authors)
+            ):
+                return cls(cause_id, index, tuple(map(str, authors)), salt, raw, number)
+        raise LedgerError(Code.MALFORMED, "it is no effect of a rule or an approval")
 
     @property
     def id(self) -> bytes:
@@ -71,6 +104,8 @@ class RuleEffect:
     def operation(self) -> operation_pb2.Operation:
         """Returns its operation, or raises MALFORMED."""
         fields: Any = decode(self.raw)
+        if self.approval:
+            return read_message(operation_pb2.Operation, fields[-2], newer=True)
         try:
             return operation_pb2.Operation(**_to_arguments(operation_pb2.Operation, fields[-1]))
         except (KeyError, TypeError, ValueError, AttributeError):
@@ -104,21 +139,21 @@ def _to_arguments(kind: Any, content: Any) -> Any:
 
 
 class Applied(NamedTuple):
-    """An operation that took effect, signed or generated by a rule.
+    """An operation that took effect, signed or as an effect.
 
     Attributes:
         operation_index: The position of its event in the receipt.
         event: That event.
         operation: The operation.
-        authors: The transaction's authors, or the one rule version.
-        effect: The effect, if a rule generated it.
+        authors: The transaction's authors, or those of the effect.
+        effect: The effect, if a rule or an approval generated it.
     """
 
     operation_index: int
     event: Event
     operation: operation_pb2.Operation
     authors: Sequence[str]
-    effect: RuleEffect | None
+    effect: EffectRecord | None
 
 
 def applied_operations(
@@ -126,8 +161,9 @@ def applied_operations(
 ) -> Iterator[Applied]:
     """Yields a receipt's events with their operations and authors.
 
-    It leaves out RULE_FIRED and RULE_FAILED, which have no operation. It also leaves out the events
-    of effects that the receipt does not hold: a proof has only those that its reader may see.
+    It leaves out the events that begin a firing or an approval's execution, which have no
+    operation. It also leaves out those of effects that the receipt does not hold: a proof has only
+    those that its reader may see.
 
     Args:
         receipt: A transaction's receipt.
@@ -139,10 +175,10 @@ def applied_operations(
     """
     effects = {effect_id(raw): raw for raw in receipt.effects}
     for index, event in enumerate(receipt.events):
-        if (index < len(signed)) == (bool(event.effect) or event.kind in RULE_KINDS):
+        if (index < len(signed)) == (bool(event.effect) or event.kind in _WITHOUT_OPERATION):
             raise LedgerError(Code.MALFORMED, "a receipt does not match its transaction")
         if index < len(signed):
             yield Applied(index, event, signed[index], authors, None)
         elif event.effect in effects:
-            effect = RuleEffect.decode(effects[event.effect])
-            yield Applied(index, event, effect.operation(), (effect.rule,), effect)
+            effect = EffectRecord.decode(effects[event.effect])
+            yield Applied(index, event, effect.operation(), effect.authors, effect)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -13,6 +13,7 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import StateDraft, StateView, split_leaf
 from twinledger.twins.access_rules import (
     Effect,
+    FleetRule,
     Permission,
     PolicyPath,
     Rule,
@@ -43,6 +44,8 @@ class Policy:
     """Permissions and expiry by path, subject and effect."""
     _sign_offs: dict[str, str] = field(default_factory=dict)
     """Permissions, expiry, required number and parties, by path."""
+    _fleet: dict[str, list[tuple[str, str]]] = field(default_factory=dict, compare=False)
+    """Models with permissions and expiry, by the keys of `_rules`. No changed policy has any."""
 
     @property
     def size(self) -> int:
@@ -57,20 +60,60 @@ class Policy:
     def decode(cls, raw: bytes) -> Policy:
         """Reads the canonical leaf, or raises DATA_DAMAGED."""
         rules, _, sign_offs = split_leaf(_POLICY, raw)
-        try:
-            return cls(
-                *[
-                    dict([line.split("=") for line in text.split("\n") if line])
-                    for text in (rules, sign_offs)
-                ]
-            )
-        except ValueError:
-            raise _damaged() from None
+        return cls(_items(rules), _items(sign_offs))
+
+    @staticmethod
+    def of_rule_lines(text: str) -> Policy:
+        """Returns the policy whose `rule_lines` these are, or raises DATA_DAMAGED."""
+        return Policy(_items(text))
+
+    @property
+    def rule_lines(self) -> str:
+        """Its rules as the state stores them."""
+        return _lines(self._rules)
 
     @property
     def rules(self) -> tuple[Rule, ...]:
-        """All rules, by path, subject and effect."""
+        """Its own rules, by path, subject and effect."""
         return tuple([_read_rule(*item) for item in sorted(self._rules.items())])
+
+    @property
+    def fleet_rules(self) -> tuple[FleetRule, ...]:
+        """The rules that `with_fleet` added, by path, subject, effect and model."""
+        return tuple(
+            [
+                FleetRule.of(_read_rule(key, stored), model)
+                for key in sorted(self._fleet)
+                for model, stored in self._fleet[key]
+            ]
+        )
+
+    def paths_with(self, effect: Effect) -> set[str]:
+        """Returns the paths at which a rule or a fleet rule grants, or revokes."""
+        end, keys = f" {effect.name}", (*self._rules, *self._fleet)
+        return {key.partition(" ")[0] for key in keys if key.endswith(end)}
+
+    def with_fleet(self, fleet: Mapping[str, Policy], time_us: int) -> Policy:
+        """Returns the policy with its owner's rules for these models, for decisions at a time.
+
+        A rule is left out if putting it into this policy would need a sign-off. Otherwise the owner
+        alone could make a change that it has promised to make only with others.
+        """
+        if not fleet:
+            return self
+        guarded = tuple(
+            [
+                f"{path}/" if path else ""
+                for path, stored in self._sign_offs.items()
+                if _applies(stored, int(Permission.ADMINISTER), time_us)
+            ]
+        )
+        merged: dict[str, list[tuple[str, str]]] = {}
+        for model in sorted(fleet):
+            for key, stored in fleet[model]._rules.items():  # noqa: SLF001 - of this class
+                if not guarded or not f"{key.partition(' ')[0]}/".startswith(guarded):
+                    merged.setdefault(key, []).append((model, stored))
+        return Policy(self._rules, self._sign_offs, merged)
 
     @property
     def sign_offs(self) -> tuple[SignOff, ...]:
@@ -89,19 +132,20 @@ class Policy:
 
         The deepest path decides, and there a revocation comes first.
         """
-        if not self._rules:
+        if not self._rules and not self._fleet:
             return None
         wanted = int(permission)  # an enum's own operators take ten times as long
         ends = [f" {subject}{effect}" for effect in (_REVOKE, _GRANT) for subject in subjects]
         for above in upwards(path):
             for end in ends:
-                stored = self._rules.get(above + end)
-                if (
-                    stored is not None
-                    and int(stored.partition(" ")[0]) & wanted
-                    and _in_force(stored, time_us)
-                ):
-                    return _read_rule(above + end, stored)
+                key = above + end
+                stored = self._rules.get(key)
+                if stored is not None and _applies(stored, wanted, time_us):
+                    return _read_rule(key, stored)
+                if self._fleet and key in self._fleet:
+                    for model, shared in self._fleet[key]:
+                        if _applies(shared, wanted, time_us):
+                            return FleetRule.of(_read_rule(key, shared), model)
         return None
 
     def sign_off(self, path: str) -> SignOff | None:
@@ -121,7 +165,8 @@ class Policy:
         prefixes = tuple([f"{path}/" for path in paths])
         if not prefixes:
             return None
-        revocations = [item for item in self._rules.items() if item[0].endswith(_REVOKE)]
+        shared = [(key, stored) for key, items in self._fleet.items() for _, stored in items]
+        revocations = [it for it in (*self._rules.items(), *shared) if it[0].endswith(_REVOKE)]
         for key, stored in (*revocations, *self._sign_offs.items()):
             if key.startswith(prefixes) and _in_force(stored, time_us):
                 return next(filter(key.startswith, prefixes))[:-1]
@@ -191,12 +236,24 @@ def _lines(items: dict[str, str]) -> str:
     return "\n".join([f"{key}={value}" for key, value in sorted(items.items())])
 
 
+def _items(text: str) -> dict[str, str]:
+    try:
+        return dict([line.split("=") for line in text.split("\n") if line])
+    except ValueError:
+        raise _damaged() from None
+
+
 def _rule_key(path: str, subject: Subject, effect: Effect) -> str:
     return f"{path} {subject.text} {effect.name}"
 
 
 def _without(items: dict[str, str], key: str) -> dict[str, str]:
     return {each: item for each, item in items.items() if each != key}
+
+
+def _applies(stored: str, permission: int, time_us: int) -> bool:
+    """Returns whether a rule or sign-off names a permission and is in force."""
+    return int(stored.partition(" ")[0]) & permission != 0 and _in_force(stored, time_us)
 
 
 def _in_force(stored: str, time_us: int) -> bool:

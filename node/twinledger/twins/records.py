@@ -7,7 +7,7 @@ hashes the record without that field.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any, Final, NamedTuple
 
@@ -47,9 +47,13 @@ _ORIGIN: Final = MapForm(
 )
 PROPERTY_FORM: Final = MapForm(origin=dict, salt=bytes, value=object)
 RELATIONSHIP_FORM: Final = MapForm(origin=dict, salt=bytes)
+DESCRIBED_RELATIONSHIP_FORM: Final = MapForm(origin=dict, properties=dict, salt=bytes)
+"""The form of a relationship with properties."""
 SERIES_FORM: Final = MapForm(
     count=int, earliest_us=int, latest_us=int, origin=dict, salt=bytes, value=object
 )
+SAMPLE_LEAD_US_MAX: Final = 600_000_000
+"""How far a sample's time may lie after the time of its block."""
 _NUMBER_SIZE: Final = 9
 """The size of an encoded int or double."""
 
@@ -185,6 +189,15 @@ class Origin:
         """The device's time if it was stated, else the block's."""
         return self.block_time_us if self.observed_at_us is None else self.observed_at_us
 
+    @property
+    def credible_time_us(self) -> int:
+        """The effective time, but the block's if the device's is too far ahead to be true.
+
+        Otherwise one value from a wrong clock would make all later ones late.
+        """
+        time_us = self.effective_time_us
+        return self.block_time_us if time_us > self.block_time_us + SAMPLE_LEAD_US_MAX else time_us
+
     def encode(self) -> bytes:
         """Returns the canonical map."""
         return encode_origin(
@@ -258,17 +271,26 @@ class Property:
 
 @dataclass(frozen=True, slots=True)
 class Relationship:
-    """One outgoing relationship with its origin."""
+    """One outgoing relationship with its origin and its properties."""
 
     name: RelationshipName
     target_id: TwinId
     origin: Origin
+    properties: Mapping[str, CanonicalValue] = field(default_factory=dict, hash=False)
+
+    def to_json(self) -> object:
+        """Returns its JSON form, which has `properties` only if there are some."""
+        fields = record_to_json(self, properties=value_to_json(dict(self.properties)))
+        if not self.properties:
+            del fields["properties"]
+        return fields
 
     @classmethod
     def read(cls, _twin_id: str, leaf_key: str, record: Mapping[str, Any]) -> Relationship:
         """Reads a leaf of a twin's tree, given its key and its decoded record."""
         _, name, target_id = leaf_key.split("/", 2)
-        return cls(RelationshipName(name), TwinId(target_id), Origin.read(record["origin"]))
+        origin, properties = Origin.read(record["origin"]), record.get("properties", {})
+        return cls(RelationshipName(name), TwinId(target_id), origin, properties)
 
 
 @dataclass(frozen=True, slots=True)
@@ -364,14 +386,25 @@ def property_number(raw: bytes) -> int | float | None:
     return value if type(value) is int or type(value) is float else None
 
 
-def encode_relationship(origin: bytes, salt: bytes) -> bytes:
-    """Returns a relationship's record. `origin` is encoded."""
+def encode_relationship(origin: bytes, salt: bytes, properties: bytes = b"") -> bytes:
+    """Returns a relationship's record. `origin` and any `properties` are encoded."""
+    if properties:
+        return DESCRIBED_RELATIONSHIP_FORM.join(origin, properties, encode(salt))
     return RELATIONSHIP_FORM.join(origin, encode(salt))
 
 
 def relationship_origin(raw: bytes) -> Origin:
     """Returns the origin in a relationship's record, or raises DATA_DAMAGED."""
-    return Origin.read(split_leaf(RELATIONSHIP_FORM, raw)[0])
+    is_described = DESCRIBED_RELATIONSHIP_FORM.has_size_of(raw)
+    return leaf_origin(DESCRIBED_RELATIONSHIP_FORM if is_described else RELATIONSHIP_FORM, raw)
+
+
+def relationship_properties(raw: bytes) -> dict[str, CanonicalValue]:
+    """Returns the properties in a relationship's record, or raises DATA_DAMAGED."""
+    if not DESCRIBED_RELATIONSHIP_FORM.has_size_of(raw):
+        return {}
+    properties: dict[str, CanonicalValue] = split_leaf(DESCRIBED_RELATIONSHIP_FORM, raw)[1]
+    return properties
 
 
 def leaf_origin(form: MapForm, raw: bytes) -> Origin:

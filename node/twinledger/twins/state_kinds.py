@@ -51,11 +51,14 @@ from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.ledger.names import IdentityName, Section, TwinId
 from twinledger.ledger.state import StateDraft, decode_leaf, take_out_of_leaf
 from twinledger.ledger.untrusted import quoted
-from twinledger.twins import commands, tallies
+from twinledger.twins import approvals, commands, tallies
 from twinledger.twins.content import records as contents
+from twinledger.twins.fleets import FLEETS, decode_fleet
 from twinledger.twins.models.records import COMPILED_MODELS, MODELS, ModelRecord, decode_compiled
+from twinledger.twins.models.relationships import RELATIONSHIP_TYPES
 from twinledger.twins.policy import POLICIES, Policy
 from twinledger.twins.records import (
+    DESCRIBED_RELATIONSHIP_FORM,
     PROPERTY_FORM,
     RELATIONSHIP_FORM,
     SERIES_FORM,
@@ -67,15 +70,17 @@ from twinledger.twins.records import (
     leaf_origin,
 )
 from twinledger.twins.rules import records as rules
+from twinledger.twins.series.corrections import CORRECTIONS, Correction, series_of_hour_record
+from twinledger.twins.series.recounts import RECOUNTS, Recount
+from twinledger.twins.series.totals import TOTALS, PeriodRecord, TotalsKey
 from twinledger.twins.state_keys import PROPERTIES, RELATIONSHIPS, TELEMETRY, TWINS, series_leaf_key
-from twinledger.twins.totals import TOTALS, PeriodRecord, TotalsKey
 from twinledger.twins.tree import TwinLeaf
 
 
 class Readers(Enum):
     """The identities that may read a kind's records, besides admins and auditors, who read all.
 
-    The last three need a twin: see `StateLeafKind.part`.
+    Three of them need a twin: see `StateLeafKind.part`.
     """
 
     NOBODY_ELSE = auto()
@@ -86,6 +91,8 @@ class Readers(Enum):
     """Those who may administer the whole twin."""
     PATH_READERS = auto()
     """Those whom the twin's policy lets read the leaf's key, or the path that `part` gives."""
+    APPROVAL_READERS = auto()
+    """Those for whom `Visibility.reads_approval` is true, which needs the record itself."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,6 +162,7 @@ class TwinLeafKind(StateKind):
             record.
         sections: If given, REST begins with one of them and is the leaf's key. Otherwise the
             leaf's key is PREFIX REST.
+        longer_form: The form of those of its records that have an entry more, if there are such.
     """
 
     name: str
@@ -163,6 +171,17 @@ class TwinLeafKind(StateKind):
     check_name: Callable[[str], object]
     read: Callable[[str, str, Mapping[str, Any]], object]
     sections: tuple[bytes, ...] = ()
+    longer_form: MapForm | None = None
+
+    def form_of(self, raw: bytes) -> MapForm:
+        """Returns the form of one of its records in the state."""
+        longer = self.longer_form
+        return longer if longer is not None and longer.has_size_of(raw) else self.form
+
+    def has_keys(self, keys: set[str]) -> bool:
+        """Returns whether one of its forms has exactly these keys."""
+        longer = self.longer_form
+        return keys == set(self.form.keys) or (longer is not None and keys == set(longer.keys))
 
     def position(self, key: bytes, refusal: Code) -> tuple[TwinId, bytes]:
         """Returns the twin of a record of this kind, and its leaf's key; or raises `refusal`."""
@@ -176,7 +195,8 @@ class TwinLeafKind(StateKind):
 
     def take_salt(self, raw: bytes) -> tuple[bytes, bytes]:
         """Returns the salt of a record and the record without it, or raises DATA_DAMAGED."""
-        return take_out_of_leaf(self.form, raw, self.form.keys.index("salt"))
+        form = self.form_of(raw)
+        return take_out_of_leaf(form, raw, form.keys.index("salt"))
 
 
 class KindTable:
@@ -225,6 +245,10 @@ def _count_series(state: StateDraft, key: bytes, _raw: bytes) -> None:
     tallies.add_series(state, key)
 
 
+def _count_fleet(state: StateDraft, key: bytes, _raw: bytes) -> None:
+    state.count(key, 1)
+
+
 def _state_leaf(
     prefix: bytes, readers: Readers, decode: Callable[[bytes], object] = decode_leaf
 ) -> StateLeafKind:
@@ -254,6 +278,7 @@ RELATIONSHIP: Final = TwinLeafKind(
     name="relationship",
     plural="relationships",
     form=RELATIONSHIP_FORM,
+    longer_form=DESCRIBED_RELATIONSHIP_FORM,
     read=Relationship.read,
     check_name=_check_relationship_name,
     indexes=(INCOMING,),
@@ -357,6 +382,33 @@ TABLE = KindTable(
         decode=lambda _, raw: rules.decode_fired(raw),
         part=rules.twin_of_fired,
     ),
+    # Since protocol 2.
+    StateLeafKind(
+        prefix=CORRECTIONS,
+        readers=Readers.PATH_READERS,
+        decode=lambda _, raw: Correction.decode(raw),
+        part=series_of_hour_record,
+    ),
+    StateLeafKind(
+        prefix=RECOUNTS,
+        readers=Readers.PATH_READERS,
+        decode=lambda _, raw: Recount.decode(raw),
+        part=series_of_hour_record,
+    ),
+    StateLeafKind(
+        prefix=FLEETS,
+        readers=Readers.EVERYONE,
+        decode=lambda _, raw: decode_fleet(raw),
+        count=_count_fleet,
+    ),
+    StateLeafKind(prefix=RELATIONSHIP_TYPES, readers=Readers.EVERYONE, decode=decode_compiled),
+    _state_leaf(approvals.COUNT_KEY, Readers.EVERYONE, approvals.approval_count),
+    _state_leaf(approvals.OPEN_LISTS, Readers.EVERYONE, approvals.decode_open_list),
+    StateLeafKind(
+        prefix=approvals.APPROVALS,
+        readers=Readers.APPROVAL_READERS,
+        decode=lambda number, raw: approvals.ApprovalRecord.decode(int(number), raw),
+    ),
 )
 """Every kind of the agreed state. `docs/formats`, "State", lists the same kinds."""
 
@@ -421,7 +473,7 @@ def record_origin(key: bytes, raw: bytes) -> Origin:
     kind = kind_of(key, Code.DATA_DAMAGED)
     if not isinstance(kind, TwinLeafKind):
         raise LedgerError(Code.DATA_DAMAGED, f"{_displayed(key)} is no leaf of a twin")
-    return leaf_origin(kind.form, raw)
+    return leaf_origin(kind.form_of(raw), raw)
 
 
 def leaf_record_key(position: LeafPosition, refusal: Code) -> bytes:
@@ -470,6 +522,6 @@ def twin_content(twin_id: str, leaves: Iterable[tuple[bytes, bytes]]) -> dict[st
 def read_leaf(twin_id: str, key: bytes, raw: bytes) -> tuple[str, object]:
     """Returns the `plural` of a leaf's kind and what reads show of it, as `twin_content` does."""
     kind, record = twin_leaf_kind(key, Code.DATA_DAMAGED), decode_leaf(raw)
-    if type(record) is not dict or record.keys() | {"salt"} != set(kind.form.keys):
+    if type(record) is not dict or not kind.has_keys(record.keys() | {"salt"}):
         raise LedgerError(Code.DATA_DAMAGED, f"the record of a {kind.name}")
     return kind.plural, kind.read(twin_id, key.decode("ascii"), record)

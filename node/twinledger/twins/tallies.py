@@ -14,6 +14,7 @@ snapshot does. Their keys resemble the common prefixes of the counted records:
 * ``present/ID/PATH``, ``erased/ID/PATH``: those at or below a path of at least two segments that
   are not erased, and that are. With a ``/`` appended: the one at that very path;
 * ``accepted/MEMBER/model``, ``accepted/MEMBER/twin``: see ``rules.records``;
+* ``fleet/MEMBER``: 1 while a member has fleet rules;
 * ``incoming/ID/MEMBER``: the relationships to a twin that a member's identities created.
 """
 
@@ -115,6 +116,11 @@ def add_relationship(state: StateDraft, key: bytes, raw: bytes) -> None:
 def add_series(state: StateDraft, key: bytes) -> int:
     """Counts a new series, given its state key, and returns how many its twin has."""
     return state.count(b"/".join(key.split(b"/")[:2]), 1)
+
+
+def remove_series(state: StateDraft, key: bytes) -> None:
+    """Removes a series whose samples were all withdrawn from the count."""
+    state.count(b"/".join(key.split(b"/")[:2]), -1)
 
 
 def add_content(state: StateDraft, key: bytes, *, erased: bool) -> None:

@@ -8,7 +8,7 @@ from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import StateView
-from twinledger.twins.access import READ_ALL, Access
+from twinledger.twins.access import KEEPERS, READ_ALL, Access
 from twinledger.twins.access_rules import (
     RELATIONSHIPS,
     WHOLE_TWIN,
@@ -17,8 +17,10 @@ from twinledger.twins.access_rules import (
     SignOff,
     subjects_of,
 )
-from twinledger.twins.operations.registry import disclose
-from twinledger.twins.policy import load_policy
+from twinledger.twins.approvals import ApprovalRecord
+from twinledger.twins.fleets import load_access
+from twinledger.twins.operations.kind import TwinOperationKind
+from twinledger.twins.operations.registry import KINDS, disclose
 from twinledger.twins.reading import find_twin
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import series_leaf_key
@@ -30,6 +32,7 @@ from twinledger.twins.state_kinds import (
     twin_leaf_kind,
 )
 from twinledger.v1 import twin_service_pb2 as pb
+from twinledger.v1.operation_pb2 import Operation
 
 State_co = TypeVar("State_co", bound=StateView, covariant=True)
 
@@ -73,7 +76,7 @@ class Visibility(Generic[State_co]):
 
     def access(self, twin: TwinRecord) -> Access:
         """Returns the rules of a twin."""
-        return Access(twin.owner, load_policy(self.state, twin.twin_id), self.time_us)
+        return load_access(self.state, twin, self.time_us)
 
     def reads(self, twin_id: TwinId, path: str) -> bool:
         """Returns whether the caller may read a path of a twin."""
@@ -92,7 +95,7 @@ class Visibility(Generic[State_co]):
         if self.whole:
             return True
         match kind.readers:
-            case Readers.NOBODY_ELSE:
+            case Readers.NOBODY_ELSE | Readers.APPROVAL_READERS:
                 return False
             case Readers.EVERYONE:
                 return True
@@ -141,6 +144,30 @@ class Visibility(Generic[State_co]):
         redacted.operation_index = update.operation_index
         redacted.origin.CopyFrom(update.origin)
         return redacted
+
+    def reads_approval(self, approval: ApprovalRecord) -> bool:
+        """Returns whether the caller asked for or answered an approval, or may read all of it."""
+        answers = [approval.asked, *(seat.answer for seat in approval.seats if seat.answer)]
+        if self.whole or any(each.identity == self.reader.identity for each in answers):
+            return True
+        messages = approval.messages()
+        # A twin that does not exist yet will belong to the asker's member.
+        new = {each.create_twin.twin_id for each in messages if each.HasField("create_twin")}
+        own = {each for each in new if find_twin(self.state, TwinId(each)) is None}
+        if approval.member != self.reader.member or self.reader.role not in KEEPERS:
+            own.clear()
+        return all(self._reads_operation(each, own) for each in messages)
+
+    def _reads_operation(self, message: Operation, own: set[str]) -> bool:
+        field = message.WhichOneof("kind") or ""
+        if not isinstance(KINDS.get(field), TwinOperationKind):
+            return field in KINDS
+        operation = getattr(message, field)
+        twin_id = getattr(operation, "source_id", None) or operation.twin_id
+        is_buyer = message.transfer_twin.new_owner == self.reader.member
+        if twin_id in own or (is_buyer and self.reader.role in KEEPERS):
+            return True
+        return self.knows(twin_id) and disclose(message, self) == message
 
     def policy(self, twin: TwinRecord) -> tuple[tuple[Rule, ...], tuple[SignOff, ...], bool]:
         """Returns the rules and sign-offs that the caller may see, and whether there are others."""

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1atwinledger/v1/access.proto\x12\rtwinledger.v1\"\xb0\x01\n\nAccessRule\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x0f\n\x07subject\x18\x02 \x01(\t\x12%\n\x06\x65\x66\x66\x65\x63t\x18\x03 \x01(\x0e\x32\x15.twinledger.v1.Effect\x12.\n\x0bpermissions\x18\x04 \x03(\x0e\x32\x19.twinledger.v1.Permission\x12\x1a\n\rexpires_at_us\x18\x05 \x01(\x03H\x00\x88\x01\x01\x42\x10\n\x0e_expires_at_us\"\x98\x01\n\x07SignOff\x12\x0c\n\x04path\x18\x01 \x01(\t\x12.\n\x0bpermissions\x18\x02 \x03(\x0e\x32\x19.twinledger.v1.Permission\x12\x10\n\x08required\x18\x03 \x01(\r\x12\x0f\n\x07parties\x18\x04 \x03(\t\x12\x1a\n\rexpires_at_us\x18\x05 \x01(\x03H\x00\x88\x01\x01\x42\x10\n\x0e_expires_at_us*\xb6\x01\n\nPermission\x12\x1a\n\x16PERMISSION_UNSPECIFIED\x10\x00\x12\x13\n\x0fPERMISSION_READ\x10\x01\x12\x14\n\x10PERMISSION_WRITE\x10\x02\x12\x15\n\x11PERMISSION_RELATE\x10\x03\x12\x17\n\x13PERMISSION_TRANSFER\x10\x04\x12\x19\n\x15PERMISSION_ADMINISTER\x10\x05\x12\x16\n\x12PERMISSION_COMMAND\x10\x06*E\n\x06\x45\x66\x66\x65\x63t\x12\x16\n\x12\x45\x46\x46\x45\x43T_UNSPECIFIED\x10\x00\x12\x10\n\x0c\x45\x46\x46\x45\x43T_GRANT\x10\x01\x12\x11\n\rEFFECT_REVOKE\x10\x02\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1atwinledger/v1/access.proto\x12\rtwinledger.v1\"\xb0\x01\n\nAccessRule\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\x0f\n\x07subject\x18\x02 \x01(\t\x12%\n\x06\x65\x66\x66\x65\x63t\x18\x03 \x01(\x0e\x32\x15.twinledger.v1.Effect\x12.\n\x0bpermissions\x18\x04 \x03(\x0e\x32\x19.twinledger.v1.Permission\x12\x1a\n\rexpires_at_us\x18\x05 \x01(\x03H\x00\x88\x01\x01\x42\x10\n\x0e_expires_at_us\"\x98\x01\n\x07SignOff\x12\x0c\n\x04path\x18\x01 \x01(\t\x12.\n\x0bpermissions\x18\x02 \x03(\x0e\x32\x19.twinledger.v1.Permission\x12\x10\n\x08required\x18\x03 \x01(\r\x12\x0f\n\x07parties\x18\x04 \x03(\t\x12\x1a\n\rexpires_at_us\x18\x05 \x01(\x03H\x00\x88\x01\x01\x42\x10\n\x0e_expires_at_us*\xce\x01\n\nPermission\x12\x1a\n\x16PERMISSION_UNSPECIFIED\x10\x00\x12\x13\n\x0fPERMISSION_READ\x10\x01\x12\x14\n\x10PERMISSION_WRITE\x10\x02\x12\x15\n\x11PERMISSION_RELATE\x10\x03\x12\x17\n\x13PERMISSION_TRANSFER\x10\x04\x12\x19\n\x15PERMISSION_ADMINISTER\x10\x05\x12\x16\n\x12PERMISSION_COMMAND\x10\x06\x12\x16\n\x12PERMISSION_CORRECT\x10\x07*E\n\x06\x45\x66\x66\x65\x63t\x12\x16\n\x12\x45\x46\x46\x45\x43T_UNSPECIFIED\x10\x00\x12\x10\n\x0c\x45\x46\x46\x45\x43T_GRANT\x10\x01\x12\x11\n\rEFFECT_REVOKE\x10\x02\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -32,9 +32,9 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'twinledger.v1.access_pb2', 
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_PERMISSION']._serialized_start=380
-  _globals['_PERMISSION']._serialized_end=562
-  _globals['_EFFECT']._serialized_start=564
-  _globals['_EFFECT']._serialized_end=633
+  _globals['_PERMISSION']._serialized_end=586
+  _globals['_EFFECT']._serialized_start=588
+  _globals['_EFFECT']._serialized_end=657
   _globals['_ACCESSRULE']._serialized_start=46
   _globals['_ACCESSRULE']._serialized_end=222
   _globals['_SIGNOFF']._serialized_start=225

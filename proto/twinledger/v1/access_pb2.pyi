@@ -39,6 +39,8 @@ class _PermissionEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._Enu
     """Change the twin's rules and sign-offs at and below a path."""
     PERMISSION_COMMAND: _Permission.ValueType  # 6
     """Send commands to the twin's devices."""
+    PERMISSION_CORRECT: _Permission.ValueType  # 7
+    """Protocol 2. Replace and withdraw samples."""
 
 class Permission(_Permission, metaclass=_PermissionEnumTypeWrapper):
     """An action on a twin, or on a part of it, that a rule can allow."""
@@ -57,6 +59,8 @@ PERMISSION_ADMINISTER: Permission.ValueType  # 5
 """Change the twin's rules and sign-offs at and below a path."""
 PERMISSION_COMMAND: Permission.ValueType  # 6
 """Send commands to the twin's devices."""
+PERMISSION_CORRECT: Permission.ValueType  # 7
+"""Protocol 2. Replace and withdraw samples."""
 global___Permission = Permission
 
 class _Effect:
@@ -101,7 +105,7 @@ class AccessRule(google.protobuf.message.Message):
     """
     subject: builtins.str
     """Whom it applies to: everyone, everyone:ROLE, member:NAME, member:NAME:ROLE, or
-    identity:MEMBER/NAME, where ROLE is admin, operator, device or auditor.
+    identity:MEMBER/NAME, where ROLE is admin, delegate, operator, device or auditor.
     """
     effect: global___Effect.ValueType
     """Whether the permissions are granted or revoked."""

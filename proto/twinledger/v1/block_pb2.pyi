@@ -216,9 +216,9 @@ class ReceiptEvent(google.protobuf.message.Message):
     version: builtins.int
     """The twin's version after it; 0 for an identity."""
     effect: builtins.bytes
-    """The id of the effect, 32 bytes, if a rule generated the operation; else empty."""
+    """The id of the effect, 32 bytes, if a rule or an approval generated the operation; else empty."""
     code: builtins.str
-    """For RULE_FAILED, the code of the error; unproven."""
+    """For RULE_FAILED and APPROVAL_DEFERRED, the code of the error; unproven."""
     detail: builtins.str
     """The particulars of that error; unproven. Sent only to those who may read everything."""
     def __init__(

@@ -21,6 +21,7 @@ class Propose(google.protobuf.message.Message):
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
     GROUND_FIELD_NUMBER: builtins.int
+    REASON_FIELD_NUMBER: builtins.int
     ADMIT_MEMBER_FIELD_NUMBER: builtins.int
     REMOVE_MEMBER_FIELD_NUMBER: builtins.int
     CHANGE_RULES_FIELD_NUMBER: builtins.int
@@ -30,6 +31,8 @@ class Propose(google.protobuf.message.Message):
     """The hash of the state that the plan assumes, 32 bytes: docs/formats, "Proposals". The proposal
     is refused if the ledger's current ground differs.
     """
+    reason: builtins.str
+    """Protocol 2. Why, for the voters: at most 1,000 bytes."""
     @property
     def admit_member(self) -> global___AdmitMember:
         """Admits a member."""
@@ -54,6 +57,7 @@ class Propose(google.protobuf.message.Message):
         self,
         *,
         ground: builtins.bytes = ...,
+        reason: builtins.str = ...,
         admit_member: global___AdmitMember | None = ...,
         remove_member: global___RemoveMember | None = ...,
         change_rules: global___ChangeRules | None = ...,
@@ -61,7 +65,7 @@ class Propose(google.protobuf.message.Message):
         grant_namespaces: global___GrantNamespaces | None = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["admit_member", b"admit_member", "change", b"change", "change_protocol", b"change_protocol", "change_rules", b"change_rules", "grant_namespaces", b"grant_namespaces", "remove_member", b"remove_member"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["admit_member", b"admit_member", "change", b"change", "change_protocol", b"change_protocol", "change_rules", b"change_rules", "grant_namespaces", b"grant_namespaces", "ground", b"ground", "remove_member", b"remove_member"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["admit_member", b"admit_member", "change", b"change", "change_protocol", b"change_protocol", "change_rules", b"change_rules", "grant_namespaces", b"grant_namespaces", "ground", b"ground", "reason", b"reason", "remove_member", b"remove_member"]) -> None: ...
     def WhichOneof(self, oneof_group: typing.Literal["change", b"change"]) -> typing.Literal["admit_member", "remove_member", "change_rules", "change_protocol", "grant_namespaces"] | None: ...
 
 global___Propose = Propose

@@ -66,6 +66,8 @@ class _RoleEnumTypeWrapper(google.protobuf.internal.enum_type_wrapper._EnumTypeW
     """A device or gateway: updates the member's twins."""
     ROLE_AUDITOR: _Role.ValueType  # 4
     """Reads, never writes."""
+    ROLE_DELEGATE: _Role.ValueType  # 5
+    """Protocol 2. An operator who also votes and accepts rules, but manages no keys and no nodes."""
 
 class Role(_Role, metaclass=_RoleEnumTypeWrapper):
     """An identity's role, which decides what it may do."""
@@ -80,6 +82,8 @@ ROLE_DEVICE: Role.ValueType  # 3
 """A device or gateway: updates the member's twins."""
 ROLE_AUDITOR: Role.ValueType  # 4
 """Reads, never writes."""
+ROLE_DELEGATE: Role.ValueType  # 5
+"""Protocol 2. An operator who also votes and accepts rules, but manages no keys and no nodes."""
 global___Role = Role
 
 @typing.final
@@ -119,6 +123,13 @@ class Operation(google.protobuf.message.Message):
     ADD_RULE_FIELD_NUMBER: builtins.int
     ACCEPT_RULE_FIELD_NUMBER: builtins.int
     DISABLE_RULE_FIELD_NUMBER: builtins.int
+    RECOUNT_SAMPLES_FIELD_NUMBER: builtins.int
+    CORRECT_SAMPLES_FIELD_NUMBER: builtins.int
+    PUT_FLEET_RULE_FIELD_NUMBER: builtins.int
+    DELETE_FLEET_RULE_FIELD_NUMBER: builtins.int
+    ASK_APPROVAL_FIELD_NUMBER: builtins.int
+    APPROVE_FIELD_NUMBER: builtins.int
+    DECLINE_FIELD_NUMBER: builtins.int
     @property
     def create_twin(self) -> global___CreateTwin:
         """Creates a twin."""
@@ -243,6 +254,34 @@ class Operation(google.protobuf.message.Message):
     def disable_rule(self) -> twinledger.v1.rule_pb2.DisableRule:
         """Frees them from it."""
 
+    @property
+    def recount_samples(self) -> twinledger.v1.telemetry_pb2.RecountSamples:
+        """Protocol 2. Presents the samples of an hour, which a correction needs."""
+
+    @property
+    def correct_samples(self) -> twinledger.v1.telemetry_pb2.CorrectSamples:
+        """Protocol 2. Replaces or withdraws samples."""
+
+    @property
+    def put_fleet_rule(self) -> global___PutFleetRule:
+        """Protocol 2. Adds an access rule for all twins of a model that the author's member owns."""
+
+    @property
+    def delete_fleet_rule(self) -> global___DeleteFleetRule:
+        """Protocol 2. Removes such a rule."""
+
+    @property
+    def ask_approval(self) -> global___AskApproval:
+        """Protocol 2. Puts operations up for approval."""
+
+    @property
+    def approve(self) -> global___Approve:
+        """Protocol 2. Approves them."""
+
+    @property
+    def decline(self) -> global___Decline:
+        """Protocol 2. Declines them, or withdraws the approval."""
+
     def __init__(
         self,
         *,
@@ -277,10 +316,17 @@ class Operation(google.protobuf.message.Message):
         add_rule: twinledger.v1.rule_pb2.AddRule | None = ...,
         accept_rule: twinledger.v1.rule_pb2.AcceptRule | None = ...,
         disable_rule: twinledger.v1.rule_pb2.DisableRule | None = ...,
+        recount_samples: twinledger.v1.telemetry_pb2.RecountSamples | None = ...,
+        correct_samples: twinledger.v1.telemetry_pb2.CorrectSamples | None = ...,
+        put_fleet_rule: global___PutFleetRule | None = ...,
+        delete_fleet_rule: global___DeleteFleetRule | None = ...,
+        ask_approval: global___AskApproval | None = ...,
+        approve: global___Approve | None = ...,
+        decline: global___Decline | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "erase_content", b"erase_content", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_content", b"put_content", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "share_content", b"share_content", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "create_twin", b"create_twin", "delete_access_rule", b"delete_access_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "erase_content", b"erase_content", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_content", b"put_content", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "share_content", b"share_content", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "register_model", "migrate_twin", "record", "send_command", "answer_command", "raise_event", "put_content", "share_content", "erase_content", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin", "add_rule", "accept_rule", "disable_rule"] | None: ...
+    def HasField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "approve", b"approve", "ask_approval", b"ask_approval", "correct_samples", b"correct_samples", "create_twin", b"create_twin", "decline", b"decline", "delete_access_rule", b"delete_access_rule", "delete_fleet_rule", b"delete_fleet_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "erase_content", b"erase_content", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_content", b"put_content", "put_fleet_rule", b"put_fleet_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "recount_samples", b"recount_samples", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "share_content", b"share_content", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "approve", b"approve", "ask_approval", b"ask_approval", "correct_samples", b"correct_samples", "create_twin", b"create_twin", "decline", b"decline", "delete_access_rule", b"delete_access_rule", "delete_fleet_rule", b"delete_fleet_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "erase_content", b"erase_content", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_content", b"put_content", "put_fleet_rule", b"put_fleet_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "recount_samples", b"recount_samples", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "share_content", b"share_content", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "register_model", "migrate_twin", "record", "send_command", "answer_command", "raise_event", "put_content", "share_content", "erase_content", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin", "add_rule", "accept_rule", "disable_rule", "recount_samples", "correct_samples", "put_fleet_rule", "delete_fleet_rule", "ask_approval", "approve", "decline"] | None: ...
 
 global___Operation = Operation
 
@@ -330,12 +376,17 @@ class UpdateTwin(google.protobuf.message.Message):
     EXPECTED_VERSION_FIELD_NUMBER: builtins.int
     OBSERVED_AT_US_FIELD_NUMBER: builtins.int
     CHANGES_FIELD_NUMBER: builtins.int
+    UNLESS_LATE_FIELD_NUMBER: builtins.int
     twin_id: builtins.str
     """The twin to change."""
     expected_version: builtins.int
     """Compare-and-set: fails with VERSION_MISMATCH unless the twin has this version now."""
     observed_at_us: builtins.int
     """When the device observed the new values; microseconds since 1970. Absent: not stated."""
+    unless_late: builtins.bool
+    """Protocol 2. Fails with VALUE_IS_LATE if a value that it replaces was observed after
+    observed_at_us, which must be stated.
+    """
     @property
     def changes(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___PropertyChange]:
         """The changes, at least one."""
@@ -347,9 +398,10 @@ class UpdateTwin(google.protobuf.message.Message):
         expected_version: builtins.int | None = ...,
         observed_at_us: builtins.int | None = ...,
         changes: collections.abc.Iterable[global___PropertyChange] | None = ...,
+        unless_late: builtins.bool = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "changes", b"changes", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "twin_id", b"twin_id"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "changes", b"changes", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "twin_id", b"twin_id", "unless_late", b"unless_late"]) -> None: ...
     @typing.overload
     def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
     @typing.overload
@@ -410,6 +462,7 @@ class Relate(google.protobuf.message.Message):
     TARGET_ID_FIELD_NUMBER: builtins.int
     EXPECTED_VERSION_FIELD_NUMBER: builtins.int
     OBSERVED_AT_US_FIELD_NUMBER: builtins.int
+    PROPERTIES_FIELD_NUMBER: builtins.int
     source_id: builtins.str
     """The twin the relationship starts from; the author must be allowed to change it."""
     name: builtins.str
@@ -422,6 +475,10 @@ class Relate(google.protobuf.message.Message):
     """Compare-and-set on the source twin, as in UpdateTwin."""
     observed_at_us: builtins.int
     """When it was observed; microseconds since 1970. Absent: not stated."""
+    @property
+    def properties(self) -> twinledger.v1.value_pb2.Value:
+        """Protocol 2. Its properties: a map that is not empty, of at most 2,048 canonical bytes."""
+
     def __init__(
         self,
         *,
@@ -430,9 +487,10 @@ class Relate(google.protobuf.message.Message):
         target_id: builtins.str = ...,
         expected_version: builtins.int | None = ...,
         observed_at_us: builtins.int | None = ...,
+        properties: twinledger.v1.value_pb2.Value | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "name", b"name", "observed_at_us", b"observed_at_us", "source_id", b"source_id", "target_id", b"target_id"]) -> None: ...
+    def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "properties", b"properties"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "name", b"name", "observed_at_us", b"observed_at_us", "properties", b"properties", "source_id", b"source_id", "target_id", b"target_id"]) -> None: ...
     @typing.overload
     def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
     @typing.overload
@@ -1004,3 +1062,153 @@ class AnswerCommand(google.protobuf.message.Message):
     def WhichOneof(self, oneof_group: typing.Literal["answer", b"answer"]) -> typing.Literal["result", "error"] | None: ...
 
 global___AnswerCommand = AnswerCommand
+
+@typing.final
+class PutFleetRule(google.protobuf.message.Message):
+    """Adds an access rule for all present and future twins of a model that the first author's member
+    owns, replacing any with the same model, path, subject and effect. Needs an admin of that member.
+    """
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    MODEL_FIELD_NUMBER: builtins.int
+    RULE_FIELD_NUMBER: builtins.int
+    model: builtins.str
+    """A registered model, which stands for all its versions and subtypes; or a free label."""
+    @property
+    def rule(self) -> twinledger.v1.access_pb2.AccessRule:
+        """The rule."""
+
+    def __init__(
+        self,
+        *,
+        model: builtins.str = ...,
+        rule: twinledger.v1.access_pb2.AccessRule | None = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["rule", b"rule"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["model", b"model", "rule", b"rule"]) -> None: ...
+
+global___PutFleetRule = PutFleetRule
+
+@typing.final
+class DeleteFleetRule(google.protobuf.message.Message):
+    """Removes a rule of PutFleetRule. Needs an admin of the first author's member."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    MODEL_FIELD_NUMBER: builtins.int
+    PATH_FIELD_NUMBER: builtins.int
+    SUBJECT_FIELD_NUMBER: builtins.int
+    EFFECT_FIELD_NUMBER: builtins.int
+    model: builtins.str
+    """The rule's model, with any version or none."""
+    path: builtins.str
+    """The rule's path."""
+    subject: builtins.str
+    """The rule's subject."""
+    effect: twinledger.v1.access_pb2.Effect.ValueType
+    """The rule's effect."""
+    def __init__(
+        self,
+        *,
+        model: builtins.str = ...,
+        path: builtins.str = ...,
+        subject: builtins.str = ...,
+        effect: twinledger.v1.access_pb2.Effect.ValueType = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["effect", b"effect", "model", b"model", "path", b"path", "subject", b"subject"]) -> None: ...
+
+global___DeleteFleetRule = DeleteFleetRule
+
+@typing.final
+class AskApproval(google.protobuf.message.Message):
+    """Puts operations up for approval. The first author is the asker; further authors count for nothing.
+    The operations are executed when enough parties have approved, and the asker and the approvers
+    would have the rights by signing together.
+    """
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    REASON_FIELD_NUMBER: builtins.int
+    LIFETIME_US_FIELD_NUMBER: builtins.int
+    PARTIES_FIELD_NUMBER: builtins.int
+    REQUIRED_FIELD_NUMBER: builtins.int
+    OPERATIONS_FIELD_NUMBER: builtins.int
+    reason: builtins.str
+    """Why, for the approvers: 1 to 1,000 bytes."""
+    lifetime_us: builtins.int
+    """How long after its block's time it can be approved; at most 30 days."""
+    required: builtins.int
+    """How many of them must approve at least: from 1 to their number."""
+    @property
+    def parties(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        """Who is asked: subjects that name a member or an identity, each once, fewer than max_authors."""
+
+    @property
+    def operations(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Operation]:
+        """The operations, at most 32,768 bytes together. None is about an approval, puts content or
+        recounts samples.
+        """
+
+    def __init__(
+        self,
+        *,
+        reason: builtins.str = ...,
+        lifetime_us: builtins.int = ...,
+        parties: collections.abc.Iterable[builtins.str] | None = ...,
+        required: builtins.int = ...,
+        operations: collections.abc.Iterable[global___Operation] | None = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["lifetime_us", b"lifetime_us", "operations", b"operations", "parties", b"parties", "reason", b"reason", "required", b"required"]) -> None: ...
+
+global___AskApproval = AskApproval
+
+@typing.final
+class Approve(google.protobuf.message.Message):
+    """Approves for one party of an approval, as the first author."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    APPROVAL_FIELD_NUMBER: builtins.int
+    HASH_FIELD_NUMBER: builtins.int
+    approval: builtins.int
+    """The approval's number."""
+    hash: builtins.bytes
+    """The hash of what is approved, 32 bytes: docs/formats, "Approvals"."""
+    def __init__(
+        self,
+        *,
+        approval: builtins.int = ...,
+        hash: builtins.bytes = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["approval", b"approval", "hash", b"hash"]) -> None: ...
+
+global___Approve = Approve
+
+@typing.final
+class Decline(google.protobuf.message.Message):
+    """Declines for one party of an approval, as the first author. The asker withdraws it instead, and so
+    does an admin of the asker's member who is no party.
+    """
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    APPROVAL_FIELD_NUMBER: builtins.int
+    HASH_FIELD_NUMBER: builtins.int
+    REASON_FIELD_NUMBER: builtins.int
+    approval: builtins.int
+    """The approval's number."""
+    hash: builtins.bytes
+    """The hash of what is declined, 32 bytes."""
+    reason: builtins.str
+    """Why: at most 1,000 bytes."""
+    def __init__(
+        self,
+        *,
+        approval: builtins.int = ...,
+        hash: builtins.bytes = ...,
+        reason: builtins.str = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["approval", b"approval", "hash", b"hash", "reason", b"reason"]) -> None: ...
+
+global___Decline = Decline

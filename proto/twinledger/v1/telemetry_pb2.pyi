@@ -95,3 +95,132 @@ class Batch(google.protobuf.message.Message):
     def ClearField(self, field_name: typing.Literal["doubles", b"doubles", "ints", b"ints", "series", b"series", "times_us", b"times_us", "values", b"values"]) -> None: ...
 
 global___Batch = Batch
+
+@typing.final
+class RecountSamples(google.protobuf.message.Message):
+    """Presents the samples of one hour of a series, or a part of them, so that the ledger can compute
+    the totals after a correction. It changes no figure and no version. The first author must be
+    allowed to read the series, and must not be an auditor.
+    """
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TWIN_ID_FIELD_NUMBER: builtins.int
+    SERIES_FIELD_NUMBER: builtins.int
+    HOUR_US_FIELD_NUMBER: builtins.int
+    PRESENTED_FIELD_NUMBER: builtins.int
+    BATCHES_FIELD_NUMBER: builtins.int
+    CHANGES_FIELD_NUMBER: builtins.int
+    twin_id: builtins.str
+    """The twin."""
+    series: builtins.str
+    """The series."""
+    hour_us: builtins.int
+    """The beginning of the hour; microseconds since 1970."""
+    presented: builtins.int
+    """How many samples the first author's earlier parts presented. 0: it begins anew."""
+    @property
+    def batches(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Batch]:
+        """The next samples as they are now, in the order of recording. Their `series` is empty."""
+
+    @property
+    def changes(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___SampleChange]:
+        """The changes of the correction, the same in every part. None for a neighbouring hour."""
+
+    def __init__(
+        self,
+        *,
+        twin_id: builtins.str = ...,
+        series: builtins.str = ...,
+        hour_us: builtins.int = ...,
+        presented: builtins.int = ...,
+        batches: collections.abc.Iterable[global___Batch] | None = ...,
+        changes: collections.abc.Iterable[global___SampleChange] | None = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["batches", b"batches", "changes", b"changes", "hour_us", b"hour_us", "presented", b"presented", "series", b"series", "twin_id", b"twin_id"]) -> None: ...
+
+global___RecountSamples = RecountSamples
+
+@typing.final
+class CorrectSamples(google.protobuf.message.Message):
+    """Replaces or withdraws samples of one hour of a series, which one of the authors has recounted with
+    these changes. If it empties the series' first or last hour, the hour that takes its place must be
+    recounted too. Needs correct at telemetry/SERIES. Raises the twin's version by 1.
+    """
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TWIN_ID_FIELD_NUMBER: builtins.int
+    EXPECTED_VERSION_FIELD_NUMBER: builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
+    SERIES_FIELD_NUMBER: builtins.int
+    REASON_FIELD_NUMBER: builtins.int
+    CHANGES_FIELD_NUMBER: builtins.int
+    twin_id: builtins.str
+    """The twin."""
+    expected_version: builtins.int
+    """Compare-and-set, as in UpdateTwin."""
+    observed_at_us: builtins.int
+    """When it was decided; microseconds since 1970. Absent: not stated."""
+    series: builtins.str
+    """The series."""
+    reason: builtins.str
+    """Why: 1 to 1,000 bytes."""
+    @property
+    def changes(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___SampleChange]:
+        """The changes: at least one, all within one hour of UTC."""
+
+    def __init__(
+        self,
+        *,
+        twin_id: builtins.str = ...,
+        expected_version: builtins.int | None = ...,
+        observed_at_us: builtins.int | None = ...,
+        series: builtins.str = ...,
+        reason: builtins.str = ...,
+        changes: collections.abc.Iterable[global___SampleChange] | None = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "changes", b"changes", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us", "reason", b"reason", "series", b"series", "twin_id", b"twin_id"]) -> None: ...
+    @typing.overload
+    def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
+    @typing.overload
+    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+
+global___CorrectSamples = CorrectSamples
+
+@typing.final
+class SampleChange(google.protobuf.message.Message):
+    """The change of one sample: the first with this time and value that no earlier change has taken."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TIME_US_FIELD_NUMBER: builtins.int
+    OLD_VALUE_FIELD_NUMBER: builtins.int
+    NEW_VALUE_FIELD_NUMBER: builtins.int
+    WITHDRAW_FIELD_NUMBER: builtins.int
+    time_us: builtins.int
+    """The sample's time; microseconds since 1970."""
+    withdraw: builtins.bool
+    """It no longer counts. The flag must be true."""
+    @property
+    def old_value(self) -> twinledger.v1.value_pb2.Value:
+        """Its value until now."""
+
+    @property
+    def new_value(self) -> twinledger.v1.value_pb2.Value:
+        """It gets this other value."""
+
+    def __init__(
+        self,
+        *,
+        time_us: builtins.int = ...,
+        old_value: twinledger.v1.value_pb2.Value | None = ...,
+        new_value: twinledger.v1.value_pb2.Value | None = ...,
+        withdraw: builtins.bool = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["change", b"change", "new_value", b"new_value", "old_value", b"old_value", "withdraw", b"withdraw"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["change", b"change", "new_value", b"new_value", "old_value", b"old_value", "time_us", b"time_us", "withdraw", b"withdraw"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["change", b"change"]) -> typing.Literal["new_value", "withdraw"] | None: ...
+
+global___SampleChange = SampleChange

@@ -188,6 +188,7 @@ class Relationship(google.protobuf.message.Message):
     NAME_FIELD_NUMBER: builtins.int
     TARGET_ID_FIELD_NUMBER: builtins.int
     ORIGIN_FIELD_NUMBER: builtins.int
+    PROPERTIES_FIELD_NUMBER: builtins.int
     name: builtins.str
     """Its name."""
     target_id: builtins.str
@@ -196,15 +197,20 @@ class Relationship(google.protobuf.message.Message):
     def origin(self) -> global___Origin:
         """Where it came from."""
 
+    @property
+    def properties(self) -> twinledger.v1.value_pb2.Value:
+        """Its properties, as a map. Absent: none."""
+
     def __init__(
         self,
         *,
         name: builtins.str = ...,
         target_id: builtins.str = ...,
         origin: global___Origin | None = ...,
+        properties: twinledger.v1.value_pb2.Value | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["origin", b"origin"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["name", b"name", "origin", b"origin", "target_id", b"target_id"]) -> None: ...
+    def HasField(self, field_name: typing.Literal["origin", b"origin", "properties", b"properties"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["name", b"name", "origin", b"origin", "properties", b"properties", "target_id", b"target_id"]) -> None: ...
 
 global___Relationship = Relationship
 
@@ -487,6 +493,7 @@ class TwinUpdate(google.protobuf.message.Message):
     OPERATION_INDEX_FIELD_NUMBER: builtins.int
     ORIGIN_FIELD_NUMBER: builtins.int
     EFFECT_ID_FIELD_NUMBER: builtins.int
+    APPROVAL_FIELD_NUMBER: builtins.int
     WITHHELD_FIELD_NUMBER: builtins.int
     twin_id: builtins.str
     """The twin."""
@@ -497,6 +504,10 @@ class TwinUpdate(google.protobuf.message.Message):
     effect_id: builtins.bytes
     """The id of the effect if a rule made the update; the origin then has the rule's version as its
     only author, and the id of the causing transaction. Empty otherwise, and when withheld.
+    """
+    approval: builtins.int
+    """The number of the approval that made the update, or 0. The update then has an effect id too, and
+    its origin has the asker and the approvers as authors, and the last approver's transaction.
     """
     withheld: builtins.bool
     """True when the caller may not read all of the operation, so it differs from the signed one."""
@@ -517,10 +528,11 @@ class TwinUpdate(google.protobuf.message.Message):
         operation_index: builtins.int = ...,
         origin: global___Origin | None = ...,
         effect_id: builtins.bytes = ...,
+        approval: builtins.int = ...,
         withheld: builtins.bool = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["operation", b"operation", "origin", b"origin"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["effect_id", b"effect_id", "operation", b"operation", "operation_index", b"operation_index", "origin", b"origin", "twin_id", b"twin_id", "version", b"version", "withheld", b"withheld"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["approval", b"approval", "effect_id", b"effect_id", "operation", b"operation", "operation_index", b"operation_index", "origin", b"origin", "twin_id", b"twin_id", "version", b"version", "withheld", b"withheld"]) -> None: ...
 
 global___TwinUpdate = TwinUpdate
 
@@ -797,6 +809,8 @@ class Totals(google.protobuf.message.Message):
     FIRST_VERSION_FIELD_NUMBER: builtins.int
     LAST_VERSION_FIELD_NUMBER: builtins.int
     DIGEST_FIELD_NUMBER: builtins.int
+    CORRECTIONS_FIELD_NUMBER: builtins.int
+    REVISIONS_FIELD_NUMBER: builtins.int
     from_us: builtins.int
     """The beginning; microseconds since 1970."""
     to_us: builtins.int
@@ -813,6 +827,10 @@ class Totals(google.protobuf.message.Message):
     """The last such version."""
     digest: builtins.bytes
     """The hash chain over the samples of a single hour (docs/formats, "Totals"); else empty."""
+    corrections: builtins.int
+    """How many samples were replaced or withdrawn. All figures above are those after that."""
+    revisions: builtins.int
+    """The number of operations that did so."""
     @property
     def min(self) -> twinledger.v1.value_pb2.Value:
         """The least number; null if there is none."""
@@ -834,9 +852,11 @@ class Totals(google.protobuf.message.Message):
         first_version: builtins.int = ...,
         last_version: builtins.int = ...,
         digest: builtins.bytes = ...,
+        corrections: builtins.int = ...,
+        revisions: builtins.int = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["max", b"max", "min", b"min"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["count", b"count", "digest", b"digest", "first_version", b"first_version", "from_us", b"from_us", "last_version", b"last_version", "max", b"max", "min", b"min", "numbers", b"numbers", "sum", b"sum", "to_us", b"to_us"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["corrections", b"corrections", "count", b"count", "digest", b"digest", "first_version", b"first_version", "from_us", b"from_us", "last_version", b"last_version", "max", b"max", "min", b"min", "numbers", b"numbers", "revisions", b"revisions", "sum", b"sum", "to_us", b"to_us"]) -> None: ...
 
 global___Totals = Totals
 

@@ -34,8 +34,8 @@ from twinledger.mirror.reading.filtering.filters import parse_search
 from twinledger.mirror.reading.series import plots
 from twinledger.mirror.reading.view import View
 from twinledger.twins.records import TwinRecord
+from twinledger.twins.series.totals import PeriodRecord, TotalsKey, periods_at
 from twinledger.twins.state_keys import twin_key
-from twinledger.twins.totals import PeriodRecord, TotalsKey, periods_at
 
 from .parts import Figure, Setting
 

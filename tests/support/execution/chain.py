@@ -24,7 +24,7 @@ from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.limits import DEFAULT_LIMITS, Limits
 from twinledger.ledger.names import IdentityName, MemberName
-from twinledger.ledger.receipt import Event, Firing, Receipt, firings
+from twinledger.ledger.receipt import Event, EventKind, Firing, Receipt, firings
 from twinledger.ledger.roles import Role
 from twinledger.ledger.state import SortedState
 from twinledger.ledger.transaction import Signer, TransactionId, sign
@@ -161,9 +161,13 @@ def judged(execution: Execution) -> list[Judged]:
         if receipt.committed:
             own = [each for each in execution.refusals if each.index == index]
             fired = tuple(firings(receipt.events, own))
-            assert [each.failed_operation for each in own] == [
-                f.position for f in fired if f.failed
+            deferred = [
+                position
+                for position, event in enumerate(receipt.events)
+                if event.kind is EventKind.APPROVAL_DEFERRED
             ]
+            failed = [f.position for f in fired if f.failed]
+            assert [each.failed_operation for each in own] == deferred + failed
             results.append(Judged(receipt, str(receipt.outcome), None, fired))
             continue
         no_room = index >= len(execution.receipts) - len(execution.left_over)

@@ -12,6 +12,7 @@ from twinledger.client import Ledger, connect
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry
+from twinledger.devnet.preview import enable_preview, mark_preview
 
 
 @contextmanager
@@ -25,10 +26,16 @@ def new_devnet(folder: Path, nodes: int, **options: Any) -> Iterator[Devnet]:
 
 
 @contextmanager
-def running_devnet(folder: Path, nodes: int = 1, **options: Any) -> Iterator[Devnet]:
-    """Creates a devnet and starts all its nodes."""
+def running_devnet(
+    folder: Path, nodes: int = 1, *, preview: bool = False, **options: Any
+) -> Iterator[Devnet]:
+    """Creates a devnet and starts all its nodes; with `preview`, under the newest protocol."""
     with new_devnet(folder, nodes, **options) as devnet:
+        if preview:
+            mark_preview(folder)
         asyncio.run(devnet.up())
+        if preview:
+            asyncio.run(enable_preview(devnet.layout))
         yield devnet
 
 

@@ -18,6 +18,7 @@ from tests.support.nodes.calling import calling_as
 from twinledger.client import Identity
 from twinledger.consensus import NodeId
 from twinledger.consortium.files.genesis import Genesis, build
+from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.consortium.members import Admin, Member
 from twinledger.credentials.channels import Credential
 from twinledger.credentials.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
@@ -136,7 +137,9 @@ class SingleNode:
 
     async def _open(self) -> None:
         self._data = DataFolder.open(self.folder / "data", min_free_bytes=1 << 20, free=self._free)
-        self.node = await RunningNode.start(self._data, load(self.folder / "node.toml"))
+        self.node = await RunningNode.start(
+            self._data, load(self.folder / "node.toml"), protocol_versions=KNOWN_VERSIONS
+        )
 
     async def _run(self) -> None:
         while True:

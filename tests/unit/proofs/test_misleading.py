@@ -17,8 +17,8 @@ from twinledger.proofs.building.histories import transaction_claim
 from twinledger.proofs.building.reads import block_claim, block_transactions_claim, state_claim
 from twinledger.proofs.claims import Claim
 from twinledger.proofs.verify import verify
+from twinledger.twins.series.totals import TOTALS
 from twinledger.twins.state_kinds import TABLE, StateLeafKind
-from twinledger.twins.totals import TOTALS
 
 CHAIN_ID = world().genesis.chain_id
 LONG = "a" * 60

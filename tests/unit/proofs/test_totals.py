@@ -17,7 +17,7 @@ from twinledger.proofs.building.reads import parts_claim, state_claim
 from twinledger.proofs.checking.totals import check_samples
 from twinledger.proofs.claims import Claim, StateClaim
 from twinledger.proofs.verify import verify
-from twinledger.twins.range_totals import Totals, combined, covering_keys
+from twinledger.twins.series.range_totals import Totals, combined, covering_keys
 
 HOURS = 24 * 100
 SAMPLES = [(random.Random(n).randrange(HOURS * HOUR_US), n - 30) for n in range(100)]

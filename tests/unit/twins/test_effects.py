@@ -21,7 +21,7 @@ from twinledger.ledger.receipt import (
     receipts_match,
 )
 from twinledger.ledger.trees.merkle import tree_hash
-from twinledger.twins.effects import RuleEffect, applied_operations
+from twinledger.twins.effects import EffectRecord, applied_operations
 from twinledger.v1.operation_pb2 import Operation
 
 CAUSE, RULE = b"c" * 32, "acme/service@2"
@@ -31,7 +31,9 @@ OPERATIONS = [
     op.update_twin("pump", set={"deep": DEEP}),
     op.raise_event("pump", "cold", {"a": None}),
 ]
-EFFECTS = [RuleEffect.of(CAUSE, 3 + n, RULE, b"salt", each) for n, each in enumerate(OPERATIONS)]
+EFFECTS = [
+    EffectRecord.of_rule(CAUSE, 3 + n, RULE, b"salt", each) for n, each in enumerate(OPERATIONS)
+]
 EVENTS = (
     Event(EventKind.TWIN_UPDATED, "pump", 2),
     firing_event("acme/other@1", "pump", failed=True),
@@ -54,8 +56,8 @@ ROOT = tree_hash([RECEIPT.leaf()])
     ],
 )
 def test_an_effect_gives_back_its_operation(operation: Operation):
-    effect = RuleEffect.of(CAUSE, 2, RULE, b"salt", operation)
-    assert RuleEffect.decode(effect.raw) == effect
+    effect = EffectRecord.of_rule(CAUSE, 2, RULE, b"salt", operation)
+    assert EffectRecord.decode(effect.raw) == effect
     assert effect.operation().SerializeToString() == operation.SerializeToString()
 
 
@@ -73,7 +75,7 @@ def test_an_effect_gives_back_its_operation(operation: Operation):
 )
 def test_a_malformed_effect_is_refused(rule: str, content: CanonicalValue):
     with refused(Code.MALFORMED):
-        RuleEffect.decode(encode([CAUSE, 2, rule, b"salt", content])).operation()
+        EffectRecord.decode(encode([CAUSE, 2, rule, b"salt", content])).operation()
 
 
 def test_a_receipt_without_effects_is_its_own_leaf_even_if_a_twin_is_named_like_a_firing():

@@ -7,7 +7,13 @@ from twinledger.client.operations import set_property
 from twinledger.client.sending.disclosure import PlainValues
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DEFAULT_LIMITS
-from twinledger.twins.exposure import CARRIERS, PutPaths, kept_out, kept_out_operation, plain_values
+from twinledger.twins.operations.exposure import (
+    CARRIERS,
+    PutPaths,
+    kept_out,
+    kept_out_operation,
+    plain_values,
+)
 from twinledger.twins.operations.registry import KINDS, read_operation
 from twinledger.v1.operation_pb2 import MigrateTwin, Operation, PropertyChange
 

@@ -27,7 +27,7 @@ from twinledger.consortium.governance.changes import (
 )
 from twinledger.consortium.governance.plan import Plan, Quorums, change_value
 from twinledger.consortium.governance.proposals import Proposal
-from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
+from twinledger.consortium.governance.protocol import RELEASED_VERSIONS
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.namespaces import holder_of
 from twinledger.consortium.rules import default_quorum
@@ -206,7 +206,7 @@ def proposal_json(proposal: Proposal) -> Any:
 def plan_warnings(change: Change) -> list[str]:
     """Returns the risks of a change that have nothing to do with quorums."""
     match change:
-        case ChangeProtocol(version, height) if version not in KNOWN_VERSIONS:
+        case ChangeProtocol(version, height) if version not in RELEASED_VERSIONS:
             stops = f"every node that runs it stops before height {height}"
             return [f"This program does not know version {version}: {stops}. Upgrade first."]
         case _:

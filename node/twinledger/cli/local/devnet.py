@@ -26,6 +26,7 @@ from twinledger.devnet.creation import NODES_MAX, create
 from twinledger.devnet.following import newest_state
 from twinledger.devnet.layout import FILE_NAME, Layout
 from twinledger.devnet.mirror import VARIABLE as MIRROR_VARIABLE
+from twinledger.devnet.preview import enable_preview, mark_preview
 from twinledger.devnet.status import NodeView, to_json
 from twinledger.devnet.updating import refresh_profile, update_folder
 from twinledger.ledger.catalogue.steps import Step
@@ -90,7 +91,14 @@ def devnet() -> None:
     envvar=MIRROR_VARIABLE,
     help=f"Start a mirror, which serves the web explorer. [environment: {MIRROR_VARIABLE}]",
 )
-def up(nodes: int | None, folder: Path, detach: bool, insecure: bool, mirror: bool) -> None:
+@click.option(
+    "--preview",
+    is_flag=True,
+    help="Use protocol 2, a preview that may change: a later release may not open this devnet.",
+)
+def up(
+    nodes: int | None, folder: Path, detach: bool, insecure: bool, mirror: bool, preview: bool
+) -> None:
     """Creates a trial ledger, or starts it again, and waits until it is ready.
 
     It prints the address at which a browser shows the ledger. Without --detach it shows a live
@@ -99,6 +107,8 @@ def up(nodes: int | None, folder: Path, detach: bool, insecure: bool, mirror: bo
     """
     fresh = not (folder / FILE_NAME).exists()
     net = _open_or_create(folder, nodes, insecure)
+    if preview:
+        mark_preview(folder)
     try:
         with spinner(f"Starting {len(net.layout.nodes)} nodes and waiting for a leader ..."):
             net, views = net.follow(asyncio.run(net.up()))
@@ -106,6 +116,8 @@ def up(nodes: int | None, folder: Path, detach: bool, insecure: bool, mirror: bo
             net.stop_retired()
         if not fresh:
             _refresh(net.layout, views)
+        elif preview:
+            asyncio.run(enable_preview(net.layout))
         if mirror:
             _start_mirror(net)
     except KeyboardInterrupt:

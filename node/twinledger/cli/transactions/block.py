@@ -15,7 +15,7 @@ from twinledger.client.records.chain import body_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, to_json
 from twinledger.ledger.untrusted import printable
-from twinledger.twins.effects import RuleEffect
+from twinledger.twins.effects import EffectRecord
 
 _HEAD = "head"
 
@@ -92,7 +92,7 @@ def _transaction(block: Block, index: int) -> dict[str, Any]:
 
 def _firings(block: Block, index: int) -> list[dict[str, Any]]:
     """Returns the rules that fired or failed after a transaction, with their operations."""
-    effects = {each.id: each for each in map(RuleEffect.decode, block.receipts[index].effects)}
+    effects = {each.id: each for each in map(EffectRecord.decode, block.receipts[index].effects)}
     return [
         {
             "rule": firing.rule,

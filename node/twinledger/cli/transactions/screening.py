@@ -15,7 +15,7 @@ from twinledger.client.sending.guards import check_operations
 from twinledger.ledger import names
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.untrusted import excerpt
-from twinledger.twins.exposure import path_of
+from twinledger.twins.operations.exposure import path_of
 from twinledger.twins.operations.registry import read_operation
 from twinledger.v1.operation_pb2 import UpdateTwin
 

@@ -33,7 +33,7 @@ from twinledger.client.typed_times import hour_bound
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import escape_path
 from twinledger.proofs.wording.phrases import rounded
-from twinledger.twins.totals import hour_text
+from twinledger.twins.series.totals import hour_text
 
 
 def _zone_of(_ctx: click.Context, _parameter: click.Parameter, name: str | None) -> tzinfo | None:

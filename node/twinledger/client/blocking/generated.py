@@ -74,7 +74,7 @@ from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content
 from twinledger.twins.models import ModelRecord
-from twinledger.twins.range_totals import Totals
+from twinledger.twins.series.range_totals import Totals
 from twinledger.v1.rule_pb2 import RuleDefinition
 
 

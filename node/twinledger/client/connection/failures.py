@@ -31,7 +31,7 @@ from twinledger.ledger.catalogue.steps import Step, fill_in
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import Outcome
 from twinledger.ledger.untrusted import from_node
-from twinledger.twins.exposure import kept_out_operation
+from twinledger.twins.operations.exposure import kept_out_operation
 from twinledger.v1 import ledger_service_pb2
 
 Answer = TypeVar("Answer")

@@ -16,7 +16,7 @@ from twinledger.client.records.twins import Twin
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.content.records import Content
-from twinledger.twins.exposure import path_of
+from twinledger.twins.operations.exposure import path_of
 from twinledger.v1.ledger_service_pb2 import GetReadHeightRequest
 from twinledger.v1.twin_service_pb2 import GetTwinRequest
 

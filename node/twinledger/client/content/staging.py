@@ -62,7 +62,7 @@ from twinledger.twins.access import KEEPERS
 from twinledger.twins.access_rules import subjects_of
 from twinledger.twins.content.records import Content
 from twinledger.twins.content.rights import holders_of, read_readers
-from twinledger.twins.exposure import path_of
+from twinledger.twins.operations.exposure import path_of
 from twinledger.v1.content_service_pb2 import StageContentRequest, StagingStart
 
 _VALID_US: Final = HOUR_US

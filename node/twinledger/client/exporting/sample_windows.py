@@ -21,7 +21,7 @@ from twinledger.client.wire import PAGE_SIZE
 from twinledger.exchange.writers.writer import HourOfSamples
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import HOUR_US
-from twinledger.twins.range_totals import Totals
+from twinledger.twins.series.range_totals import Totals
 
 WINDOW_SAMPLES_MAX: Final = 100_000
 """An hour of one series is sorted and checked as a whole, so it alone may have more."""

@@ -34,8 +34,8 @@ from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import path_name, twin_name
 from twinledger.ledger.limits import HOUR_US
-from twinledger.twins.range_totals import Totals
-from twinledger.twins.totals import chain_samples
+from twinledger.twins.series.range_totals import Totals
+from twinledger.twins.series.totals import chain_samples
 
 _Recorded: TypeAlias = Sequence[tuple[int, Any]]
 

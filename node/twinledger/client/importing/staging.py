@@ -29,7 +29,7 @@ from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US, Limits
 from twinledger.ledger.values import from_wire
-from twinledger.twins.operations.telemetry import SAMPLE_LEAD_US_MAX
+from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
 ENTRIES_MAX: Final = 2_000_000
 """The most twins, relationships and series of one import. Unlike samples they stay in memory."""

@@ -40,7 +40,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.claims import StateClaim
 from twinledger.twins.models import ModelRecord
-from twinledger.twins.range_totals import Totals
+from twinledger.twins.series.range_totals import Totals
 from twinledger.v1 import consortium_service_pb2, ledger_service_pb2, twin_service_pb2
 
 

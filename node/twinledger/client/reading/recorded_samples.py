@@ -19,8 +19,8 @@ from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
-from twinledger.twins.range_totals import Totals
-from twinledger.twins.totals import CALENDAR_END_US, chain_samples, hour_text
+from twinledger.twins.series.range_totals import Totals
+from twinledger.twins.series.totals import CALENDAR_END_US, chain_samples, hour_text
 from twinledger.v1 import telemetry_pb2
 from twinledger.v1 import twin_service_pb2 as pb
 

@@ -12,7 +12,7 @@ from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.names import twin_id_prefix
 from twinledger.queries.trace import Direction
-from twinledger.twins.range_totals import check_range
+from twinledger.twins.series.range_totals import check_range
 from twinledger.v1 import twin_service_pb2
 
 _DIRECTIONS: Final = {

@@ -65,7 +65,7 @@ from twinledger.ledger.names import twin_id as check_twin_id
 from twinledger.ledger.receipt import EventKind
 from twinledger.proofs.claims import TwinClaim
 from twinledger.twins.models import ModelRecord
-from twinledger.twins.range_totals import Totals, combined, covering_keys, of_periods
+from twinledger.twins.series.range_totals import Totals, combined, covering_keys, of_periods
 from twinledger.v1 import consortium_service_pb2, twin_service_pb2
 
 Answer = TypeVar("Answer")

@@ -9,7 +9,7 @@ from twinledger.client.samples import Samples, frame_column
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import path_name, twin_name
-from twinledger.twins.range_totals import Totals
+from twinledger.twins.series.range_totals import Totals
 
 
 def to_frame(records: Iterable[Any]) -> Any:

@@ -23,8 +23,8 @@ from twinledger.ledger.names import (
 from twinledger.ledger.transaction import TransactionId
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content, Holder
-from twinledger.twins.range_totals import Totals
 from twinledger.twins.records import Action, Origin, Property, Relationship, Series
+from twinledger.twins.series.range_totals import Totals
 from twinledger.v1 import operation_pb2, twin_service_pb2
 
 Item = TypeVar("Item")
@@ -80,7 +80,8 @@ def _property(message: twin_service_pb2.Property) -> Property:
 
 def _relationship(message: twin_service_pb2.Relationship) -> Relationship:
     name, target_id = RelationshipName(message.name), TwinId(message.target_id)
-    return Relationship(name, target_id, origin_from_message(message.origin))
+    properties: Any = from_message(message.properties) if message.HasField("properties") else {}
+    return Relationship(name, target_id, origin_from_message(message.origin), properties)
 
 
 def _series(message: twin_service_pb2.Series) -> Series:

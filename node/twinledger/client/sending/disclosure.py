@@ -31,7 +31,7 @@ from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import Section
 from twinledger.ledger.untrusted import excerpt
-from twinledger.twins.exposure import (
+from twinledger.twins.operations.exposure import (
     CARRIERS,
     PutPaths,
     kept_out,

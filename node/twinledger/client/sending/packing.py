@@ -5,7 +5,8 @@ from typing import Final, NamedTuple, Self, TypeVar
 
 from twinledger.client.operations import Operation
 from twinledger.ledger.limits import Limits
-from twinledger.twins.operations.registry import read_operation, work_of_operations
+from twinledger.twins.operations.parsed import work_of_operations
+from twinledger.twins.operations.registry import read_operation
 
 _Item = TypeVar("_Item")
 

@@ -16,7 +16,7 @@ from twinledger.client.sending.guards import (
 )
 from twinledger.client.writing.times import EARLY_1970_US, WRONG_UNIT, stated_times
 from twinledger.ledger.untrusted import excerpt
-from twinledger.twins.operations.telemetry import SAMPLE_LEAD_US_MAX
+from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 from twinledger.v1.value_pb2 import Value
 
 _DEGREES: Final = {

@@ -8,7 +8,7 @@ from typing import Final, TypeAlias
 from twinledger.client.operations import Operation
 from twinledger.client.wire import SECONDS_OR_MILLISECONDS
 from twinledger.ledger.canonical import Timestamp
-from twinledger.twins.exposure import path_of
+from twinledger.twins.operations.exposure import path_of
 
 TwinKey: TypeAlias = tuple[str, str]
 """A twin's id, and a path that begins with its section."""

@@ -177,6 +177,33 @@ def ground_of(consortium: Consortium, protocol: Protocol) -> bytes:
     return domains.domain_hash(domains.GROUND, encode(ground))
 
 
+def basis_of(consortium: Consortium, protocol: Protocol, change: Change) -> bytes:
+    """Returns the hash of the part of the ground on which one change's plan depends.
+
+    Every plan depends on who votes, and on how many must approve.
+    """
+    settings = {**asdict(consortium.rules), **asdict(consortium.limits)}
+    replaced: CanonicalValue
+    match change:
+        case AdmitMember() | RemoveMember():
+            replaced = consortium.rules.certificate_quorum
+        case ChangeRules(rules, limits):
+            replaced = {name: settings.get(name) for name, _ in (*rules, *limits)}
+        case ChangeProtocol():
+            replaced = protocol.encode()
+        case GrantNamespaces(namespaces, _):
+            named = tuple([f"{each}:" for each in namespaces])
+            replaced = {
+                granted: member
+                for granted, member in consortium.namespaces
+                if f"{granted}:".startswith(named)
+                or any(each.startswith(f"{granted}:") for each in named)
+            }
+    members: list[CanonicalValue] = [member.name for member in consortium.members]
+    basis = [consortium.epoch, members, percent_of(consortium.rules, change), replaced]
+    return domains.domain_hash(domains.PROPOSAL_BASIS, encode(basis))
+
+
 def plan_hash(ground: bytes, change: Change) -> bytes:
     """Returns the hash of a change together with its ground."""
     return domains.domain_hash(domains.PLAN, encode([ground, change_value(change)]))

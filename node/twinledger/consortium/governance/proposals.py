@@ -14,7 +14,9 @@ from twinledger.consortium.governance.changes import (
     GrantNamespaces,
     RemoveMember,
 )
-from twinledger.consortium.governance.plan import change_value, plan_hash
+from twinledger.consortium.governance.plan import basis_of, change_value, ground_of, plan_hash
+from twinledger.consortium.governance.protocol import Protocol
+from twinledger.consortium.members import Consortium
 from twinledger.ledger import names
 from twinledger.ledger.canonical import CanonicalValue, Timestamp, encode
 from twinledger.ledger.errors import Code, LedgerError
@@ -48,6 +50,9 @@ class Proposal:
         votes: The votes by member; True approves. The proposer's member approves by proposing.
         status: Whether it is open, or how it ended.
         decided_height: The block that decided or withdrew it; 0 while it is open.
+        reason: Why it was made; may be empty.
+        basis: The hash of the part of the ground that its plan depends on. Empty if it was made
+            under protocol 1, and then depends on the whole ground.
     """
 
     number: int
@@ -59,6 +64,8 @@ class Proposal:
     votes: dict[MemberName, bool]
     status: Status = Status.OPEN
     decided_height: int = 0
+    reason: str = ""
+    basis: bytes = b""
 
     @property
     def plan(self) -> bytes:
@@ -75,6 +82,17 @@ class Proposal:
         """How many members approve."""
         return sum(self.votes.values())
 
+    def stands_on(self, consortium: Consortium, protocol: Protocol) -> bool:
+        """Returns whether nothing has changed that its plan depends on."""
+        if self.basis:
+            return self.basis == basis_of(consortium, protocol, self.change)
+        return self.ground == ground_of(consortium, protocol)
+
+    def ground_in(self, consortium: Consortium, protocol: Protocol) -> bytes:
+        """Returns the ground for `status_text`: its own if it still stands, else the new one."""
+        is_unmoved = self.stands_on(consortium, protocol)
+        return self.ground if is_unmoved else ground_of(consortium, protocol)
+
     def status_text(self, ground: bytes | None, time_us: int) -> str:
         """Returns its status, or why it cannot pass although open. `ground` is None if unknown."""
         if self.status is Status.OPEN and time_us > self.expires_at_us:
@@ -86,8 +104,10 @@ class Proposal:
     def encode(self) -> bytes:
         """Returns the canonical leaf."""
         votes: dict[str, CanonicalValue] = {str(m): vote for m, vote in self.votes.items()}
+        added: dict[str, CanonicalValue] = {"basis": self.basis, "reason": self.reason}
         return encode(
             {
+                **(added if self.basis else {}),
                 "change": change_value(self.change),
                 "ground": self.ground,
                 "proposer": self.proposer,
@@ -112,7 +132,11 @@ class Proposal:
                 "votes": dict(votes),
                 "status": str(status),
                 "decided_height": int(decided_height),
+                **added,
             } if status in set(Status):
+                reason, basis = added.get("reason", ""), added.get("basis", b"")
+                if not isinstance(reason, str) or not isinstance(basis, bytes):
+                    raise _damaged()
                 return cls(
                     number=number,
                     change=_read_change(change),
@@ -123,6 +147,8 @@ class Proposal:
                     votes={MemberName(name): vote is True for name, vote in votes.items()},
                     status=Status(status),
                     decided_height=decided_height,
+                    reason=reason,
+                    basis=basis,
                 )
             case _:
                 raise _damaged()

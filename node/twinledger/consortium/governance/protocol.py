@@ -16,11 +16,13 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.state import StateView, split_leaf
 
 PROTOCOL_KEY: Final = b"protocol"
-KNOWN_VERSIONS: Final = frozenset({1})
-"""The protocol versions that this program knows.
+KNOWN_VERSIONS: Final = frozenset({1, 2})
+"""The protocol versions that this program implements."""
+RELEASED_VERSIONS: Final = frozenset({1})
+"""Those that are frozen. Any other is a preview, which only the nodes of a devnet execute.
 
-Upgrades are tested by running this program with another set. Code that embeds a node can pass one;
-no setting can.
+Upgrades are tested by running this program with another set, which code that embeds a node can
+pass.
 """
 
 _FORM: Final = MapForm(activation_height=int, before=int, version=int)

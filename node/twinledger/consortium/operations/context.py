@@ -9,7 +9,7 @@ from twinledger.consortium.members import Consortium, Member
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import MemberName
-from twinledger.ledger.roles import Role
+from twinledger.ledger.roles import VOTERS, Role
 from twinledger.ledger.transaction import TransactionId
 
 
@@ -37,7 +37,7 @@ class Context:
         operation_index: The operation's position in the transaction.
         budget: The transaction's budget for work that depends on the state.
         history_id: The id that a twin's history has for the operation: that of its effect if a rule
-            generated it, else that of its transaction.
+            or an approval generated it, else that of its transaction.
         rebuilding: Whether the ledger has committed the operation, and a reader applies it again to
             rebuild its twin (``queries.rebuilding``). The state then holds only that twin and
             the authors only their names, so checks that need more must be left out.
@@ -87,6 +87,29 @@ class Context:
         self.history_id: Final[bytes] = effect_id or transaction_id
         self.rebuilding: Final = rebuilding
 
+    def of_effect(
+        self,
+        effect_id: bytes,
+        index: int,
+        authors: tuple[IdentityRecord, ...],
+        salt: bytes,
+        budget: WorkBudget,
+    ) -> Context:
+        """Returns the context of an effect of this transaction, whose event is at `index`."""
+        return Context(
+            self.chain_id,
+            self.agreed,
+            self.height,
+            self.time_us,
+            self.transaction_id,
+            salt,
+            authors,
+            self.transaction_index,
+            index,
+            budget,
+            effect_id=effect_id,
+        )
+
     @property
     def limits(self) -> Limits:
         """The limits under which the block is executed."""
@@ -97,17 +120,26 @@ class Context:
         """The first author's member, which owns whatever the operation creates."""
         return self.authors[0].member
 
-    def voter(self, consortium: Consortium) -> tuple[IdentityRecord, Member]:
-        """Returns the first author who is an admin of a member, and that member.
+    def voter(
+        self, consortium: Consortium, *, or_delegate: bool = False
+    ) -> tuple[IdentityRecord, Member]:
+        """Returns the first author who is an admin of a member, or its delegate; and that member.
 
         Raises:
             LedgerError: NOT_A_VOTER.
         """
         for author in self.authors:
             member = consortium.member(author.member)
-            if author.role is Role.ADMIN and member is not None:
+            may_vote = author.role in VOTERS if or_delegate else author.role is Role.ADMIN
+            if may_vote and member is not None:
                 return author, member
         raise LedgerError(Code.NOT_A_VOTER, f"{self.authors[0].identity} is not an admin")
+
+    def require_voter(self, member: MemberName) -> None:
+        """Raises ACCESS_DENIED unless an author is an admin or a delegate of this member."""
+        if not any(a.role in VOTERS and a.member == member for a in self.authors):
+            detail = f"only an admin or a delegate of {member} may do this"
+            raise LedgerError(Code.ACCESS_DENIED, detail)
 
     def require_admin(self, member: MemberName) -> None:
         """Raises ACCESS_DENIED unless an author is an admin of this member."""
@@ -121,5 +153,5 @@ class Context:
 
     def require_operator(self) -> None:
         """Raises ACCESS_DENIED unless an author is an admin or operator of some member."""
-        if not any(a.role in (Role.ADMIN, Role.OPERATOR) for a in self.authors):
+        if not any(a.role in VOTERS or a.role is Role.OPERATOR for a in self.authors):
             raise LedgerError(Code.ACCESS_DENIED, "it requires an admin or operator of a member")

@@ -21,7 +21,7 @@ from twinledger.consortium.governance.changes import (
     GrantNamespaces,
     RemoveMember,
 )
-from twinledger.consortium.governance.plan import Plan, ground_of, percent_of, plan
+from twinledger.consortium.governance.plan import Plan, basis_of, ground_of, percent_of, plan
 from twinledger.consortium.governance.proposals import (
     Proposal,
     Status,
@@ -34,7 +34,12 @@ from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.consortium.namespaces import GRANTS_MAX, is_namespace
 from twinledger.consortium.operations.context import Context
-from twinledger.consortium.operations.kind import HASH_SIZE, OperationKind, read_join_file
+from twinledger.consortium.operations.kind import (
+    HASH_SIZE,
+    OperationKind,
+    read_join_file,
+    read_reason,
+)
 from twinledger.consortium.own_changes import count_own_change
 from twinledger.consortium.rules import passes
 from twinledger.consortium.storing import bury_member, check_new_member, store
@@ -62,13 +67,15 @@ class Propose:
 
     ground: bytes
     change: Change
+    reason: str = ""
 
 
 def _read_propose(message: governance_pb2.Propose, _limits: Limits) -> Propose:
     kind = message.WhichOneof("change")
     if kind is None or len(message.ground) != HASH_SIZE:
         raise _bad_proposal("it needs a change, and a ground of 32 bytes")
-    return Propose(message.ground, _CHANGES[kind](getattr(message, kind)))
+    reason = read_reason(message.reason, is_required=False)
+    return Propose(message.ground, _CHANGES[kind](getattr(message, kind)), reason)
 
 
 def propose(state: StateDraft, operation: Propose, context: Context) -> Event:
@@ -80,7 +87,10 @@ def propose(state: StateDraft, operation: Propose, context: Context) -> Event:
     """
     consortium = load_consortium(state)
     author, member = context.voter(consortium)
-    _check_ground(state, consortium, operation.ground)
+    protocol = load_protocol(state)
+    if operation.ground != ground_of(consortium, protocol):
+        raise _ground_moved()
+    has_basis = protocol.at(context.height) > 1
     count_own_change(state, member.name, context.time_us)
     proposal = Proposal(
         number=count(state) + 1,
@@ -90,6 +100,8 @@ def propose(state: StateDraft, operation: Propose, context: Context) -> Event:
         height=context.height,
         expires_at_us=context.time_us + consortium.rules.proposal_lifetime_us,
         votes={member.name: True},
+        reason=operation.reason,
+        basis=basis_of(consortium, protocol, operation.change) if has_basis else b"",
     )
     _check_newcomer(state, _plan(state, proposal, context))
     decided = _decide(state, proposal, consortium, context)
@@ -121,7 +133,7 @@ def vote(state: StateDraft, operation: Vote, context: Context) -> Event:
             `propose`.
     """
     consortium = load_consortium(state)
-    _, member = context.voter(consortium)
+    _, member = context.voter(consortium, or_delegate=True)
     proposal = _load_open(state, operation.proposal)
     if context.time_us > proposal.expires_at_us:
         raise LedgerError(Code.PROPOSAL_EXPIRED, f"proposal {proposal.number}")
@@ -129,7 +141,8 @@ def vote(state: StateDraft, operation: Vote, context: Context) -> Event:
         raise LedgerError(Code.PLAN_CHANGED, f"proposal {proposal.number}")
     if member.name in proposal.votes:
         raise LedgerError(Code.VOTED_TWICE, f"{member.name}, on proposal {proposal.number}")
-    _check_ground(state, consortium, proposal.ground)
+    if not proposal.stands_on(consortium, load_protocol(state)):
+        raise _ground_moved()
     votes = {**proposal.votes, member.name: operation.approve}
     decided = _decide(state, replace(proposal, votes=votes), consortium, context)
     return Event(_EVENTS[decided], str(proposal.number), 0)
@@ -170,10 +183,9 @@ def _load_open(state: StateDraft, number: int) -> Proposal:
     return proposal
 
 
-def _check_ground(state: StateDraft, consortium: Consortium, ground: bytes) -> None:
-    if ground != ground_of(consortium, load_protocol(state)):
-        detail = "its members, rules, limits, namespaces or protocol differ now"
-        raise LedgerError(Code.GROUND_MOVED, detail)
+def _ground_moved() -> LedgerError:
+    detail = "its members, rules, limits, namespaces or protocol differ now"
+    return LedgerError(Code.GROUND_MOVED, detail)
 
 
 def _plan(state: StateDraft, proposal: Proposal, context: Context) -> Plan:
@@ -293,6 +305,7 @@ KINDS: Final = (
         apply=propose,
         work=4_700,
         may_end_keys=True,  # a proposal that passes at once may remove a member
+        protocol=lambda message: 2 if message.reason else 1,
     ),
     OperationKind(
         message=governance_pb2.Vote,

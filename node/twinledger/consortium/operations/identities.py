@@ -235,6 +235,7 @@ KINDS: Final = (
         may_end_keys=False,
         extra_work=_admit_work,
         key_proofs=_admit_proofs,
+        protocol=lambda message: 2 if message.role == operation_pb2.ROLE_DELEGATE else 1,
     ),
     OperationKind(
         message=operation_pb2.RevokeIdentity,

@@ -22,6 +22,7 @@ V = TypeVar("V")
 
 HASH_SIZE: Final = 32
 JOIN_FILE_BYTES_MAX: Final = 16_384
+REASON_BYTES_MAX: Final = 1_000
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -41,6 +42,8 @@ class OperationKind(Generic[M, V]):
         extra_work: Returns the cost beyond `work`, given the value and the number of authors.
         key_proofs: Returns the proofs of the keys that it registers. They are verified together
             with the transaction's signatures.
+        protocol: Returns the first protocol version that has all that a message uses. None if that
+            is always 1. Under an earlier version, its transaction is malformed.
     """
 
     message: type[M]
@@ -50,6 +53,21 @@ class OperationKind(Generic[M, V]):
     may_end_keys: bool
     extra_work: Callable[[V, int], int] | None = None
     key_proofs: Callable[[V], Iterable[KeyProof]] | None = None
+    protocol: Callable[[M], int] | None = None
+
+
+def since_protocol_2(_message: Message) -> int:
+    """The `protocol` of a kind that version 1 does not have."""
+    return 2
+
+
+def read_reason(text: str, *, is_required: bool) -> str:
+    """Checks a reason for people, or raises BAD_REASON."""
+    if (size := len(text.encode())) > REASON_BYTES_MAX:
+        raise LedgerError(Code.BAD_REASON, f"it has {size:,} bytes")
+    if is_required and not text:
+        raise LedgerError(Code.BAD_REASON, "there is none")
+    return text
 
 
 def read_endorsement(message: Any) -> KeyEndorsement | None:

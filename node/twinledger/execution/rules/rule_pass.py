@@ -17,7 +17,7 @@ from typing import Final, final
 
 from twinledger.compiled import offer_interpreter_lock
 from twinledger.consortium.operations.context import Context
-from twinledger.execution.faults import OwnState
+from twinledger.execution.faults import OwnState, raise_if_final
 from twinledger.execution.rules.book import ActiveRule, Changed, RuleBook, changed_twins
 from twinledger.execution.rules.inputs import Inputs
 from twinledger.ledger import domains
@@ -27,9 +27,11 @@ from twinledger.ledger.receipt import Event, Refusal, firing_event, stored_detai
 from twinledger.ledger.state import Overlay
 from twinledger.twins.access import Access
 from twinledger.twins.access_rules import Permission
-from twinledger.twins.effects import RuleEffect
-from twinledger.twins.operations.registry import read_operation, work_of_operations
-from twinledger.twins.policy import NO_POLICY, policy_key, policy_of_leaf
+from twinledger.twins.effects import EffectRecord
+from twinledger.twins.fleets import charged_access
+from twinledger.twins.operations.parsed import work_of_operations
+from twinledger.twins.operations.registry import read_operation
+from twinledger.twins.policy import NO_POLICY
 from twinledger.twins.reading import find_twin
 from twinledger.twins.rules import records
 from twinledger.twins.rules.deciding import UNREADABLE, Budget, dead_time_is_over, holds, is_true
@@ -49,8 +51,6 @@ _SHARES: Final = 16
 """The rules of another member's twin get one such share. A firing changes at most 8 twins."""
 _BRIEF_WORK: Final = 500
 """A pass with less work ends too soon to keep another thread waiting."""
-
-_ENDS_THE_TRANSACTION: Final = frozenset({Code.RULE_TOO_COSTLY, Code.EXECUTION_FAULT})
 
 
 @final
@@ -163,11 +163,10 @@ class RulePass:
                     rule.paid_by = self._context.transaction_index
                     self._budget.charge(rule.work)
                 rules.append(rule)
-        twin = changed.twin
-        policy = policy_of_leaf(state.get(policy_key(twin.twin_id)))
-        if policy is not NO_POLICY:
+        access = charged_access(state, changed.twin, self._context.time_us, self._budget)
+        if access.policy is not NO_POLICY:
             self._budget.charge(_POLICY_WORK)
-        return _Bound(changed, rules, Access(twin.owner, policy, self._context.time_us))
+        return _Bound(changed, rules, access)
 
     def _inputs(self, state: Overlay, bound: _Bound, rule: ActiveRule) -> Inputs:
         if self._budget.used > _BRIEF_WORK:
@@ -250,7 +249,7 @@ class RulePass:
         last_us = None if last is None else records.decode_fired(last)
         if dead_time_is_over(definition.dead_time_us, last_us, firing.cause.time_us):
             firing.error = self._own.attempt(_plan, firing, inputs)
-            _raise_if_final(firing.error)
+            raise_if_final(firing.error)
             firings.append(firing)
 
     def _held(
@@ -355,28 +354,16 @@ class RulePass:
         for message in firing.operations:
             operation, index = read_operation(message, cause.limits), len(events)
             salt = leaf_salt(firing.seed, index, b"effect")
-            effect = RuleEffect.of(cause.transaction_id, index, rule.name, salt, message)
+            effect = EffectRecord.of_rule(cause.transaction_id, index, rule.name, salt, message)
             # Its bytes pay for sealing it, and keep a block's receipts near the size of a block.
             self._budget.charge(len(effect.raw) + work_of_operations([operation], 1))
-            context = Context(
-                cause.chain_id,
-                cause.agreed,
-                cause.height,
-                cause.time_us,
-                cause.transaction_id,
-                salt,
-                (rule.author,),
-                cause.transaction_index,
-                index,
-                self._budget,
-                effect_id=effect.id,
-            )
+            context = cause.of_effect(effect.id, index, (rule.author,), salt, self._budget)
             event = operation.kind.apply(state, operation.value, context)
             events.append(Event(event.kind, event.subject, event.version, context.history_id))
             self.effects.append(effect.raw)
 
     def _record_failure(self, rule: ActiveRule, bound: _Bound, error: LedgerError) -> None:
-        _raise_if_final(error)
+        raise_if_final(error)
         self._budget.charge(_FIRING_WORK)
         index, position = self._context.transaction_index, len(self._events)
         detail = stored_detail(error.detail)
@@ -410,8 +397,3 @@ def _encoded_value(inputs: Inputs, path: str) -> bytes:
 
 def _rule_error(error: EvaluationError) -> LedgerError:
     return LedgerError(Code.RULE_ERROR, error.reason)
-
-
-def _raise_if_final(error: LedgerError | None) -> None:
-    if error is not None and error.code in _ENDS_THE_TRANSACTION:
-        raise error

@@ -23,7 +23,7 @@ from twinledger.ledger.catalogue.node import NODE
 from twinledger.ledger.catalogue.proofs import PROOFS
 from twinledger.ledger.catalogue.reading import READING
 from twinledger.ledger.catalogue.rules import RULES
-from twinledger.ledger.catalogue.transaction import TRANSACTION
+from twinledger.ledger.catalogue.transaction import APPROVALS, TRANSACTION
 from twinledger.ledger.catalogue.twins import COMMANDS, SERIES, TWINS
 
 SECTIONS: dict[str, dict[Code, Entry]] = {
@@ -34,6 +34,7 @@ SECTIONS: dict[str, dict[Code, Entry]] = {
     "Series": SERIES,
     "Commands": COMMANDS,
     "Rules": RULES,
+    "Approvals": APPROVALS,
     "Private values and files": CONTENT,
     "Holders of private values and files": HOLDERS,
     "Identities": IDENTITIES,
@@ -55,5 +56,5 @@ CATALOGUE: dict[Code, Entry] = {
 
 REJECTIONS: frozenset[Code] = frozenset(
     [*TRANSACTION, *TWINS, *MODELS, *SERIES, *COMMANDS, *RULES, *IDENTITIES, *GOVERNANCE]
-).union(CONTENT)
+).union(CONTENT, APPROVALS)
 """The codes with which execution refuses a transaction because of its content."""

@@ -30,6 +30,7 @@ class Step(Enum):
     """A command with placeholders. Within an f-string it is the whole command in backticks."""
 
     START_DEVNET = "devnet up --dir DEVNET"
+    START_PREVIEW = "devnet up --preview --dir DEVNET"
     RESTART_DEVNET_NODE = "devnet restart NODE --dir DEVNET"
     ADD_TO_DEVNET = "devnet add NODE_FOLDER --dir DEVNET"
 
@@ -52,6 +53,9 @@ class Step(Enum):
     LIST_RULES = "rule list --profile PROFILE"
     SHOW_RULE = "rule show RULE --profile PROFILE"
 
+    LIST_APPROVALS = "approval list --profile PROFILE"
+    SHOW_APPROVAL = "approval show NUMBER --profile PROFILE"
+
     SUBMIT_OPERATIONS = "tx submit OPERATIONS_FILE --profile PROFILE"
     ASK_OUTCOME = "tx status TRANSACTION_ID --profile PROFILE"
     PROVE_TRANSACTION = "tx prove TRANSACTION_ID --out PROOF_FILE --profile PROFILE"
@@ -68,6 +72,7 @@ class Step(Enum):
     LIST_PROPOSALS = "consortium proposals --profile PROFILE"
     VOTE = "consortium vote NUMBER --approve --profile THEIR_PROFILE"
     GRANT_NAMESPACE = "consortium propose grant-namespace NAMESPACE MEMBER --profile PROFILE"
+    PROPOSE_PROTOCOL = "consortium propose protocol 2 --profile PROFILE"
     LIST_EVIDENCE = "consortium evidence list --profile PROFILE"
     SUBMIT_EVIDENCE = "consortium evidence submit WITNESS --profile PROFILE"
 

@@ -1,7 +1,16 @@
-"""Errors about a transaction as a whole."""
+"""Errors about a transaction itself, and about approvals, in which operations wait."""
 
 from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.catalogue.entry import EXISTS, FULL, INVALID, STATE, UNKNOWN_CALLER, Entry
+from twinledger.ledger.catalogue.entry import (
+    DENIED,
+    EXISTS,
+    FULL,
+    INVALID,
+    MISSING,
+    STATE,
+    UNKNOWN_CALLER,
+    Entry,
+)
 from twinledger.ledger.catalogue.steps import Step
 
 TRANSACTION: dict[Code, Entry] = {
@@ -89,6 +98,17 @@ TRANSACTION: dict[Code, Entry] = {
         "Split it into several transactions.",
         INVALID,
     ),
+    Code.PROTOCOL_TOO_OLD: Entry(
+        "This needs a newer protocol version than the ledger has",
+        f"The members must first vote for it: {Step.PROPOSE_PROTOCOL}. Until release 1.1, protocol"
+        f" 2 is a preview that only a devnet can use: {Step.START_PREVIEW}.",
+        STATE,
+    ),
+    Code.BAD_REASON: Entry(
+        "The reason is missing or too long",
+        "Say why in at most 1,000 bytes. It stays on the ledger for ever.",
+        INVALID,
+    ),
     Code.UNKNOWN_OPERATION: Entry(
         "The operation is of a kind that this ledger does not know",
         "Give each operation exactly one of the kinds that docs/formats lists.",
@@ -105,5 +125,60 @@ TRANSACTION: dict[Code, Entry] = {
         "Just wait: the nodes try again by themselves until it expires.",
         FULL,
         waiting_helps=True,
+    ),
+}
+
+APPROVALS: dict[Code, Entry] = {
+    Code.BAD_APPROVAL: Entry(
+        "The approval is not well formed",
+        "Name the members or identities who are to approve, and a lifetime of at most 30 days.",
+        INVALID,
+    ),
+    Code.NOT_APPROVABLE: Entry(
+        "This cannot be put up for approval",
+        "Send it directly, with the signatures that it needs.",
+        INVALID,
+    ),
+    Code.APPROVAL_TOO_LARGE: Entry(
+        "The approval holds too much",
+        "Ask for several smaller approvals.",
+        INVALID,
+    ),
+    Code.TOO_MANY_APPROVALS: Entry(
+        "Your member has as many open approvals as it may",
+        f"Wait until some are decided, or withdraw some. {Step.LIST_APPROVALS} shows them.",
+        STATE,
+    ),
+    Code.APPROVAL_NOT_FOUND: Entry(
+        "No approval has this number, or you may not read it",
+        f"See {Step.LIST_APPROVALS}.",
+        MISSING,
+    ),
+    Code.APPROVAL_DIFFERS: Entry(
+        "The approval is not the one that was read",
+        f"Read it again with {Step.SHOW_APPROVAL}, and answer only if you agree with that.",
+        STATE,
+    ),
+    Code.APPROVAL_CLOSED: Entry(
+        "The approval was already executed, declined or withdrawn",
+        f"{Step.SHOW_APPROVAL} shows who ended it. Ask again if it is still wanted.",
+        STATE,
+    ),
+    Code.APPROVAL_EXPIRED: Entry(
+        "The approval has expired",
+        "Nothing was changed. Ask again if it is still wanted.",
+        STATE,
+    ),
+    Code.APPROVAL_OUTDATED: Entry(
+        "What the approval was asked for has changed meanwhile",
+        "Nothing was changed. Have it withdrawn and asked for again, so that everybody sees what "
+        "holds now.",
+        STATE,
+    ),
+    Code.NOT_AN_APPROVER: Entry(
+        "This identity is not asked for this approval",
+        f"{Step.SHOW_APPROVAL} names who is. The asker and auditors never approve, and a device "
+        "only if it is named.",
+        DENIED,
     ),
 }

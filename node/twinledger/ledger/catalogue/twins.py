@@ -99,6 +99,12 @@ TWINS: dict[Code, Entry] = {
         "Spread its changes over several transactions.",
         STATE,
     ),
+    Code.VALUE_IS_LATE: Entry(
+        "The twin already has a value that was observed later",
+        "Nothing was changed, so the newer value stays. To replace it anyway, send the update "
+        "without asking to keep newer values.",
+        STATE,
+    ),
     Code.INCREMENT_OVERFLOW: Entry(
         "The sum is too large to be stored without loss",
         "Set the property to a value that leaves room.",
@@ -206,6 +212,29 @@ SERIES: dict[Code, Entry] = {
     Code.TOO_MANY_SERIES: Entry(
         "The twin would have too many series",
         "Record to a series that it has, or spread the series over several twins.",
+        STATE,
+    ),
+    Code.BAD_CORRECTION: Entry(
+        "The correction is not well formed",
+        "Give each change another value or withdraw its sample, and make one correction for each "
+        "hour of UTC.",
+        INVALID,
+    ),
+    Code.SAMPLE_NOT_FOUND: Entry(
+        "The series has no such sample",
+        "Look up the exact time and value of the sample. Somebody may have corrected it already.",
+        MISSING,
+    ),
+    Code.HOUR_CHANGED: Entry(
+        "The hour's samples differ from those that the correction is based on",
+        "Somebody recorded or corrected a sample of this hour meanwhile. Nothing was changed: "
+        "look at the samples again, and repeat the correction.",
+        STATE,
+    ),
+    Code.RECOUNT_MISSING: Entry(
+        "The ledger lacks the samples from which to compute the corrected totals",
+        "Repeat the correction, which presents them again. A program that builds its own "
+        "operations sends RecountSamples first.",
         STATE,
     ),
 }

@@ -27,7 +27,7 @@ from twinledger.ledger.errors import LedgerError, invariant
 from twinledger.ledger.wire import is_repeated
 from twinledger.mirror.reading.answers import ListedTwin, Page, TwinDetail
 from twinledger.twins.access_rules import Subject
-from twinledger.twins.range_totals import Totals
+from twinledger.twins.series.range_totals import Totals
 from twinledger.v1 import operation_pb2, value_pb2
 
 Schema: TypeAlias = dict[str, Any]

@@ -46,7 +46,7 @@ from twinledger.mirror.reading.series.totals import SeriesTotals
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.reading.warnings import some_of
 from twinledger.proofs.checking.totals import totals_in
-from twinledger.twins.range_totals import check_range, combined
+from twinledger.twins.series.range_totals import check_range, combined
 
 router: Final = APIRouter(tags=["Series"])
 

@@ -37,7 +37,7 @@ from twinledger.mirror.database.state_tables import COUNTED_TWINS
 from twinledger.mirror.database.stored_changes import StoredPast, lacking_changes
 from twinledger.mirror.database.values import NO_VALUE, columns, sample_of, value_of
 from twinledger.twins.numbers import double_if_equal
-from twinledger.twins.totals import PeriodRecord, TotalsKey, chain_samples, periods_at
+from twinledger.twins.series.totals import PeriodRecord, TotalsKey, chain_samples, periods_at
 
 _PENDING_ROWS_MAX: Final = 20_000
 _PENDING_BYTES_MAX: Final = 16 << 20

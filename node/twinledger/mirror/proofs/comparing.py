@@ -31,9 +31,9 @@ from twinledger.proofs import claims
 from twinledger.proofs.checking.totals import totals_in
 from twinledger.queries.updates import updates_of
 from twinledger.twins import state_kinds
-from twinledger.twins.range_totals import Totals, combined, of_periods
 from twinledger.twins.records import Action, Origin, Property, Series, TwinRecord
-from twinledger.twins.totals import TotalsKey
+from twinledger.twins.series.range_totals import Totals, combined, of_periods
+from twinledger.twins.series.totals import TotalsKey
 
 DIFFERENCES: Final = Counter(
     "twinledger_mirror_proof_differences", "Proofs that contradicted the tables.", registry=None

@@ -42,7 +42,7 @@ from twinledger.proofs.verify import verify
 from twinledger.proofs.visibility import MAX_ASKED, ProofVisibility
 from twinledger.queries.updates import updates_of
 from twinledger.twins import state_kinds
-from twinledger.twins.range_totals import covering_keys
+from twinledger.twins.series.range_totals import covering_keys
 from twinledger.v1.twin_service_pb2 import TwinUpdate
 
 Answer = TypeVar("Answer")

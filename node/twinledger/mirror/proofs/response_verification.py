@@ -34,7 +34,7 @@ from twinledger.proofs.claims import (
 from twinledger.queries.updates import updates_of
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content
-from twinledger.twins.effects import RuleEffect
+from twinledger.twins.effects import EffectRecord
 from twinledger.twins.operations.registry import observed_at_us
 from twinledger.twins.records import Action, Origin
 from twinledger.v1 import twin_service_pb2 as pb
@@ -162,7 +162,7 @@ def _effects_in(block: BlockOutcomes) -> Iterator[pb.TwinUpdate]:
     header = BlockHeader.decode(block.block.header)
     for outcome in block.transactions:
         events = Receipt.decode(outcome.receipt).events
-        for effect in map(RuleEffect.decode, outcome.effects):
+        for effect in map(EffectRecord.decode, outcome.effects):
             event, operation = events[effect.index], effect.operation()
             yield pb.TwinUpdate(
                 twin_id=event.subject,
@@ -170,7 +170,7 @@ def _effects_in(block: BlockOutcomes) -> Iterator[pb.TwinUpdate]:
                 operation=operation,
                 origin=pb.Origin(
                     transaction_id=effect.cause_id,
-                    authors=[effect.rule],
+                    authors=effect.authors,
                     observed_at_us=observed_at_us(operation),
                     block_time_us=header.time_us,
                     cursor=pb.Cursor(height=header.height),

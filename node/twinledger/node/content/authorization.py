@@ -13,13 +13,12 @@ from twinledger.ledger.content.reference import STAGING_US_MAX, Reference, Stage
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName, TwinId
 from twinledger.ledger.state import CountedState, StateView
-from twinledger.twins.access import Access
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.content.records import Content, find_content, find_version, version_key
 from twinledger.twins.content.rights import holders_of, may_hold, may_read, read_readers
+from twinledger.twins.fleets import load_access
 from twinledger.twins.operations.content import check_put
 from twinledger.twins.operations.guard import Guard
-from twinledger.twins.policy import load_policy
 from twinledger.twins.reading import load_active_twin
 from twinledger.twins.visibility import Visibility
 
@@ -66,7 +65,7 @@ def _require_put(state: CountedState, staged: Staged, author: IdentityRecord, no
     path = content_path(reference.path, consortium.limits.max_path_depth)
     readers = read_readers(staged.readers)
     twin = load_active_twin(state, reference.twin_id)
-    access = Access(twin.owner, load_policy(state, twin.twin_id), now_us)
+    access = load_access(state, twin, now_us)
     guard = Guard(twin, access, (author,), rebuilding=False)
     if not access.decide(author, Permission.WRITE, path).allowed:
         detail = f"{author.identity} has no write permission for {guard.part(path)}"

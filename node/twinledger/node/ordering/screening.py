@@ -30,7 +30,7 @@ from twinledger.execution.results import Execution
 from twinledger.execution.transaction import Transaction
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.receipt import Refusal
+from twinledger.ledger.receipt import Receipt, Refusal
 from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.fair_queue import Account, Line
@@ -41,7 +41,7 @@ from twinledger.node.ordering.replica import Replica
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
 from twinledger.twins import tallies
-from twinledger.twins.exposure import (
+from twinledger.twins.operations.exposure import (
     CARRIERS,
     PlainValue,
     PutPaths,
@@ -51,6 +51,7 @@ from twinledger.twins.exposure import (
     plain_values,
 )
 from twinledger.v1.content_pb2 import PutContent
+from twinledger.v1.operation_pb2 import AskApproval
 
 _PLAIN_MAX: Final = 1 << 17
 """The most twins and paths that are remembered to have no content."""
@@ -211,7 +212,7 @@ class Screening:
                 )
                 if not is_plain and operation.value.changes:
                     return False
-            elif message is PutContent and len(operations) > 1:
+            elif message is AskApproval or (message is PutContent and len(operations) > 1):
                 return False
         return True
 
@@ -290,7 +291,7 @@ class Screening:
                 judged, chain_id = judged + 1, self.preparation.chain_id
                 judge = BlockJudge(OwnState(state), height + 1, time_us, chain_id, agreed)
                 judge.execute(prepared)
-                if not judge.updates:  # a value that takes effect updates its twin
+                if not Receipt.decode(judge.receipts[0]).committed:
                     refusals[transaction.id] = _refusal(judge.refusals[0])
         return refusals
 

@@ -17,7 +17,7 @@ from typing import Final, cast
 
 from twinledger.consensus import NodeId
 from twinledger.consortium.identities import IdentityRecord
-from twinledger.execution.checks import check_signers, check_time
+from twinledger.execution.checks import check_protocol, check_signers, check_time
 from twinledger.execution.prepare import Prepared
 from twinledger.execution.results import Execution
 from twinledger.execution.transaction import Transaction
@@ -144,6 +144,7 @@ class _NextBlock:
     """How the next block would judge transactions. It is valid for one turn of the event loop.
 
     Attributes:
+        height: The block's height.
         time_us: The block's time.
         limits: The limits in force.
         state: The newest state.
@@ -151,6 +152,7 @@ class _NextBlock:
         follower: The node that forwarded the transactions, if any.
     """
 
+    height: int
     time_us: int
     limits: Limits
     state: StateView
@@ -165,6 +167,7 @@ class _NextBlock:
         An identity has separate room per forwarding node. Otherwise filling one node would keep the
         leader from accepting what the others forward, and they would blame the leader.
         """
+        check_protocol(transaction, self.state, self.height)
         check_time(transaction, self.time_us, self.limits)
         author = check_signers(transaction, self.state, self.time_us, self._records)[0]
         if transaction.id in self.exposing:
@@ -445,7 +448,8 @@ class Submission:
         # A leader may date its blocks by another node's clock, minutes behind its own time.
         next_us = replica.block_time_us() if replica.leads else None
         time_us = max(next_us or replica.clock.now_us(), self.block_time_us)
-        return _NextBlock(time_us, self.limits(), self.chain.newest, exposing, follower)
+        height = (self.chain.applied_height or 0) + 1
+        return _NextBlock(height, time_us, self.limits(), self.chain.newest, exposing, follower)
 
     def _give_up(self, pending: Pending, why: str) -> None:
         """Drops a pending transaction with an unknown outcome: other nodes may still order it."""

@@ -16,8 +16,8 @@ from twinledger.storage.chain.reader import StoredBlock
 from twinledger.twins.access import READ_ALL
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content
-from twinledger.twins.range_totals import Totals
 from twinledger.twins.records import Origin, Property, Relationship, Series, TwinRecord
+from twinledger.twins.series.range_totals import Totals
 from twinledger.twins.state_kinds import read_leaf
 from twinledger.twins.visibility import sees_detail
 from twinledger.v1 import (
@@ -157,8 +157,12 @@ def _add_property(
 
 
 def _relationship_message(item: Relationship) -> twin_service_pb2.Relationship:
+    properties = dict(item.properties)
     return twin_service_pb2.Relationship(
-        name=item.name, target_id=item.target_id, origin=origin_message(item.origin)
+        properties=to_wire(properties) if properties else None,
+        name=item.name,
+        target_id=item.target_id,
+        origin=origin_message(item.origin),
     )
 
 

@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 
 from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.consortium.members import load_consortium
-from twinledger.execution.checks import check_signers
+from twinledger.execution.checks import check_protocol, check_signers
 from twinledger.execution.faults import OwnState
 from twinledger.execution.judge import BlockJudge
 from twinledger.execution.prepare import Prepared, read_transaction
@@ -38,7 +38,8 @@ from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.records import after_prefix
 from twinledger.twins import tallies
 from twinledger.twins.access_rules import Permission
-from twinledger.twins.exposure import PlainValue, is_public, meets_content, plain_values
+from twinledger.twins.approvals import ApprovalRecord
+from twinledger.twins.operations.exposure import PlainValue, is_public, meets_content, plain_values
 from twinledger.twins.reading import find_twin, load_twin
 from twinledger.twins.state_kinds import TABLE, Readers, kind_of, leaf_records
 from twinledger.twins.visibility import Visibility
@@ -116,6 +117,7 @@ def _transaction(
     body = build_body(chain_id, authors, operations, visibility.time_us, os.urandom(SALT_SIZE))
     raw = assemble(body, [bytes(SIGNATURE_SIZE)] * len(authors))
     transaction = read_transaction(raw, limits)
+    check_protocol(transaction, visibility.state, (visibility.state.applied_height or 0) + 1)
     check_signers(transaction, visibility.state, visibility.time_us)
     check_key_proofs(transaction)
     return transaction
@@ -168,6 +170,9 @@ class _ReadableState:
         kind = kind_of(key, Code.INTERNAL)
         if kind.readers is Readers.EVERYONE:
             return True
+        if kind.readers is Readers.APPROVAL_READERS:
+            raw = self.visibility.state.get(key)
+            return raw is not None and self.visibility.reads_approval(ApprovalRecord.decode(0, raw))
         if kind.readers is Readers.NOBODY_ELSE:
             raise LedgerError(Code.ACCESS_DENIED, "only admins and auditors may simulate this")
         twin_id = TwinId(key[len(kind.prefix) :].partition(b"/")[0].decode())

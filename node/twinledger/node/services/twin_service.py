@@ -34,9 +34,9 @@ from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
 from twinledger.twins.access import Access, Ground
 from twinledger.twins.access_rules import WHOLE_TWIN, Permission, Rule, SignOff, read_path
-from twinledger.twins.range_totals import combined, covering_keys, of_periods
 from twinledger.twins.reading import load_twin, relationships
 from twinledger.twins.records import TwinRecord
+from twinledger.twins.series.range_totals import combined, covering_keys, of_periods
 from twinledger.twins.state_keys import TWINS, twin_key
 from twinledger.twins.state_kinds import leaf_records
 from twinledger.twins.visibility import Visibility

@@ -22,7 +22,7 @@ from twinledger.proofs.checking.trust import errors_as
 from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN, introduction, twin_facts, whole_twin
 from twinledger.proofs.claims import HistoryClaim
 from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.effects import RuleEffect
+from twinledger.twins.effects import EffectRecord
 from twinledger.twins.history import next_head
 from twinledger.twins.records import TwinRecord
 
@@ -77,7 +77,7 @@ def _checked_transactions(claim: HistoryClaim) -> dict[bytes, tuple[str, ...]]:
 
 
 def _update_facts(
-    claim: HistoryClaim, authors: dict[bytes, tuple[str, ...]], effects: dict[bytes, RuleEffect]
+    claim: HistoryClaim, authors: dict[bytes, tuple[str, ...]], effects: dict[bytes, EffectRecord]
 ) -> list[dict[str, Any]]:
     operations = {
         id_: dict(enumerate(operation_messages(each.body)))
@@ -95,7 +95,7 @@ def _update_facts(
         effect = effects.get(update.transaction)
         if effect is not None:
             operation = effect.operation()
-            origin |= {"transaction_id": effect.cause_id.hex(), "authors": [effect.rule]}
+            origin |= {"transaction_id": effect.cause_id.hex(), "authors": list(effect.authors)}
         facts.append(
             {
                 "version": version,

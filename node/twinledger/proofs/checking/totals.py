@@ -17,8 +17,8 @@ from twinledger.ledger.json_form import to_json
 from twinledger.ledger.limits import HOUR_US
 from twinledger.proofs.claims import Claim, StateClaim
 from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.range_totals import Totals, combined, of_periods
-from twinledger.twins.totals import TOTALS, TotalsKey, chain_samples, hour_text
+from twinledger.twins.series.range_totals import Totals, combined, of_periods
+from twinledger.twins.series.totals import TOTALS, TotalsKey, chain_samples, hour_text
 
 LIMITS: Final = (
     "Who recorded the samples: anybody who may write the series can add some, with earlier dates.",

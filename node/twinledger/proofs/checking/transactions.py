@@ -17,7 +17,7 @@ from twinledger.proofs.checking.result import CheckedClaim
 from twinledger.proofs.checking.trust import check_included, errors_as
 from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN
 from twinledger.proofs.claims import OutcomeProof, TransactionClaim
-from twinledger.twins.effects import RuleEffect
+from twinledger.twins.effects import EffectRecord
 
 _REASON_NOT_PROVEN = "Why it was rejected: the companies sign the outcome, not the reason."
 _EFFECTS_NOT_PROVEN = "What the rules wrote: that is in the histories of the twins."
@@ -87,7 +87,7 @@ def check_outcome(
         return receipt, signed_transactions.check(split)
 
 
-def check_effects(effects: Sequence[bytes], ids: Iterable[bytes]) -> dict[bytes, RuleEffect]:
+def check_effects(effects: Sequence[bytes], ids: Iterable[bytes]) -> dict[bytes, EffectRecord]:
     """Checks that disclosed effects have some of these ids, in order; returns them by id.
 
     Raises:
@@ -96,4 +96,4 @@ def check_effects(effects: Sequence[bytes], ids: Iterable[bytes]) -> dict[bytes,
     remaining = iter(ids)
     if not all(effect_id(raw) in remaining for raw in effects):
         raise LedgerError(Code.MALFORMED, "it discloses an effect that does not belong to it")
-    return {effect.id: effect for effect in map(RuleEffect.decode, effects)}
+    return {effect.id: effect for effect in map(EffectRecord.decode, effects)}

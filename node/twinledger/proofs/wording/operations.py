@@ -27,16 +27,21 @@ class Verb(Enum):
     ADD = "added"
     ADMIT = "admitted"
     ANSWER = "answered"
+    APPROVE = "approved"
+    ASK = "asked"
     ATTACH = "attached"
     CAST = "cast"
     CHANGE = "changed"
+    CORRECT = "corrected"
     CREATE = "created"
+    DECLINE = "declined"
     DELETE = "deleted"
     DISABLE = "disabled"
     ERASE = "erased"
     GIVE = "gave"
     MAKE = "made"
     MOVE = "moved"
+    PRESENT = "presented"
     PROPOSE = "proposed"
     RAISE = "raised"
     RECORD = "recorded"
@@ -141,6 +146,10 @@ def _conditions(message: Any) -> list[str]:
         conditions.append(f"on condition that {twin} was at version {fields['expected_version']}")
     if "observed_at_us" in fields:
         conditions.append(f"stating that this was observed on {moment(fields['observed_at_us'])}")
+    if "unless_late" in fields:
+        conditions.append("on condition that it replaced no value that was observed later")
+    if "reason" in fields:
+        conditions.append(f"giving the reason {value(fields['reason'])}")
     return conditions
 
 
@@ -179,6 +188,12 @@ def _link(message: operation_pb2.Relate | operation_pb2.Unrelate) -> str:
     return link_phrase(message.source_id, message.name, message.target_id)
 
 
+def _relate(message: operation_pb2.Relate) -> Actions:
+    content = _optional_value(message, "properties")
+    given = "" if content is None else f" with the properties {value(content)}"
+    return [(Verb.ADD, f"a {_link(message)}{given}")]
+
+
 def _retire(message: operation_pb2.RetireTwin) -> Actions:
     successor = f" in favour of {name(message.successor_id)}" if message.successor_id else ""
     return [(Verb.RETIRE, f"the twin {name(message.twin_id)}{successor}")]
@@ -205,6 +220,30 @@ def _samples(twin_id: str, batch: telemetry_pb2.Batch) -> str:
         others = [values.from_wire(each, _ANY_DEPTH) for each in batch.values]
         phrase += f" with the value {value((*batch.doubles, *batch.ints, *others)[0])}"
     return f"{phrase} (dated {dates})"
+
+
+def _recount(message: telemetry_pb2.RecountSamples) -> Actions:
+    count = plural(sum(len(batch.times_us) for batch in message.batches), "sample")
+    series = f"{name(message.twin_id)}'s {name(message.series)}"
+    hour = f"the hour from {moment(message.hour_us)}"
+    return [(Verb.PRESENT, f"{count} of {series} in {hour} for a correction")]
+
+
+def _correct(message: telemetry_pb2.CorrectSamples) -> Actions:
+    if not message.changes:
+        raise LedgerError(Code.BAD_CORRECTION)
+    actions = []
+    for change in message.changes:
+        old = value(values.from_wire(change.old_value, _ANY_DEPTH))
+        series = f"{name(message.twin_id)}'s {name(message.series)}"
+        sample = f"the sample of {series} dated {moment(change.time_us)}"
+        kind, content = _choice(change, "change")
+        if kind == "withdraw":
+            actions.append((Verb.WITHDRAW, f"{sample}, which was {old}"))
+        else:
+            new = value(values.from_wire(content, _ANY_DEPTH))
+            actions.append((Verb.CORRECT, f"{sample} from {old} to {new}"))
+    return actions
 
 
 def _send(message: operation_pb2.SendCommand) -> Actions:
@@ -257,15 +296,17 @@ def _share_content(message: content_pb2.ShareContent) -> Actions:
 # Policies.
 
 
-def _put_rule(message: operation_pb2.PutAccessRule) -> Actions:
+def _put_rule(message: operation_pb2.PutAccessRule | operation_pb2.PutFleetRule) -> Actions:
     rule = message.rule
-    right = f"the right to {_permissions(rule)} {_part(message.twin_id, rule.path)}"
+    right = f"the right to {_permissions(rule)} {_part(message, rule.path)}"
     caveat = "other access rules and the rights of admins and auditors may override it"
     return [(Verb.ADD, f"an access rule that {_effect(rule)} {right}{_expiry(rule)} ({caveat})")]
 
 
-def _delete_rule(message: operation_pb2.DeleteAccessRule) -> Actions:
-    part = _part(message.twin_id, message.path)
+def _delete_rule(
+    message: operation_pb2.DeleteAccessRule | operation_pb2.DeleteFleetRule,
+) -> Actions:
+    part = _part(message, message.path)
     return [(Verb.REMOVE, f"the access rule that {_effect(message)} rights to {part}")]
 
 
@@ -274,12 +315,12 @@ def _put_sign_off(message: operation_pb2.PutSignOff) -> Actions:
     parties = (
         f"{sign_off.required} of these parties ({'; '.join(map(subject_phrase, sign_off.parties))})"
     )
-    use = f"{_permissions(sign_off)} {_part(message.twin_id, sign_off.path)}"
+    use = f"{_permissions(sign_off)} {_part(message, sign_off.path)}"
     return [(Verb.REQUIRE, f"the signatures of {parties} to {use}{_expiry(sign_off)}")]
 
 
 def _delete_sign_off(message: operation_pb2.DeleteSignOff) -> Actions:
-    return [(Verb.REMOVE, f"the demand for signatures on {_part(message.twin_id, message.path)}")]
+    return [(Verb.REMOVE, f"the demand for signatures on {_part(message, message.path)}")]
 
 
 def _effect(rule: Any) -> str:
@@ -308,13 +349,30 @@ def _permissions(message: Any) -> str:
     return names(map(str, json_form.to_json(message).get("permissions", ())))
 
 
-def _part(twin_id: str, path: str) -> str:
-    return f"the part {name(path)} of {name(twin_id)}" if path else name(twin_id)
+def _part(message: Any, path: str) -> str:
+    if isinstance(message, operation_pb2.PutFleetRule | operation_pb2.DeleteFleetRule):
+        whole = f"every twin of the model {value(message.model)} that the author's company owns"
+    else:
+        whole = name(message.twin_id)
+    return f"the part {name(path)} of {whole}" if path else whole
 
 
 def _expiry(message: Any) -> str:
     expires_at_us = optional(message, "expires_at_us")
     return "" if expires_at_us is None else f" until {moment(expires_at_us)}"
+
+
+# Approvals.
+
+
+def _ask(message: operation_pb2.AskApproval) -> Actions:
+    if not message.operations or any(it.HasField("ask_approval") for it in message.operations):
+        raise LedgerError(Code.BAD_APPROVAL)
+    parties = listing(map(subject_phrase, message.parties))
+    if message.required != len(message.parties):
+        parties = f"{message.required} of {parties}"
+    wanted = "; and to ".join(describe(each, done=False) for each in message.operations)
+    return [(Verb.ASK, f"{parties} for approval (to {wanted})")]
 
 
 # Rules that act by themselves.
@@ -418,9 +476,11 @@ PROPOSALS: Final[dict[str, Callable[[Any], str]]] = {
 ACTIONS: Final[dict[str, Callable[[Any], Actions]]] = {
     "create_twin": _create,
     "update_twin": _changes,
-    "relate": lambda message: [(Verb.ADD, f"a {_link(message)}")],
+    "relate": _relate,
     "unrelate": lambda message: [(Verb.REMOVE, f"the {_link(message)}")],
     "record": _record,
+    "recount_samples": _recount,
+    "correct_samples": _correct,
     "send_command": _send,
     "answer_command": _answer,
     "raise_event": _raise,
@@ -433,8 +493,13 @@ ACTIONS: Final[dict[str, Callable[[Any], Actions]]] = {
     "register_model": lambda message: [(Verb.REGISTER, f"the model {value(message.model.id)}")],
     "put_access_rule": _put_rule,
     "delete_access_rule": _delete_rule,
+    "put_fleet_rule": _put_rule,
+    "delete_fleet_rule": _delete_rule,
     "put_sign_off": _put_sign_off,
     "delete_sign_off": _delete_sign_off,
+    "ask_approval": _ask,
+    "approve": lambda message: [(Verb.APPROVE, f"approval {message.approval}")],
+    "decline": lambda message: [(Verb.DECLINE, f"approval {message.approval}")],
     "add_rule": _add_rule,
     "accept_rule": _accept_rule,
     "disable_rule": _disable_rule,

@@ -27,7 +27,7 @@ from twinledger.proofs.wording.phrases import (
     value,
 )
 from twinledger.twins import state_kinds
-from twinledger.twins.effects import RuleEffect
+from twinledger.twins.effects import EffectRecord
 from twinledger.twins.models import ModelRecord, read_model
 from twinledger.twins.models.describing import own_parts
 from twinledger.twins.models.records import MODELS
@@ -93,11 +93,11 @@ def _outcome(
     yield from _firings(receipt.events, _by_id(effects or receipt.effects))
 
 
-def _by_id(effects: Iterable[bytes]) -> dict[bytes, RuleEffect]:
-    return {effect.id: effect for effect in map(RuleEffect.decode, effects)}
+def _by_id(effects: Iterable[bytes]) -> dict[bytes, EffectRecord]:
+    return {effect.id: effect for effect in map(EffectRecord.decode, effects)}
 
 
-def _firings(events: Sequence[Event], disclosed: dict[bytes, RuleEffect]) -> Iterator[str]:
+def _firings(events: Sequence[Event], disclosed: dict[bytes, EffectRecord]) -> Iterator[str]:
     for firing in firings(events):
         rule, twin = f"the rule {name(firing.rule)}", name(firing.twin_id)
         if firing.failed:
@@ -269,8 +269,10 @@ def _history(claim: claims.HistoryClaim, header: BlockHeader, facts: Facts) -> I
             operation = operations.get(update.operation, operation_pb2.Operation())
             words = f"{authors} {describe(operation, done=True)}"
         elif effect := effects.get(update.transaction):
+            who = names(effect.authors)
+            who = f"{who}, by approval {effect.approval}," if effect.approval else f"the rule {who}"
             words = (
-                f"the rule {name(effect.rule)} {describe(effect.operation(), done=True)},"
+                f"{who} {describe(effect.operation(), done=True)},"
                 f" caused by transaction {effect.cause_id.hex()}"
             )
         yield f"Change {number}, on {moment(update.time.us)}: {words}."

@@ -89,6 +89,11 @@ class CompiledModel(NamedTuple):
             self, name, None if target == NO_TYPE else target, int(most) or None
         )
 
+    def declarer_of(self, relationship: str) -> str:
+        """Returns the id of the model, parent or component that declares a relationship."""
+        tag = self._content(relationship, ".")[1][0]
+        return (look_up(self.table, f"@{tag}") or "").partition(" ")[0]
+
     def is_a(self, model_id: str) -> bool:
         """Returns whether it is or extends any version of a model."""
         return look_up(self.table, lineage_key(model_id)) is not None

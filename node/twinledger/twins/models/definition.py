@@ -90,6 +90,13 @@ def read_model(message: model_pb2.Model) -> Definition:
     )
 
 
+def relationship_lines(message: model_pb2.Model) -> list[str]:
+    """Returns a line ``NAME/PROPERTY TYPE`` for each property of a valid model's relationships."""
+    reader = _Reader(message.id)
+    reader.read(message)
+    return reader.relationship_lines
+
+
 def too_large(model_id: str) -> LedgerError:
     """Returns the refusal of a model whose table would be too large."""
     sizes = f"compiles to more than {TABLE_BYTES_MAX:,} bytes, with its parents and components"
@@ -108,6 +115,7 @@ class _Reader:
 
     def __init__(self, model_id: str) -> None:
         self.lines: list[str] = []
+        self.relationship_lines: list[str] = []
         self._id = model_id
         self._tag = tag_of(model_id)
         self._types: list[str] = []
@@ -144,7 +152,8 @@ class _Reader:
                 return "command", *[self._payload(content, end) for end in ("request", "response")]
             case "relationship":
                 rule = content.relationship
-                self._fields(rule.properties)
+                for name, type_text in self._fields(rule.properties):
+                    self.relationship_lines.append(f"{content.name}/{name} {type_text}")
                 target = self._model_id(rule.target, _TARGET_LENGTH_MAX) if rule.target else NO_TYPE
                 return "relationship", str(rule.max_multiplicity), target
             case "component":

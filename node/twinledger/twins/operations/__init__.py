@@ -7,6 +7,8 @@ use the registry too.
 
 Read in this order: ``kind`` (what a kind must define, beyond ``consortium.operations.kind``),
 ``guard`` (the checks before a change), ``lifecycle`` (create, update, retire), ``relationships``,
-``policy`` (rules, sign-offs, transfer), ``telemetry`` (record), ``models`` (registering one),
-``migration``, ``commands``, ``events``, ``rules`` (those that act by themselves) and ``registry``.
+``policy`` (rules, sign-offs, transfer), ``fleets``, ``telemetry`` (record), ``corrections``,
+``models`` (registering one), ``migration``, ``commands``, ``events``, ``rules`` (those that act by
+themselves), ``parsed``, ``exposure`` (plain values that are meant for private paths),
+``approvals`` and ``registry``.
 """

@@ -28,7 +28,7 @@ from twinledger.ledger.state import CountedState, StateDraft, StateView
 from twinledger.ledger.wire import optional
 from twinledger.twins import tallies
 from twinledger.twins.access import KEEPERS
-from twinledger.twins.access_rules import Permission, Subject
+from twinledger.twins.access_rules import Permission, Subject, protocol_of
 from twinledger.twins.change import chained_salt, store_update
 from twinledger.twins.content.records import (
     HOLDERS_MAX,
@@ -380,6 +380,7 @@ KINDS: Final = (
         apply=put,
         work=1_000,
         extra_work=lambda each, authors: _work(each.path, each.readers, authors),
+        protocol=lambda message: protocol_of(message.readers),
         disclose=_disclose,
     ),
     TwinOperationKind(
@@ -388,6 +389,7 @@ KINDS: Final = (
         apply=share,
         work=1_000,
         extra_work=lambda each, authors: _work(each.path, each.add + each.remove, authors),
+        protocol=lambda message: protocol_of([*message.add, *message.remove]),
         disclose=_disclose,
     ),
     TwinOperationKind(

@@ -14,10 +14,11 @@ from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.operations.context import Context
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
-from twinledger.ledger.state import StateView
+from twinledger.ledger.state import CountedState
 from twinledger.twins.access import KEEPERS, Access, signed_enough
 from twinledger.twins.access_rules import WHOLE_TWIN, Permission, SignOff
-from twinledger.twins.policy import NO_POLICY, load_policy
+from twinledger.twins.fleets import charged_access
+from twinledger.twins.policy import NO_POLICY
 from twinledger.twins.records import TwinRecord
 
 _LEVEL_WORK: Final = 5
@@ -42,9 +43,9 @@ class Guard:
         self.rebuilding: Final = rebuilding
 
     @staticmethod
-    def of(state: StateView, twin: TwinRecord, context: Context) -> Guard:
+    def of(state: CountedState, twin: TwinRecord, context: Context) -> Guard:
         """Returns the guard of a twin for one operation."""
-        access = Access(twin.owner, load_policy(state, twin.twin_id), context.time_us)
+        access = charged_access(state, twin, context.time_us, context.budget)
         return Guard(twin, access, context.authors, rebuilding=context.rebuilding)
 
     def require(

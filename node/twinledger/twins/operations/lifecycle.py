@@ -9,7 +9,7 @@ from typing import Any, Final, Protocol, TypeVar, cast
 from twinledger.compiled import offer_interpreter_lock
 from twinledger.consortium.operations.context import Context
 from twinledger.ledger import names
-from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.canonical import CanonicalValue, Timestamp
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import PATH_DEPTH_MAX, Limits
@@ -29,9 +29,11 @@ from twinledger.twins.operations.kind import TwinOperationKind, Viewer, disclose
 from twinledger.twins.policy import NO_POLICY
 from twinledger.twins.reading import find_twin, load_active_twin, load_twin
 from twinledger.twins.records import (
+    PROPERTY_FORM,
     Action,
     TwinRecord,
     encode_property,
+    leaf_origin,
     property_number,
 )
 from twinledger.twins.state_kinds import PROPERTY
@@ -48,6 +50,8 @@ _ITEM_WORK: Final = 4
 """The cost of each item of a list or map. It may have to be looked up in a largest model."""
 _MODEL_WORK: Final = 100
 """The cost of reading a largest model that is in no cache."""
+_ORIGIN_WORK: Final = 15
+"""The cost of reading when a property was observed."""
 _CONTAINERS: Final = (list, dict)
 _SECTIONS: Final[dict[int, Section]] = {
     operation_pb2.SECTION_UNSPECIFIED: Section.REPORTED,
@@ -153,6 +157,7 @@ class UpdateTwin:
     expected_version: Final[int | None]
     observed_at_us: Final[int | None]
     changes: Final[tuple[Change, ...]]
+    unless_late: Final[bool]
 
     def __init__(
         self,
@@ -160,11 +165,13 @@ class UpdateTwin:
         expected_version: int | None,
         observed_at_us: int | None,
         changes: tuple[Change, ...],
+        unless_late: bool = False,
     ) -> None:
         self.twin_id = twin_id
         self.expected_version = expected_version
         self.observed_at_us = observed_at_us
         self.changes = changes
+        self.unless_late = unless_late
 
 
 def _read_update(message: operation_pb2.UpdateTwin, limits: Limits) -> UpdateTwin:
@@ -172,12 +179,21 @@ def _read_update(message: operation_pb2.UpdateTwin, limits: Limits) -> UpdateTwi
     changes = read_changes(message.changes, limits)
     if not changes:
         raise LedgerError(Code.BAD_CHANGE, "an update needs at least one change")
+    observed_at_us = message.observed_at_us if message.HasField("observed_at_us") else None
+    unless_late = message.unless_late
+    if unless_late and observed_at_us is None:
+        raise LedgerError(Code.BAD_CHANGE, "to keep newer values, it must say when it was observed")
     return UpdateTwin(
         twin_id,
         message.expected_version if message.HasField("expected_version") else None,
-        message.observed_at_us if message.HasField("observed_at_us") else None,
+        observed_at_us,
         changes,
+        unless_late,
     )
+
+
+def _update_protocol(message: operation_pb2.UpdateTwin) -> int:
+    return 2 if message.unless_late else 1
 
 
 def update(state: StateDraft, operation: UpdateTwin, context: Context) -> Event:
@@ -186,14 +202,38 @@ def update(state: StateDraft, operation: UpdateTwin, context: Context) -> Event:
     Raises:
         LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
             VERSION_MISMATCH, PATH_CONFLICT, PROPERTY_NOT_FOUND, WRONG_TYPE, INCREMENT_OVERFLOW,
-            GUARDED_PART, MODEL_VIOLATION, PROPERTY_IS_PRIVATE or TOO_MANY_PROPERTIES.
+            GUARDED_PART, MODEL_VIOLATION, PROPERTY_IS_PRIVATE, TOO_MANY_PROPERTIES or
+            VALUE_IS_LATE.
     """
     twin = load_active_twin(state, operation.twin_id)
     guard = Guard.of(state, twin, context)
     paths = [change.rule_path for change in operation.changes]
     guard.require(Permission.WRITE, paths, operation.expected_version)
+    if operation.unless_late and not context.rebuilding:
+        _refuse_if_late(state, guard, operation, context)
     count = change_properties(guard, operation, state, context)
     return store_update(state, twin, context, EventKind.TWIN_UPDATED, count)
+
+
+def _refuse_if_late(
+    state: StateDraft, guard: Guard, operation: UpdateTwin, context: Context
+) -> None:
+    """Raises VALUE_IS_LATE if a property that the update changes was observed after it.
+
+    Of equal times the later update counts, since a device's clock may have only seconds.
+    """
+    for change in operation.changes:
+        raw = state.get(state_keys.property_key(guard.twin.twin_id, change.section, change.path))
+        if raw is None:
+            continue
+        context.budget.charge(_ORIGIN_WORK)
+        charge_for_replacing(context, raw)
+        time_us = leaf_origin(PROPERTY_FORM, raw).credible_time_us
+        if time_us > (operation.observed_at_us or 0):
+            detail = f"the {change.label} of {guard.twin.twin_id}"
+            if guard.shows(change.rule_path):
+                detail += f" was observed at {Timestamp(time_us).isoformat()}"
+            raise LedgerError(Code.VALUE_IS_LATE, detail)
 
 
 def _disclose_update(
@@ -462,6 +502,7 @@ KINDS: Final = (
         work=105,
         extra_work=changes_work,
         disclose=_disclose_update,
+        protocol=_update_protocol,
     ),
     TwinOperationKind(
         message=operation_pb2.RetireTwin,

@@ -29,6 +29,7 @@ from twinledger.twins import state_keys, tallies
 from twinledger.twins.access_rules import RELATIONSHIPS, WHOLE_TWIN, Permission, in_force
 from twinledger.twins.change import store_update
 from twinledger.twins.models import CompiledModel, load_model, model_of
+from twinledger.twins.models.relationships import check_relationship_properties
 from twinledger.twins.operations.guard import Guard
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
 from twinledger.twins.operations.lifecycle import (
@@ -38,8 +39,15 @@ from twinledger.twins.operations.lifecycle import (
     read_changes,
     with_readable_changes,
 )
+from twinledger.twins.operations.relationships import PROPERTY_BYTE_WORK
 from twinledger.twins.reading import load_active_twin, load_twin
-from twinledger.twins.records import PROPERTY_FORM, Action, TwinRecord
+from twinledger.twins.records import (
+    DESCRIBED_RELATIONSHIP_FORM,
+    PROPERTY_FORM,
+    Action,
+    TwinRecord,
+    relationship_properties,
+)
 from twinledger.twins.state_kinds import PROPERTY, RELATIONSHIP
 from twinledger.v1 import operation_pb2
 
@@ -122,7 +130,7 @@ def migrate(state: StateDraft, operation: MigrateTwin, context: Context) -> Even
             if not count == present == len(operation.properties):
                 listed = f"{len(operation.properties):,} are listed, of which it has {present:,}"
                 raise _outdated(twin, f"has {count:,} properties; {listed}")
-            _check_relationships(state, twin, model, operation)
+            _check_relationships(state, twin, model, operation, context)
     except LedgerError as error:
         if error.code is not Code.MODEL_VIOLATION:
             raise
@@ -181,19 +189,31 @@ def _conform_properties(
 
 
 def _check_relationships(
-    state: StateDraft, twin: TwinRecord, model: CompiledModel, operation: MigrateTwin
+    state: StateDraft,
+    twin: TwinRecord,
+    model: CompiledModel,
+    operation: MigrateTwin,
+    context: Context,
 ) -> None:
     count, listed = tallies.outgoing_count(state, twin.twin_id), operation.relationships
     if count != len(listed):
         raise _outdated(twin, f"has {count:,} relationships, not {len(listed):,}")
+    described = []
     for name, target_id in listed:
-        if state.get(state_keys.relationship_key(twin.twin_id, name, target_id)) is None:
+        raw = state.get(state_keys.relationship_key(twin.twin_id, name, target_id))
+        if raw is None:
             raise _outdated(twin, f"has no relationship {name} to {target_id}")
         rule = model.relationship_rule(name)
         rule.check_count(tallies.named_count(state, twin.twin_id, name))
         if rule.target is not None:
             target = twin if target_id == twin.twin_id else load_twin(state, target_id)
             rule.check_target(target_id, model_of(state, target))
+        if DESCRIBED_RELATIONSHIP_FORM.has_size_of(raw):
+            described.append((name, raw))
+    for name, raw in described:  # last, so that no order of the other checks changes the work
+        context.budget.charge(PROPERTY_BYTE_WORK * len(raw))
+        properties = relationship_properties(raw)
+        check_relationship_properties(state, model, name, properties, context.budget)
 
 
 def _outdated(twin: TwinRecord, finding: str) -> LedgerError:

@@ -25,6 +25,7 @@ from twinledger.twins.access_rules import (
     Rule,
     SignOff,
     Subject,
+    protocol_of,
     read_effect,
     read_path,
     read_rule,
@@ -276,6 +277,7 @@ KINDS: Final = (
         apply=put_rule,
         work=320,
         disclose=_disclose_put_rule,
+        protocol=lambda message: protocol_of([message.rule.subject], message.rule.permissions),
     ),
     TwinOperationKind(
         message=operation_pb2.DeleteAccessRule,
@@ -283,6 +285,7 @@ KINDS: Final = (
         apply=delete_rule,
         work=320,
         disclose=_disclose_delete_rule,
+        protocol=lambda message: protocol_of([message.subject]),
     ),
     TwinOperationKind(
         message=operation_pb2.PutSignOff,
@@ -290,6 +293,7 @@ KINDS: Final = (
         apply=put_sign_off,
         work=320,
         disclose=_disclose_put_sign_off,
+        protocol=lambda it: protocol_of(it.sign_off.parties, it.sign_off.permissions),
     ),
     TwinOperationKind(
         message=operation_pb2.DeleteSignOff,

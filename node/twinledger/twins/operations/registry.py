@@ -6,20 +6,21 @@ disagree. So no program starts with an operation that it could not execute, weig
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
-from typing import Any, Final, TypeAlias
+from collections.abc import Iterable
+from typing import Final
 
 from twinledger.compiled import offer_interpreter_lock
 from twinledger.consortium.operations import evidence, governance, identities, nodes
-from twinledger.consortium.operations.kind import OperationKind
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.wire import optional
 from twinledger.twins.operations import (
+    approvals,
     commands,
     content,
+    corrections,
     events,
+    fleets,
     lifecycle,
     migration,
     models,
@@ -29,13 +30,8 @@ from twinledger.twins.operations import (
     telemetry,
 )
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
+from twinledger.twins.operations.parsed import Kind, ParsedOperation
 from twinledger.v1 import operation_pb2
-
-Kind: TypeAlias = OperationKind[Any, Any]
-
-_TRANSACTION_WORK: Final = 40
-_AUTHOR_WORK: Final = 10
-"""The cost of each author, once and again per operation: any of them may hold the permission."""
 
 
 def register(twin_kinds: Iterable[Kind], consortium_kinds: Iterable[Kind]) -> dict[str, Kind]:
@@ -76,6 +72,7 @@ def _register_all() -> dict[str, Kind]:
             *commands.KINDS,
             *events.KINDS,
             *content.KINDS,
+            *corrections.KINDS,
         ],
         consortium_kinds=[
             *identities.KINDS,
@@ -84,23 +81,11 @@ def _register_all() -> dict[str, Kind]:
             *evidence.KINDS,
             *models.KINDS,
             *rules.KINDS,
+            *fleets.KINDS,
+            *approvals.kinds(read_operation),
+            corrections.RECOUNT,
         ],
     )
-
-
-KINDS: Final = _register_all()
-
-
-@dataclass(init=False, slots=True)
-class ParsedOperation:
-    """An operation that passed every check that needs no state: its kind and its typed value."""
-
-    kind: Final[Kind]
-    value: Final[Any]
-
-    def __init__(self, kind: Kind, value: Any) -> None:
-        self.kind = kind
-        self.value = value
 
 
 def read_operation(message: operation_pb2.Operation, limits: Limits) -> ParsedOperation:
@@ -113,19 +98,12 @@ def read_operation(message: operation_pb2.Operation, limits: Limits) -> ParsedOp
     field = message.WhichOneof("kind")
     if field is None:
         raise LedgerError(Code.UNKNOWN_OPERATION)
-    kind = KINDS[field]
-    return ParsedOperation(kind, kind.read(getattr(message, field), limits))
+    kind, fields = KINDS[field], getattr(message, field)
+    value, protocol = kind.read(fields, limits), kind.protocol
+    return ParsedOperation(kind, value, 1 if protocol is None else protocol(fields))
 
 
-def work_of_operations(operations: Sequence[ParsedOperation], authors: int) -> int:
-    """Returns the most that a transaction of these operations and so many authors costs."""
-    work = _TRANSACTION_WORK + _AUTHOR_WORK * authors * (1 + len(operations))
-    for operation in operations:
-        kind = operation.kind
-        work += kind.work
-        if kind.extra_work is not None:
-            work += kind.extra_work(operation.value, authors)
-    return work
+KINDS: Final[dict[str, Kind]] = _register_all()
 
 
 def disclose(message: operation_pb2.Operation, viewer: Viewer) -> operation_pb2.Operation | None:

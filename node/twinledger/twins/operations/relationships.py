@@ -2,21 +2,24 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final, TypeVar
 
 from twinledger.consortium.operations.context import Context
 from twinledger.ledger import names
+from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import RelationshipName, TwinId
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
+from twinledger.ledger.values import from_wire
 from twinledger.ledger.wire import optional
 from twinledger.twins import state_keys
 from twinledger.twins.access_rules import RELATIONSHIPS, Permission
 from twinledger.twins.change import encoded_origin, store_update
 from twinledger.twins.models import model_of
+from twinledger.twins.models.relationships import check_relationship_properties
 from twinledger.twins.operations.guard import Guard
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
 from twinledger.twins.reading import load_active_twin, load_twin
@@ -26,22 +29,38 @@ from twinledger.twins.tallies import count_named, count_relationship, maker_of
 from twinledger.twins.tree import leaf_salt
 from twinledger.v1 import operation_pb2
 
+PROPERTIES_BYTES_MAX: Final = 2_048
+"""The canonical size of one relationship's properties."""
+PROPERTY_BYTE_WORK: Final = 2
+"""The cost of checking one of those bytes against a largest model."""
+
 _Message = TypeVar("_Message", operation_pb2.Relate, operation_pb2.Unrelate)
 
 
 @dataclass(frozen=True, slots=True)
 class Relate:
-    """Adds a relationship."""
+    """Adds a relationship. `encoded` has its properties in canonical form, or is empty."""
 
     source_id: TwinId
     name: RelationshipName
     target_id: TwinId
     expected_version: int | None
     observed_at_us: int | None
+    properties: dict[str, CanonicalValue] = field(default_factory=dict)
+    encoded: bytes = b""
 
 
-def _read_relate(message: operation_pb2.Relate, _limits: Limits) -> Relate:
-    return Relate(*_read_relationship(message))
+def _read_relate(message: operation_pb2.Relate, limits: Limits) -> Relate:
+    fields = _read_relationship(message)
+    if not message.HasField("properties"):
+        return Relate(*fields)
+    properties = from_wire(message.properties, limits)
+    if not isinstance(properties, dict) or not properties:
+        raise LedgerError(Code.BAD_VALUE, "a relationship's properties are a map with entries")
+    if len(encoded := encode(properties)) > PROPERTIES_BYTES_MAX:
+        sizes = f"{len(encoded):,} bytes; the limit is {PROPERTIES_BYTES_MAX:,}"
+        raise LedgerError(Code.BAD_VALUE, f"a relationship's properties have {sizes}")
+    return Relate(*fields, properties, encoded)
 
 
 def relate(state: StateDraft, operation: Relate, context: Context) -> Event:
@@ -60,7 +79,7 @@ def relate(state: StateDraft, operation: Relate, context: Context) -> Event:
         raise LedgerError(Code.RELATIONSHIP_EXISTS, detail)
     count = count_named(state, source.twin_id, operation.name, operation.target_id, 1)
     if target is not None:
-        _check_model(state, guard, operation, target, count)
+        _check_model(state, guard, operation, target, count, context)
     limit, maker = context.limits.max_relationships, context.first_member
     if count_relationship(state, operation.source_id, operation.target_id, maker, 1) > limit:
         detail = (
@@ -73,7 +92,8 @@ def relate(state: StateDraft, operation: Relate, context: Context) -> Event:
         context.operation_index,
         state_keys.relationship_leaf_key(operation.name, operation.target_id),
     )
-    state.put(key, encode_relationship(encoded_origin(context, operation.observed_at_us), salt))
+    origin = encoded_origin(context, operation.observed_at_us)
+    state.put(key, encode_relationship(origin, salt, operation.encoded))
     return store_update(state, source, context, EventKind.RELATED)
 
 
@@ -131,7 +151,12 @@ def _check_relate(guard: Guard, operation: Relate | Unrelate) -> bytes:
 
 
 def _check_model(
-    state: StateDraft, guard: Guard, operation: Relate, target: TwinRecord, count: int
+    state: StateDraft,
+    guard: Guard,
+    operation: Relate,
+    target: TwinRecord,
+    count: int,
+    context: Context,
 ) -> None:
     """Checks a new relationship, the `count`-th of its name, against the source's model."""
     model = model_of(state, guard.twin)
@@ -141,6 +166,8 @@ def _check_model(
         rule = model.relationship_rule(operation.name)
         rule.check_target(target.twin_id, model_of(state, target))
         rule.check_count(count)
+        if properties := operation.properties:
+            check_relationship_properties(state, model, operation.name, properties, context.budget)
     except LedgerError as error:
         raise guard.discreet(error, _rule_path(operation)) from None
 
@@ -164,6 +191,8 @@ KINDS: Final = (
         read=_read_relate,
         apply=relate,
         work=280,
+        extra_work=lambda operation, _: PROPERTY_BYTE_WORK * len(operation.encoded),
+        protocol=lambda message: 2 if message.HasField("properties") else 1,
         disclose=_disclose,
     ),
     TwinOperationKind(

@@ -110,7 +110,7 @@ def accept_rule(state: StateDraft, operation: rule_pb2.AcceptRule, context: Cont
             TOO_MANY_ACCEPTED.
     """
     member, rule = context.first_member, operation.rule
-    context.require_admin(member)
+    context.require_voter(member)
     name = records.version_name(rule, operation.version)
     raw = state.get(records.version_key(name))
     if raw is None:
@@ -142,7 +142,9 @@ def disable_rule(state: StateDraft, operation: rule_pb2.DisableRule, context: Co
         LedgerError: ACCESS_DENIED, UNKNOWN_RULE, RULE_WITHDRAWN or RULE_NOT_ACCEPTED.
     """
     member, rule = context.first_member, operation.rule
-    context.require_admin(member)
+    if operation.everywhere:
+        context.require_admin(member)
+    context.require_voter(member)
     head = records.load_head(state, rule)
     if head.latest == 0:
         raise LedgerError(Code.UNKNOWN_RULE, rule)

@@ -30,9 +30,8 @@ from twinledger.twins.models import CompiledModel, model_of
 from twinledger.twins.operations.guard import Guard, rules_work
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
 from twinledger.twins.reading import load_active_twin
-from twinledger.twins.records import SeriesSpan, TwinRecord
-from twinledger.twins.state_kinds import SERIES
-from twinledger.twins.totals import (
+from twinledger.twins.records import SAMPLE_LEAD_US_MAX, SeriesSpan, TwinRecord
+from twinledger.twins.series.totals import (
     CALENDAR_END_US,
     PeriodRecord,
     TotalsKey,
@@ -40,11 +39,10 @@ from twinledger.twins.totals import (
     hour_text,
     periods_at,
 )
+from twinledger.twins.state_kinds import SERIES
 from twinledger.twins.tree import leaf_salt
 from twinledger.v1 import telemetry_pb2
 
-SAMPLE_LEAD_US_MAX: Final = 600_000_000
-"""How far a sample's time may lie after the time of its block."""
 SAMPLE_MAGNITUDE_MAX: Final = 1e280
 """No sum of fewer than 2^63 such numbers overflows."""
 SAMPLE_BYTES_MAX: Final = 1_024
@@ -96,12 +94,17 @@ def _read_record(message: telemetry_pb2.Record, limits: Limits) -> Record:
         twin_id,
         optional(message, "expected_version"),
         optional(message, "observed_at_us"),
-        tuple([_read_batch(batch, limits) for batch in message.batches]),
+        tuple(
+            [
+                read_batch(batch, names.path(batch.series, limits.max_path_depth), limits)
+                for batch in message.batches
+            ]
+        ),
     )
 
 
-def _read_batch(message: telemetry_pb2.Batch, limits: Limits) -> Batch:
-    series = names.path(message.series, limits.max_path_depth)
+def read_batch(message: telemetry_pb2.Batch, series: PropertyPath, limits: Limits) -> Batch:
+    """Makes the checks of a series' batch that need no state."""
     times_us = message.times_us[:]
     lengths = [len(each) for each in (message.doubles, message.ints, message.values) if each]
     if lengths != [len(times_us)]:
@@ -143,6 +146,13 @@ def _checked_doubles(series: str, doubles: list[float]) -> list[float]:
 def _checked_size(series: str, value: CanonicalValue) -> int:
     if type(value) in (int, float):
         raise LedgerError(Code.BAD_BATCH, f"in {series}, {value!r} is not in a column of numbers")
+    return checked_sample_size(series, value)
+
+
+def checked_sample_size(series: str, value: CanonicalValue) -> int:
+    """Returns the canonical size of a sample's value, or raises SAMPLE_TOO_LARGE."""
+    if type(value) is float:
+        _checked_doubles(series, [value])
     if (size := len(encode(value))) > SAMPLE_BYTES_MAX:
         raise LedgerError(Code.SAMPLE_TOO_LARGE, f"a value of {series} has {size:,} bytes")
     return size

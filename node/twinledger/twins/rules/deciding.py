@@ -31,6 +31,7 @@ CAUSES: Final = frozenset(
         EventKind.TWIN_UPDATED,
         EventKind.TWIN_MIGRATED,
         EventKind.SAMPLES_RECORDED,
+        EventKind.SAMPLES_CORRECTED,
     }
 )
 """The events after which a twin's rules run: all that can change what a rule reads."""

@@ -7,7 +7,7 @@ from tests.support.client.looped import looped
 from twinledger.client import Code, Identity, Rejected
 from twinledger.client import operations as op
 from twinledger.client.connection import public_paths
-from twinledger.twins.exposure import kept_out
+from twinledger.twins.operations.exposure import kept_out
 
 REFUSAL = Refusal("PROPERTY_IS_PRIVATE", detail=kept_out(Code.PROPERTY_IS_PRIVATE, 0).detail)
 

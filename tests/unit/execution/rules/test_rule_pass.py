@@ -12,7 +12,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import Overlay
 from twinledger.twins import tallies
-from twinledger.twins.effects import RuleEffect
+from twinledger.twins.effects import EffectRecord
 from twinledger.twins.reading import relationships, twins
 from twinledger.twins.records import PROPERTY_FORM, leaf_origin
 from twinledger.twins.state_kinds import kind_of
@@ -151,7 +151,7 @@ def test_the_salt_of_an_effect_depends_on_values_that_its_author_may_not_know():
         chain = Chain()
         chain.submit(create("pump", set_("secret", secret), model=MODEL))
         adopt(chain, "when x < 0 then raise low(secret)")
-        return RuleEffect.decode(write(chain, x=-1).receipt.effects[0]).salt
+        return EffectRecord.decode(write(chain, x=-1).receipt.effects[0]).salt
 
     assert salt(1) == salt(1) != salt(2)
 

@@ -19,7 +19,7 @@ from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.values import origin_of, sample_of, value_of
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.records import PROPERTY_FORM, leaf_origin
-from twinledger.twins.totals import CALENDAR_END_US
+from twinledger.twins.series.totals import CALENDAR_END_US
 
 SQL = "'); DROP TABLE twins; -- %s ? <script>"
 VALUES: list[CanonicalValue] = [

@@ -20,8 +20,8 @@ from twinledger.ledger.state import Overlay
 from twinledger.ledger.values import to_wire
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.records import Series
+from twinledger.twins.series.totals import CALENDAR_END_US, Period, PeriodRecord, periods_at
 from twinledger.twins.state_kinds import kind_of
-from twinledger.twins.totals import CALENDAR_END_US, Period, PeriodRecord, periods_at
 from twinledger.v1.model_pb2 import RegisterModel
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.telemetry_pb2 import Batch

@@ -101,7 +101,7 @@ class HistoryRows:
             if not event.version:  # only twins have versions
                 continue
             operation = read_operation(message, WIDEST_LIMITS).value
-            authors, observed_us = by[0], observed_at_us(message)
+            authors, observed_us = " ".join(by), observed_at_us(message)
             key = (event.subject, event.version)
             path = message.put_content.path if event.kind is EventKind.CONTENT_PUT else None
             row = (*key, event.kind.value, height, index, number, authors, observed_us)

@@ -35,8 +35,8 @@ from twinledger.twins.records import (
 )
 from twinledger.twins.rules import records as rule_records
 from twinledger.twins.rules.printing import print_rule
+from twinledger.twins.series.totals import TOTALS, PeriodRecord, TotalsKey
 from twinledger.twins.state_keys import PROPERTIES, RELATIONSHIPS, TELEMETRY, TWINS
-from twinledger.twins.totals import TOTALS, PeriodRecord, TotalsKey
 
 _PERIODS: Final = {len("2026-12"): "month", len("2026-12-24"): "day", len("2026-12-24T18"): "hour"}
 

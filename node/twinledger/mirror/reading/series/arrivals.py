@@ -15,9 +15,15 @@ from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
-from twinledger.twins.operations.telemetry import SAMPLE_LEAD_US_MAX
-from twinledger.twins.range_totals import of_periods
-from twinledger.twins.totals import CALENDAR_END_US, TOTALS, PeriodRecord, TotalsKey, periods_at
+from twinledger.twins.records import SAMPLE_LEAD_US_MAX
+from twinledger.twins.series.range_totals import of_periods
+from twinledger.twins.series.totals import (
+    CALENDAR_END_US,
+    TOTALS,
+    PeriodRecord,
+    TotalsKey,
+    periods_at,
+)
 
 LATE_US: Final = DAY_US
 """A value is late if it is recorded longer than this after its time."""

@@ -12,7 +12,7 @@ from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.sql import large_values
 from twinledger.mirror.reading.sql.lookups import clamped, of_series
 from twinledger.mirror.reading.view import View
-from twinledger.twins.operations.telemetry import SAMPLE_LEAD_US_MAX
+from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 from twinledger.twins.rules.deciding import entry_at, leaf_keys, time_of_cause
 from twinledger.twins.rules.evaluating import MISSING
 

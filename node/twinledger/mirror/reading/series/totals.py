@@ -17,7 +17,13 @@ from twinledger.mirror.reading.series import arrivals, samples, units
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
-from twinledger.twins.range_totals import PERIODS_MAX, Totals, combined, covering_keys, of_periods
+from twinledger.twins.series.range_totals import (
+    PERIODS_MAX,
+    Totals,
+    combined,
+    covering_keys,
+    of_periods,
+)
 
 
 @dataclass(frozen=True, slots=True)

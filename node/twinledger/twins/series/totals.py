@@ -1,8 +1,8 @@
 """The totals of a series for each hour, day and month of UTC: leaves of the state tree.
 
 Samples stay in their blocks, which nodes may prune; totals stay for ever (docs/design/twins.md). A
-period without samples has no leaf. Sums and digests advance sample by sample in the order of
-recording, so they do not depend on how the samples were cut into batches.
+period that never had a sample has no leaf. Sums and digests advance sample by sample in the order
+of recording, so they do not depend on how the samples were cut into batches.
 """
 
 from __future__ import annotations
@@ -113,6 +113,8 @@ class PeriodRecord(NamedTuple):
         first_version: The version of the twin that added the first sample.
         last_version: The version that added the last one.
         digest: The end of the hash chain over an hour's samples; empty for a day or month.
+        corrections: How many samples were replaced or withdrawn. The figures are those afterwards.
+        revisions: The number of operations that did so.
     """
 
     salt: bytes
@@ -124,10 +126,16 @@ class PeriodRecord(NamedTuple):
     first_version: int
     last_version: int
     digest: bytes
+    corrections: int = 0
+    revisions: int = 0
 
     def encode(self) -> bytes:
-        """Returns the canonical leaf."""
-        return encode(list(self))
+        """Returns the canonical leaf.
+
+        Only a corrected period has the last two items. A verifier for protocol 1 then refuses the
+        leaf, and so cannot show its figures without saying that they were corrected.
+        """
+        return encode(list(self if self.revisions else self[:-2]))
 
     @classmethod
     def decode(cls, raw: bytes) -> PeriodRecord:
@@ -151,24 +159,29 @@ class PeriodRecord(NamedTuple):
 
 
 _RECORD_TYPES: Final = frozenset(
-    (bytes, int, int, least, greatest, float, int, int, bytes)
+    (bytes, int, int, least, greatest, float, int, int, bytes, *corrected)
     for least, greatest in [*product((int, float), repeat=2), (NoneType, NoneType)]
+    for corrected in [(), (int, int)]
 )
 
 
 def chain_samples(
     digest: bytes, times_us: Iterable[int], values: Iterable[CanonicalValue]
 ) -> bytes:
-    """Returns an hour's digest after more samples. Before the first one it is 32 zero bytes.
+    """Returns an hour's digest after more samples. Before the first one it is 32 zero bytes."""
+    prefix, pack = domains.SAMPLE, _NUMBER_SAMPLE.pack
+    for time_us, value in zip(times_us, values, strict=True):
+        sample = pack(time_us, 4, value) if type(value) is float else sample_bytes(time_us, value)
+        digest = sha256(prefix + digest + sample).digest()
+    return digest
+
+
+def sample_bytes(time_us: int, value: CanonicalValue) -> bytes:
+    """Returns a sample as a digest hashes it.
 
     An int counts as the double that equals it, if there is one. So a file of samples can be checked
     without knowing whether ``5`` was sent as an int or as a double.
     """
-    prefix, pack = domains.SAMPLE, _NUMBER_SAMPLE.pack
-    for time_us, value in zip(times_us, values, strict=True):
-        if type(value) is float or (type(value) is int and float(value) == value):
-            sample = pack(time_us, 4, value)
-        else:
-            sample = time_us.to_bytes(8, "big") + encode(value)
-        digest = sha256(prefix + digest + sample).digest()
-    return digest
+    if type(value) is float or (type(value) is int and float(value) == value):
+        return _NUMBER_SAMPLE.pack(time_us, 4, value)
+    return time_us.to_bytes(8, "big") + encode(value)

@@ -13,7 +13,7 @@ from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json
 from twinledger.ledger.limits import HOUR_US, PATH_DEPTH_MAX
-from twinledger.twins.totals import (
+from twinledger.twins.series.totals import (
     CALENDAR_END_US,
     Period,
     PeriodRecord,
@@ -41,6 +41,8 @@ class Totals:
         first_version: The first version of the twin that added a sample; 0 without samples.
         last_version: The last such version. The samples are in the history between the two.
         digest: The hash chain over the samples, if the range is one hour and has any; else empty.
+        corrections: How many samples were replaced or withdrawn. The figures are those afterwards.
+        revisions: The number of operations that did so.
     """
 
     from_us: int
@@ -53,6 +55,8 @@ class Totals:
     first_version: int = 0
     last_version: int = 0
     digest: bytes = b""
+    corrections: int = 0
+    revisions: int = 0
 
     @property
     def mean(self) -> float | None:
@@ -116,7 +120,8 @@ def _of_period(period: Period, raw: bytes | None) -> Totals:
 
 def combined(periods: Sequence[Totals]) -> Totals:
     """Returns the totals of periods that follow one another."""
-    whole, filled = Totals(periods[0].from_us, periods[-1].to_us), [p for p in periods if p.count]
+    whole = Totals(periods[0].from_us, periods[-1].to_us)
+    filled = [each for each in periods if each.count or each.corrections]
     if not filled:
         return whole
     return replace(
@@ -129,4 +134,6 @@ def combined(periods: Sequence[Totals]) -> Totals:
         first_version=min(each.first_version for each in filled),
         last_version=max(each.last_version for each in filled),
         digest=periods[0].digest if len(periods) == 1 else b"",
+        corrections=sum(each.corrections for each in filled),
+        revisions=sum(each.revisions for each in filled),
     )

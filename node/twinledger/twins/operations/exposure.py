@@ -18,7 +18,7 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import CountedState
 from twinledger.twins import state_keys, tallies
 from twinledger.twins.operations.lifecycle import Change
-from twinledger.twins.operations.registry import ParsedOperation
+from twinledger.twins.operations.parsed import ParsedOperation
 from twinledger.twins.records import Action
 from twinledger.v1 import content_pb2, operation_pb2
 
@@ -46,9 +46,16 @@ def path_of(change: operation_pb2.PropertyChange) -> str:
 
 
 def plain_values(operations: Sequence[ParsedOperation]) -> Iterator[PlainValue]:
-    """Yields the changes that have a value. A deletion has none, so it discloses nothing."""
+    """Yields the changes that have a value. A deletion has none, so it discloses nothing.
+
+    Those inside an approval have the position of the operation that asks for it.
+    """
     for index, operation in enumerate(operations):
-        if operation.kind.message in CARRIERS:
+        if operation.kind.message is operation_pb2.AskApproval:
+            yield from (
+                it._replace(operation=index) for it in plain_values(operation.value.operations)
+            )
+        elif operation.kind.message in CARRIERS:
             for change in operation.value.changes:
                 if change.kind is not Action.DELETE:
                     yield PlainValue(index, operation.value.twin_id, change)

@@ -1,0 +1,8 @@
+"""What the state keeps of a series' samples: their totals, and their corrections.
+
+Samples themselves stay in their blocks. The operations are in ``twins.operations``.
+
+Read in this order: ``totals`` (by hour, day and month), ``range_totals`` (their sums),
+``corrections`` (replaced and withdrawn samples), ``recounts`` (the totals of an hour after them)
+and ``rollup`` (its day, its month and its neighbours).
+"""

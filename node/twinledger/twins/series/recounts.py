@@ -1,0 +1,121 @@
+"""Recounts: an hour's samples, presented again so that its totals can be computed anew.
+
+The state has only a digest of an hour's samples. A recount chains the presented samples as they are
+and, beside that, as they will be. If the first chain ends in the hour's digest, the presenter has
+changed, added and left out nothing. A dense hour is presented in parts, so the progress is a record
+of the state. Each identity has its own, and so nobody can spoil another's.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Any, Final, NamedTuple
+
+from twinledger.ledger import domains
+from twinledger.ledger.canonical import MapForm, encode
+from twinledger.ledger.state import split_leaf
+from twinledger.twins.records import SeriesSpan
+from twinledger.twins.series.corrections import (
+    Corrector,
+    SampleChange,
+    encode_changes,
+    hour_record_key,
+)
+from twinledger.twins.series.totals import PeriodRecord, TotalsKey, chain_samples
+
+RECOUNTS: Final[bytes] = b"recount/"
+
+_FORM: Final = MapForm(
+    changes=bytes,
+    digest=bytes,
+    earliest_us=int,
+    latest_us=int,
+    pending=bytes,
+    presented=int,
+    salt=bytes,
+    totals=bytes,
+    value=bytes,
+)
+_NO_SAMPLES: Final = PeriodRecord(b"", 0, 0, None, None, 0.0, 0, 0, domains.ZERO_HASH)
+
+
+class Recount(NamedTuple):
+    """The samples of an hour that were presented so far.
+
+    Attributes:
+        changes: The hash of the changes that it applies.
+        presented: The number of presented samples.
+        digest: Their digest.
+        pending: One byte for each change: 1 while it has not found its sample, else 0.
+        totals: Their totals and digest after the changes, without salt and versions.
+        span: Their times and last value after the changes; None if there is no sample.
+    """
+
+    changes: bytes
+    presented: int
+    digest: bytes
+    pending: bytes
+    totals: PeriodRecord
+    span: SeriesSpan | None
+
+    @classmethod
+    def begin(cls, changes: Sequence[SampleChange]) -> Recount:
+        """Returns a recount without samples."""
+        pending = b"\1" * len(changes)
+        return cls(changes_hash(changes), 0, domains.ZERO_HASH, pending, _NO_SAMPLES, None)
+
+    def continued(
+        self, changes: Sequence[SampleChange], runs: Iterable[tuple[list[int], list[Any]]]
+    ) -> Recount:
+        """Returns the recount after more runs of times and values. No time of a run steps back."""
+        corrector = Corrector(changes, [at for at, waits in enumerate(self.pending) if waits])
+        presented, digest, totals, span = self.presented, self.digest, self.totals, self.span
+        for run in runs:
+            presented, digest = presented + len(run[0]), chain_samples(digest, *run)
+            times_us, values = corrector.apply(*run)
+            if times_us:
+                totals = _with_samples(totals, times_us, values)
+                span = SeriesSpan.after(span, times_us, values[-1])
+        pending = bytearray(len(changes))
+        for position in corrector.pending:
+            pending[position] = 1
+        return Recount(self.changes, presented, digest, bytes(pending), totals, span)
+
+    def covers(self, hour: PeriodRecord) -> bool:
+        """Returns whether exactly the samples that an hour has now were presented."""
+        return (self.presented, self.digest) == (hour.samples, hour.digest)
+
+    def encode(self, salt: bytes) -> bytes:
+        """Returns the canonical leaf."""
+        _, earliest_us, latest_us, value = self.span or (0, 0, 0, encode(None))
+        return _FORM.encode(
+            *(self.changes, self.digest, earliest_us, latest_us, self.pending, self.presented),
+            *(salt, self.totals.encode(), value),
+        )
+
+    @classmethod
+    def decode(cls, raw: bytes) -> Recount:
+        """Reads the canonical leaf, or raises DATA_DAMAGED."""
+        changes, digest, earliest_us, latest_us, pending, presented, _, encoded, value = split_leaf(
+            _FORM, raw
+        )
+        totals = PeriodRecord.decode(encoded)
+        span = SeriesSpan(totals.samples, earliest_us, latest_us, value) if totals.samples else None
+        return cls(changes, presented, digest, pending, totals, span)
+
+
+def _with_samples(totals: PeriodRecord, times_us: list[int], values: list[Any]) -> PeriodRecord:
+    digest = chain_samples(totals.digest, times_us, values)
+    totals = totals._replace(samples=totals.samples + len(values), digest=digest)
+    numbers = [each for each in values if type(each) is float or type(each) is int]
+    return totals.with_numbers(numbers) if numbers else totals
+
+
+def changes_hash(changes: Iterable[SampleChange]) -> bytes:
+    """Returns the hash that ties a recount to its correction."""
+    return domains.domain_hash(domains.SAMPLE_CHANGES, encode_changes(changes))
+
+
+def recount_key(hour: TotalsKey, identity: str) -> bytes:
+    """Returns the state key of an identity's recount of an hour."""
+    return hour_record_key(RECOUNTS, hour, identity)
