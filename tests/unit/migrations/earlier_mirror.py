@@ -22,8 +22,17 @@ def ask(url: str, query: str) -> list[Any]:
         return list(connection.execute(query))
 
 
+def undo_version_8(is_sqlite: bool) -> list[str]:
+    """Returns the statements that undo the steps of `v8`."""
+    return []
+
+
 def downgrade(url: str, version: int) -> None:
     is_sqlite = url.startswith("sqlite")
+    for statement in (*undo_version_8(is_sqlite), "UPDATE mirror SET schema_version = 7"):
+        execute(url, statement)
+    if version == 7:
+        return
     dialect = create_mock_engine("sqlite://" if is_sqlite else "postgresql://", print).dialect
     views = {name: VIEWS[name] for name in ("v_samples", "v_totals")}
     without_mark = {
@@ -33,7 +42,7 @@ def downgrade(url: str, version: int) -> None:
     for statement in (
         "CREATE TABLE kept AS SELECT * FROM samples",
         *(f"DROP VIEW {name}" for name in (*views, "samples", "v_typed_values")),
-        *(f"DROP TABLE {table.name}" for table in schema.ADDED_IN),
+        *(f"DROP TABLE {table.name}" for table, since in schema.ADDED_IN.items() if since == 7),
         str(CreateTable(schema.samples).compile(dialect=dialect)) + "WITHOUT ROWID" * is_sqlite,
         "INSERT INTO samples SELECT * FROM kept",
         "DROP TABLE kept",

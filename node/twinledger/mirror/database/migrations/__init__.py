@@ -9,17 +9,25 @@ from typing import Final
 
 from sqlalchemy import Connection
 
-from twinledger.files.migration import Format
-from twinledger.mirror.database.migrations import v7
+from twinledger.files.migration import Format, Migration, Progress
+from twinledger.mirror.database.migrations import v7, v8
 
-FORMAT: Final = Format[Connection](oldest=5, migrations=(v7.MIGRATION, v7.MIGRATION))
+
+def _to_version_8(connection: Connection, progress: Progress) -> None:
+    if connection.exec_driver_sql("SELECT schema_version FROM mirror").scalar_one() < 7:
+        v7.migrate(connection, progress)
+    v8.migrate(connection)
+
+
+_TO_VERSION_8: Final = Migration("series get ids, and the tables know protocol 2", _to_version_8)
+FORMAT: Final = Format[Connection](oldest=5, migrations=(_TO_VERSION_8,) * 3)
 """Add a migration with every change of `schema` or `views`."""
 
 
 def migrated_as(version: int) -> int:
     """Returns the version from which `FORMAT` migrates a database.
 
-    No release has version 6, which differs from 5 in a view that 7 replaces. So 5 goes to 7 in one
-    transaction, and release 1.0.0 still opens a database whose migration has failed.
+    No release has version 6 or 7. So 5 goes to 8 in one transaction, and release 1.0.0 still opens
+    a database whose migration has failed.
     """
-    return max(version, 6)
+    return max(version, 7)

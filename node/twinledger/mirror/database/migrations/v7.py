@@ -5,7 +5,7 @@ from typing import Final
 
 from sqlalchemy import Connection
 
-from twinledger.files.migration import Migration, Progress
+from twinledger.files.migration import Progress
 from twinledger.mirror.database.migrations import additions
 from twinledger.mirror.database.migrations.v7_series_ids import give_series_ids
 from twinledger.mirror.database.migrations.v7_typed_values import (
@@ -48,7 +48,8 @@ def _mark_retired_twins(connection: Connection) -> None:
         replace_view(connection, name, query)
 
 
-def _run(connection: Connection, progress: Progress) -> None:
+def migrate(connection: Connection, progress: Progress) -> None:
+    """Migrates version 5, or version 6, which differs from it in a view that is replaced here."""
     # Whatever may be refused comes before the long copies.
     with additions.requiring_valid_views(connection):
         _mark_retired_twins(connection)
@@ -59,6 +60,3 @@ def _run(connection: Connection, progress: Progress) -> None:
     with additions.in_tablespace_of(connection, "samples"):
         give_series_ids(connection, lambda done: progress(done, samples + values))
     fill_typed_values(connection, lambda done: progress(samples + done, samples + values))
-
-
-MIGRATION: Final = Migration("series get ids, and filters know types", _run)

@@ -1,0 +1,22 @@
+"""Version 8: the tables, columns and views for the records and operations of protocol 2.
+
+A mirror of version 7 stops at the first block of protocol 2, so there is nothing to fill in.
+"""
+
+from collections.abc import Callable
+from typing import Final
+
+from sqlalchemy import Connection
+
+from twinledger.mirror.database.migrations import additions
+
+_STEPS: Final[tuple[Callable[[Connection], None], ...]] = (
+    # One step for each feature, in a module of its own.
+)
+
+
+def migrate(connection: Connection) -> None:
+    """Runs the steps. None of them reads or rewrites a history table."""
+    with additions.requiring_valid_views(connection):
+        for step in _STEPS:
+            step(connection)
