@@ -1,0 +1,146 @@
+"""Says what a proposed change means, for those who vote on it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import asdict
+from typing import Final
+
+from twinledger.consortium.files.join_file import JoinFile
+from twinledger.consortium.governance.changes import (
+    AdmitMember,
+    Change,
+    ChangeProtocol,
+    ChangeRules,
+    GrantNamespaces,
+    RemoveMember,
+)
+from twinledger.consortium.members import Consortium
+from twinledger.consortium.namespaces import holder_of
+from twinledger.consortium.rules import RULE_RANGES
+from twinledger.ledger.errors import LedgerError, invariant
+from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, RANGES, SECOND_US
+from twinledger.proofs.wording.phrases import name, plural
+
+_TIME_UNITS: Final = {
+    "day": DAY_US,
+    "hour": HOUR_US,
+    "minute": MINUTE_US,
+    "second": SECOND_US,
+    "millisecond": 1_000,
+}
+_NEWS: Final = {
+    2: "It adds corrections of samples, approvals, access rules for fleets, updates that refuse"
+    " late values, properties of relationships, reasons for proposals and the role delegate."
+}
+
+
+def meaning(change: Change, before: Consortium | None = None) -> list[str]:
+    """Returns the sentences that say what a change would do.
+
+    Args:
+        change: The change.
+        before: The consortium that it would change, so that the sentences also say what it
+            replaces. Leave it out for a proposal that is decided or can no longer pass.
+    """
+    match change:
+        case AdmitMember(join_file):
+            return [_admission(join_file)]
+        case RemoveMember(member):
+            ends = "its node, its vote and all its keys end, and its name can never be used again"
+            return [f"The company {name(member)} leaves the consortium: {ends}."]
+        case ChangeRules(rules, limits):
+            now = {**asdict(before.rules), **asdict(before.limits)} if before else {}
+            return [_setting(each, now.get(each), number) for each, number in (*rules, *limits)]
+        case ChangeProtocol(version, height):
+            return [
+                f"From block {height:,} on, the ledger runs under protocol {version}, for good.",
+                *filter(None, [_NEWS.get(version)]),
+                "A node whose program does not execute it stops there until it is upgraded.",
+            ]
+        case GrantNamespaces(namespaces, member):
+            return [_grant(each, member, before) for each in namespaces]
+
+
+def _admission(join_file: bytes) -> str:
+    try:
+        member = name(JoinFile.parse(join_file).member.name)
+    except LedgerError:
+        return "A company with an invalid join file would be admitted, which cannot pass."
+    gets = "a vote, and a node that holds a copy of the whole ledger"
+    return f"The company {member} becomes a member: it gets {gets}."
+
+
+def _grant(namespace: str, member: str, before: Consortium | None) -> str:
+    right = f"right to register models under {name(namespace)}"
+    holder = holder_of(before, namespace)[1] if before else ""
+    if not member:
+        return f"The {right} is taken back{f' from {name(holder)}' if holder else ''}."
+    instead = f", instead of {name(holder)}" if holder and holder != member else ""
+    return f"The company {name(member)} gets the {right}{instead}."
+
+
+def _setting(setting: str, old: int | None, new: int) -> str:
+    if setting not in _SETTINGS:
+        return f"The setting {name(setting)} becomes {new:,}."
+    subject, amount = _SETTINGS[setting]
+    if old is None or old == new:
+        return f"{subject} {'stays' if old == new else 'becomes'} {amount(new)}."
+    return f"{subject} changes from {amount(old)} to {amount(new)}."
+
+
+def _duration(time_us: int) -> str:
+    """Returns a duration exactly, in the longest unit that divides it."""
+    for unit, unit_us in _TIME_UNITS.items():
+        if time_us and time_us % unit_us == 0:
+            return plural(time_us // unit_us, unit)
+    return plural(time_us, "microsecond")
+
+
+def _size(size: int) -> str:
+    for unit, unit_bytes in (("MiB", 1 << 20), ("KiB", 1 << 10)):
+        if size and size % unit_bytes == 0:
+            return f"{size // unit_bytes:,} {unit}"
+    return plural(size, "byte")
+
+
+def _share(percent: int) -> str:
+    return "all" if percent == RULE_RANGES["admit_member_percent"][1] else f"more than {percent} %"
+
+
+def _quorum(members: int) -> str:
+    return f"at least {members}" if members else "the least that is safe"
+
+
+def _required(is_required: int) -> str:
+    return "required" if is_required else "optional"
+
+
+_COUNT: Final = "{:,}".format
+_APPROVE: Final = "The share of the members who must approve"
+_SETTINGS: Final[dict[str, tuple[str, Callable[[int], str]]]] = {
+    "certificate_quorum": ("The number of members who must sign the ledger for a proof", _quorum),
+    "admit_member_percent": (f"{_APPROVE} a new member", _share),
+    "remove_member_percent": (f"{_APPROVE} a member's removal", _share),
+    "change_rules_percent": (f"{_APPROVE} a change of rules, limits or namespaces", _share),
+    "change_protocol_percent": (f"{_APPROVE} a new protocol", _share),
+    "proposal_lifetime_us": ("The time to vote on a proposal", _duration),
+    "require_models": ("A registered model for each new twin", _required),
+    "max_lifetime_us": ("The longest time for which a signed transaction is valid", _duration),
+    "max_transaction_bytes": ("The size limit of a transaction", _size),
+    "max_operations": ("The limit of operations in a transaction", _COUNT),
+    "max_authors": ("The limit of signers of a transaction", _COUNT),
+    "max_value_depth": ("The limit of levels of lists and maps in a value", _COUNT),
+    "max_path_depth": ("The limit of segments in a property's path", _COUNT),
+    "max_properties": ("The limit of properties of a twin", _COUNT),
+    "max_relationships": ("The limit of a twin's links, and of each member's links to it,", _COUNT),
+    "max_policy_rules": ("The limit of access rules and sign-off parties of a twin", _COUNT),
+    "max_requests_per_s": ("The limit of requests a second by one identity at one node", _COUNT),
+    "max_block_bytes": ("The size limit of a block", _size),
+    "max_block_transactions": ("The limit of transactions in a block", _COUNT),
+    "max_block_work": ("The computing time that a block may take", _duration),
+    "max_clock_lead_us": ("The time by which a block may be ahead of a node's clock", _duration),
+}
+"""For each rule and limit: the thing that it governs, and how its number is written."""
+
+invariant(_SETTINGS.keys() == {*RULE_RANGES, *RANGES}, f"{__name__} lacks a rule or a limit")
