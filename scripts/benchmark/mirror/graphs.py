@@ -59,7 +59,7 @@ def fill(database: Database, size: int) -> str:
         ids = sorted(connection.scalars(select(schema.twins.c.twin_id)))
         rounds = [chance.sample(ids, size) for _ in range(_RELATIONSHIPS_EACH)]
         pairs = {pair for targets in rounds for pair in zip(ids, targets, strict=True)}
-        rows = [(source, "feeds", target, *_ORIGIN) for source, target in sorted(pairs)]
+        rows = [(source, "feeds", target, *_ORIGIN, None) for source, target in sorted(pairs)]
         bulk.insert(connection, schema.relationships, rows)
         connection.commit()
         if not is_sqlite(connection):  # as its autovacuum would have done by now

@@ -13,7 +13,11 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Self
 
-from tests.support.execution.chain import SECOND_US, UTILITY, Chain, Judged
+from tests.support.execution.chain import MAKER, SECOND_US, UTILITY, Chain, Judged
+from tests.support.execution.transactions import proposal_of, proposing
+from twinledger.client.operations import vote
+from twinledger.consortium.governance import proposals
+from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.execution.results import Execution
 from twinledger.ledger.transaction import Signer
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
@@ -57,6 +61,13 @@ class Mirrored:
         results = self.chain.append(*transactions, time_us=time_us)
         self.store_newest()
         return results
+
+    def upgrade(self) -> None:
+        """Stores the two blocks in which the members vote for protocol 2, from the next one on."""
+        chain = self.chain
+        self.append(proposing(chain, ChangeProtocol(2, chain.newest.header.height + 3)))
+        number = proposals.count(chain.state)
+        self.run(vote(number, proposal_of(chain, number).plan, approve=True), by=[MAKER])
 
     def store_newest(self) -> None:
         """Stores the block that `chain` executed last."""

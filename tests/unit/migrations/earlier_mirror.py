@@ -24,7 +24,16 @@ def ask(url: str, query: str) -> list[Any]:
 
 def undo_version_8(is_sqlite: bool) -> list[str]:
     """Returns the statements that undo the steps of `v8`."""
-    return []
+    views = {
+        "v_updates": VIEWS["v_updates"].replace(", approval", ""),
+        "v_relationships": VIEWS["v_relationships"].replace(", properties", ""),
+    }
+    return [
+        *(f"DROP VIEW {name}" for name in (*views, "v_approvals")),
+        *(f"DROP TABLE {table.name}" for table, since in schema.ADDED_IN.items() if since == 8),
+        *(f"ALTER TABLE {each.table.name} DROP COLUMN {each.name}" for each in schema.NULL_BEFORE),
+        *(f"CREATE {view_definition(*view, sqlite=is_sqlite)}" for view in views.items()),
+    ]
 
 
 def downgrade(url: str, version: int) -> None:

@@ -4,7 +4,7 @@ The header's hashes cover the records and, through its parents, every stored tra
 rows are derived again from those. Whether the members certified that header is for the caller to
 verify, with `Report.position`.
 
-No hash covers `certified_by`, the reasons in `transactions` and `firings`, or those rows of
+No hash covers `certified_by`, the node's reasons for refusals, or those rows of
 `changes` that were copied from an earlier state and have since been followed by others.
 """
 
@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from itertools import chain, groupby
 from typing import Any, Final
 
-from sqlalchemy import Connection, Row, Table, func, select, text
+from sqlalchemy import Connection, Row, Table, func, null, select, text
 
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.header import BlockHeader
@@ -43,6 +43,12 @@ _PENDING_ROWS_MAX: Final = 20_000
 _PENDING_BYTES_MAX: Final = 16 << 20
 _VALUE: Final = slice(4, 8)
 """The columns of the value in a row of `changes`."""
+_REASONS: Final = {
+    schema.transactions: "failed_operation",
+    schema.firings: "position",
+    schema.approval_attempts: "position",
+}
+"""The tables that hold refusals, each with the column of a refusal's position."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,12 +104,21 @@ def check(database: Database) -> Report:
 
 def _has(connection: Connection, table: Table) -> bool:
     """Returns whether the database has a table. It may not be migrated yet."""
-    version = connection.execute(select(schema.mirror.c.schema_version)).scalar_one()
-    return schema.is_in_version(table, version)
+    return schema.is_in_version(table, _version(connection))
+
+
+def _version(connection: Connection) -> int:
+    return int(connection.execute(select(schema.mirror.c.schema_version)).scalar_one())
+
+
+def _stored(column: Any, version: int) -> Any:
+    """Returns a column, or NULL in a database that does not have it yet."""
+    return column if schema.NULL_BEFORE.get(column, 0) <= version else null().label(column.name)
 
 
 def _note_stored(connection: Connection, table: Table, findings: Findings) -> None:
-    for rows in streamed(connection, select(table)):
+    version = _version(connection)
+    for rows in streamed(connection, select(*(_stored(each, version) for each in table.columns))):
         findings.note_rows(table, map(tuple, rows), stored=True)
 
 
@@ -149,6 +164,11 @@ class _History:
         self._counts = {"transaction_count": 0, "update_count": 0, "sample_count": 0}
         self._history_from = 0
         self._pending_bytes = 0
+        self._reasons = [
+            (table.c, table.c[position])
+            for table, position in _REASONS.items()
+            if _has(connection, table)
+        ]
 
     def check(self) -> int:
         """Notes the differences, and returns the number of transactions."""
@@ -169,7 +189,8 @@ class _History:
             rows = subtrees.completed_rows(self._connection, 0, self._position.next_height)
             self._findings.note_rows(schema.subtrees, rows, stored=False)
         for table in (*schema.HISTORY_TABLES, schema.samples):
-            if table not in (schema.changes, schema.series_ids, schema.sample_rows):
+            is_apart = table in (schema.changes, schema.series_ids, schema.sample_rows)
+            if not is_apart and _has(self._connection, table):
                 _note_stored(self._connection, table, self._findings)
         self._note_stored_changes()
         self._findings.compare("the stored blocks")
@@ -215,11 +236,8 @@ class _History:
         return body
 
     def _refusals(self, height: int) -> Iterator[Refusal]:
-        """Yields the stored reasons of a block's rejections, and of the failures of its rules."""
-        for table, position in (
-            (schema.transactions.c, schema.transactions.c.failed_operation),
-            (schema.firings.c, schema.firings.c.position),
-        ):
+        """Yields the stored reasons for rejections, failed rules and deferred approvals."""
+        for table, position in self._reasons:
             query = select(table.transaction_index, table.code, position, table.detail)
             query = query.where(table.height == height, table.code.is_not(None))
             for index, code, failed, detail in self._connection.execute(query):
@@ -232,6 +250,7 @@ class _History:
         note(schema.updates, rows.updates, stored=False)
         note(schema.samples, rows.samples, stored=False)
         note(schema.firings, rows.firings, stored=False)
+        note(schema.approval_attempts, rows.approval_attempts, stored=False)
         changes = map(_with_value_apart, self._changes.rows.values())
         self._findings.note_rows_with_values(schema.changes, changes, stored=False)
         self._counts["transaction_count"] += len(rows.transactions)
@@ -289,7 +308,8 @@ def _check_series_ids(connection: Connection, findings: Findings) -> None:
 
 
 def _check_last_changes(connection: Connection, position: Position, findings: Findings) -> None:
-    for query in lacking_changes(position):
+    link_json = _stored(schema.relationships.c.properties, _version(connection))
+    for query in lacking_changes(position, link_json):
         for row in chain.from_iterable(streamed(connection, query)):
             findings.add(schema.changes.name, row[:2], "its last row differs from the state")
 

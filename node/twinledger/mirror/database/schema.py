@@ -128,6 +128,7 @@ relationships: Final = _table(
     _key("name"),
     _key("target_id"),
     *_origin(),
+    Column("properties", Text),  # JSON; NULL if it has none
     Index("relationships_by_target", "target_id", "name", "source_id"),
 )
 series: Final = _table(
@@ -201,6 +202,34 @@ rules: Final = _table(
     Column("expires_at_us", BigInteger),
     Index("rules_by_subject", "subject", "twin_id"),
 )
+sign_offs: Final = _table(
+    "sign_offs",
+    _key("twin_id"),
+    _key("path"),
+    _required("administers", Boolean),
+    _required("permissions"),
+    _required("required", Integer),
+    _required("parties"),
+    Column("expires_at_us", BigInteger),
+)
+fleet_rules: Final = _table(
+    "fleet_rules",
+    _key("owner"),
+    _key("subject"),
+    _key("family"),  # a model's id without its version, or a free label
+    _key("path"),
+    _key("effect"),
+    _required("reads", Boolean),
+    _required("permissions"),
+    Column("expires_at_us", BigInteger),
+    Index("fleet_rules_by_subject", "subject"),
+)
+model_families: Final = _table(
+    "model_families",
+    _key("model_id"),
+    _key("family"),  # the model itself or one that it extends, without a version
+    Index("model_families_by_family", "family", "model_id"),
+)
 models: Final = _table(
     "models",
     _key("model_id"),
@@ -263,6 +292,43 @@ proposals: Final = _table(
 votes: Final = _table(
     "votes", _key("proposal", BigInteger), _key("member"), _required("approves", Boolean)
 )
+approvals: Final = _table(
+    "approvals",
+    _key("number", BigInteger),
+    _required("status"),
+    _required("asker"),
+    _required("reason", Text),
+    _required("required", Integer),
+    _required("hash"),
+    _required("operations", Text),  # JSON
+    _required("asked_at_us", BigInteger),
+    _required("expires_at_us", BigInteger),
+    _required("height", BigInteger),
+    _required("transaction_id"),
+    Column("closed_by", _NAME),
+    Column("closed_height", BigInteger),
+    Column("closed_reason", Text),
+    Index("approvals_by_status", "status", "number"),
+)
+approval_seats: Final = _table(
+    "approval_seats",
+    _key("approval", BigInteger),
+    _key("party"),
+    # The newest answer for the party; NULL until there is one.
+    Column("identity", _NAME),
+    Column("approves", Boolean),
+    Column("reason", Text),
+    Column("block_time_us", BigInteger),
+    Column("height", BigInteger),
+    Column("transaction_id", _NAME),
+)
+approval_twins: Final = _table(
+    "approval_twins",
+    _key("approval", BigInteger),
+    _key("twin_id"),
+    Column("new_owner", _NAME),
+    Index("approval_twins_by_twin", "twin_id", "approval"),
+)
 twin_counts: Final = _table(
     "twin_counts",
     _key("model"),
@@ -315,6 +381,7 @@ updates: Final = _table(
     Column("observed_at_us", BigInteger),
     _required("block_time_us", BigInteger),
     Column("content_path", _NAME),
+    Column("approval", BigInteger),
     Index("updates_by_height", "height", "transaction_index", "operation_index"),
 )
 _IS_PUT: Final = updates.c.content_path.is_not(None)
@@ -397,6 +464,19 @@ firings: Final = _table(
     Index("firings_by_rule", "rule", "height", "transaction_index", "position"),
     Index("firings_by_twin", "twin_id", "height", "transaction_index", "position"),
 )
+approval_attempts: Final = _table(
+    "approval_attempts",
+    _key("height", BigInteger),
+    _key("transaction_index", Integer),
+    _key("position", Integer),  # among the receipt's events; its effects follow
+    _required("approval", BigInteger),
+    _required("executed", Boolean),
+    _required("block_time_us", BigInteger),
+    # Why it was deferred: the node's word, which no hash covers.
+    Column("code", _NAME),
+    Column("detail", Text),
+    Index("approval_attempts_by_approval", "approval", "height", "transaction_index"),
+)
 subtrees: Final = _table(  # for tiles: the history tree's hash over 256**level headers
     "subtrees",
     _key("level", Integer),
@@ -409,13 +489,21 @@ STATE_TABLES: Final = (
     *(twins, properties, relationships, series, typed_values, totals, rules, models, members),
     *(removed_members, nodes, identities, proposals, votes, twin_counts),
     *(twin_rules, rule_versions, rule_inputs, rule_acceptances, contents, content_holders),
+    *(sign_offs, fleet_rules, model_families, approvals, approval_seats, approval_twins),
 )
 HISTORY_TABLES: Final = (
     *(blocks, transactions, updates, changes),
     *(series_ids, sample_rows, firings, subtrees),
+    approval_attempts,
 )
-ADDED_IN: Final = {series_ids: 7, sample_rows: 7, typed_values: 7}
+ADDED_IN: Final = {
+    **dict.fromkeys((series_ids, sample_rows, typed_values), 7),
+    **dict.fromkeys((sign_offs, fleet_rules, model_families), 8),
+    **dict.fromkeys((approvals, approval_seats, approval_twins, approval_attempts), 8),
+}
 """The first version of each table that a database of release 1.0.0 lacks."""
+NULL_BEFORE: Final = {relationships.c.properties: 8, updates.c.approval: 8}
+"""The first version of each later column that is NULL in all rows of protocol 1."""
 
 
 def is_in_version(table: Table, version: int) -> bool:

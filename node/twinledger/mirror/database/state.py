@@ -1,13 +1,17 @@
 """The agreed state, read from the table `records`."""
 
 from collections.abc import Iterator
+from functools import lru_cache
 from typing import Final
 
 from sqlalchemy import Connection, bindparam, select
 
 from twinledger.mirror.database.schema import records
+from twinledger.twins.fleets import FLEETS
+from twinledger.twins.models.records import COMPILED_MODELS
 
 _PAGE_RECORDS: Final = 500
+_SHARED_RECORDS_CACHED: Final = 128
 _GET: Final = select(records.c.value).where(records.c.key == bindparam("key"))
 _PAGE: Final = (
     select(records.c.key, records.c.value)
@@ -38,3 +42,18 @@ class StoredState:
             if len(page) < _PAGE_RECORDS:
                 return
             start = page[-1].key + b"\0"
+
+
+class SnapshotState(StoredState):
+    """The state of a snapshot that nobody writes.
+
+    Every decision on a twin needs its owner's fleet rules and perhaps its model, so those are kept.
+    """
+
+    def __init__(self, connection: Connection) -> None:
+        super().__init__(connection)
+        self._shared = lru_cache(_SHARED_RECORDS_CACHED)(StoredState(connection).get)
+
+    def get(self, key: bytes) -> bytes | None:
+        """Returns the value at a key, or None when there is none."""
+        return self._shared(key) if key.startswith((FLEETS, COMPILED_MODELS)) else super().get(key)

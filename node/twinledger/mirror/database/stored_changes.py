@@ -88,16 +88,24 @@ def complete_changes(connection: Connection, position: Position) -> None:
         connection.execute(statement.on_conflict_do_update(changes.primary_key, set_=corrected))
 
 
-def lacking_changes(position: Position) -> Iterator[Select[Any]]:
-    """Yields queries for the rows that `changes` lacks. They find none if it is complete."""
+def lacking_changes(
+    position: Position, link_json: ColumnElement[Any] = relationships.c.properties
+) -> Iterator[Select[Any]]:
+    """Yields queries for the rows that `changes` lacks. They find none if it is complete.
+
+    `link_json` stands for the properties of a relationship, which an older database lacks.
+    """
     pruned = max(position.history_from - 1, 0)
     time_us = select(blocks.c.time_us).where(blocks.c.height == pruned).scalar_subquery()
     copied_at = literal(position.next_height - 1)
     undated = [time_us, literal(""), null(), time_us, literal(pruned), null(), null(), copied_at]
     property_key = properties.c.section + "/" + properties.c.path
     relationship_key = "relationship/" + relationships.c.name + "/" + relationships.c.target_id
-    yield _lacking_leaves(properties, properties.c.twin_id, property_key, copied_at)
-    yield _lacking_leaves(relationships, relationships.c.source_id, relationship_key, copied_at)
+    of_property: list[Any] = [properties.c[name] for name in _VALUE]
+    of_link = [case((link_json.is_not(None), "map")), null(), null(), link_json]
+    yield _lacking_leaves(properties, properties.c.twin_id, property_key, of_property, copied_at)
+    source_id = relationships.c.source_id
+    yield _lacking_leaves(relationships, source_id, relationship_key, of_link, copied_at)
     for key, value in _twin_fields():
         last, joined = _with_last_change(twins, twins.c.twin_id, literal(key))
         yield (
@@ -123,10 +131,13 @@ def _with_last_change(
 
 
 def _lacking_leaves(
-    table: Table, twin_id: ColumnElement[str], key: ColumnElement[str], copied_at: Any
+    table: Table,
+    twin_id: ColumnElement[str],
+    key: ColumnElement[str],
+    value: list[Any],
+    copied_at: Any,
 ) -> Select[Any]:
     last, joined = _with_last_change(table.join(twins, twins.c.twin_id == twin_id), twin_id, key)
-    value: list[Any] = [table.c.get(name, null()) for name in _VALUE]
     # The row of the very operation that wrote the value is corrected, not followed by another.
     explained = and_(~last.c.removed, last.c.height == table.c.height)
     version = case((explained, last.c.version), else_=twins.c.version)

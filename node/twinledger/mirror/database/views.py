@@ -25,7 +25,7 @@ VIEWS: Final = {
         FROM properties JOIN twins USING (twin_id)""",
     "v_relationships": f"""source_id, name, target_id, TIME({_EFFECTIVE}) AS time, {_SOURCE},
         {_RETIRED.format("source_id")} AS source_retired,
-        {_RETIRED.format("target_id")} AS target_retired FROM relationships""",
+        {_RETIRED.format("target_id")} AS target_retired, properties FROM relationships""",
     "v_series": """twin_id, model, owner, name, count, TIME(earliest_us) AS earliest,
         TIME(latest_us) AS latest, type, number, text, json, authors, retired AS twin_retired
         FROM series JOIN twins USING (twin_id)""",
@@ -45,7 +45,7 @@ VIEWS: Final = {
         text, json, {_SOURCE}, {_RETIRED.format("changes.twin_id")} AS twin_retired
         FROM changes""",
     "v_updates": f"""twin_id, version, kind, TIME({_EFFECTIVE}) AS time, u.authors,
-        TIME(block_time_us) AS block_time, height, transaction_id
+        TIME(block_time_us) AS block_time, height, transaction_id, approval
         FROM updates u JOIN transactions USING (height, transaction_index)""",
     "v_transactions": """height, transaction_index, TIME(time_us) AS time, time_us, transaction_id,
         authors, outcome, code, detail FROM transactions JOIN blocks USING (height)""",
@@ -59,6 +59,11 @@ VIEWS: Final = {
         (SELECT count(*) FROM votes WHERE proposal = number AND approves) AS approvals,
         (SELECT count(*) FROM votes WHERE proposal = number AND NOT approves) AS rejections
         FROM proposals JOIN blocks USING (height)""",
+    "v_approvals": """number, status, asker, reason, TIME(asked_at_us) AS time,
+        TIME(expires_at_us) AS expires_at, required,
+        (SELECT count(*) FROM approval_seats WHERE approval = number AND approves) AS approved,
+        (SELECT count(*) FROM approval_seats WHERE approval = number AND NOT approves) AS declined
+        FROM approvals""",
 }
 """Each view's query after SELECT. TIME(x) stands for the timestamp of microseconds."""
 

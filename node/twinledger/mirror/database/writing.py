@@ -313,6 +313,7 @@ def _store(connection: Connection, position: Position, blocks: Sequence[Certifie
     bulk.insert(connection, schema.updates, history.updates)
     store_samples(connection, history.samples)
     bulk.insert(connection, schema.firings, history.firings)
+    bulk.insert(connection, schema.approval_attempts, history.approval_attempts)
     bulk.insert(connection, schema.changes, list(changes.rows.values()))
     has_state = position.height is not None or position.newest is None
     has_state = has_state and all(block.writes is not None for block in blocks)

@@ -10,7 +10,7 @@ from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
-from twinledger.mirror.database.state import StoredState
+from twinledger.mirror.database.state import SnapshotState, StoredState
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.visibility import Visibility
 
@@ -71,7 +71,7 @@ class View:
         if position is None:
             raise LedgerError(Code.MIRROR_NOT_READY)
         height, history_from, block_time_us = position
-        state, time_us = StoredState(connection), max(now_us, block_time_us)
+        state, time_us = SnapshotState(connection), max(now_us, block_time_us)
         reader = find_identity(state, names.identity(identity))
         if reader is None:
             raise LedgerError(Code.IDENTITY_NOT_FOUND, identity)

@@ -51,6 +51,22 @@ TAMPERED = {
     ),
     "totals": ("UPDATE totals SET sum = 1", "pump mode day 1795305600000000"),
     "rules": ("UPDATE rules SET reads = FALSE", "pump member:maker  grant"),
+    "sign_offs": ("INSERT INTO sign_offs VALUES ('a', 'b', TRUE, '', 1, '', NULL)", "a b"),
+    "fleet_rules": (
+        "INSERT INTO fleet_rules VALUES ('a', 'everyone', 'b', 'c', 'grant', TRUE, '', NULL)",
+        "a everyone b c grant",
+    ),
+    "model_families": ("DELETE FROM model_families", f"{TANK} dtmi:utility:Tank"),
+    "approvals": (
+        "INSERT INTO approvals VALUES (1, '', '', '', 1, '', '', 0, 0, 1, '', NULL, NULL, NULL)",
+        "1",
+    ),
+    "approval_seats": ("INSERT INTO approval_seats (approval, party) VALUES (1, 'a')", "1 a"),
+    "approval_twins": ("INSERT INTO approval_twins VALUES (1, 'pump', NULL)", "1 pump"),
+    "approval_attempts": (
+        "INSERT INTO approval_attempts VALUES (7, 0, 1, 1, TRUE, 0, NULL, NULL)",
+        "7 0 1",
+    ),
     "models": ("UPDATE models SET name = 'Vat'", "dtmi:utility:Tank;1"),
     "twin_rules": ("INSERT INTO twin_rules VALUES ('a/b', 1, 0)", "a/b"),
     "rule_versions": (

@@ -15,6 +15,8 @@ from twinledger.mirror.database.views import VIEWS
 
 PAGE = (Path(__file__).parents[4] / "docs" / "sql.md").read_text()
 SECTIONS = dict(re.findall(r"^##+ (.*?)\n(.*?)(?=^##|\Z)", PAGE, re.MULTILINE | re.DOTALL))
+OF_PROTOCOL_2 = {"v_approvals"}
+"""The views that are empty after the story, which runs under protocol 1."""
 
 
 def examples(section, language):
@@ -45,7 +47,8 @@ def test_every_view_has_the_columns_on_the_page_and_every_question_an_answer(fil
     with filled.reading(None) as connection:
         for view, names in views.items():
             result = connection.exec_driver_sql(f"SELECT * FROM {view}")
-            assert (list(result.keys()), bool(result.all())) == (names, True), view
+            has_rows = view not in OF_PROTOCOL_2
+            assert (list(result.keys()), bool(result.all())) == (names, has_rows), view
     answers = [rows(filled, query) for query in examples("Example queries", "sql")]
     assert all(answers)
     assert answers[6] == [("tank", "dtmi:utility:Tank;1", "utility")]

@@ -10,9 +10,11 @@ from functools import cache
 from typing import Any
 
 from tests.support.execution.chain import MAKER, START_US, UTILITY, MemoryState, signer
+from tests.support.execution.transactions import proposal_of, proposing
 from tests.support.mirror.mirrored import Mirrored
 from twinledger.client import operations
 from twinledger.client.records.twins import origin_from_message
+from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.consortium.identities import find_identity
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import DAY_US, HOUR_US, WIDEST_LIMITS
@@ -66,6 +68,7 @@ class World:
         for number in range(16):
             created = [self._creation(twin_id) for twin_id in TWINS[3 * number : 3 * number + 3]]
             self._block([*created, *(self._transaction() for _ in range(14))])
+        self._add_fleet_rules()
         self.height = len(self.states) - 1
 
     @contextmanager
@@ -143,6 +146,27 @@ class World:
         block = self.mirrored.chain.newest
         self.updates += updates_of(block.header, block.transactions, block.receipts)
         self.states.append(MemoryState(dict(self.mirrored.chain.state.leaves)))
+
+    def _add_fleet_rules(self) -> None:
+        """Votes for protocol 2, and gives some readers fleet rules. Others keep the plain SQL."""
+        chain = self.mirrored.chain
+        self._block([proposing(chain, ChangeProtocol(2, chain.newest.header.height + 3))])
+        vote = operations.vote(1, proposal_of(chain, 1).plan, approve=True)
+        self._block([chain.sign(vote, by=[MAKER])])
+
+        def put(model: str, subject: str, path: str, effect: Effect) -> Operation:
+            rule = operations.rule(subject, [Permission.READ], path=path, effect=effect)
+            return operations.put_fleet_rule(model, rule)
+
+        of_utility = (
+            put("a", "member:maker", "telemetry/flow", Effect.GRANT),
+            put("a", "member:maker:operator", "relationship", Effect.GRANT),
+            put("b", "identity:maker/device", "reported", Effect.GRANT),
+            put("b", "member:maker", "reported/motor", Effect.REVOKE),
+        )
+        of_maker = put("a", "member:maker:device", "reported/flow", Effect.REVOKE)
+        self._block([chain.sign(*of_utility), chain.sign(of_maker, by=[MAKER])])
+        assert not chain.newest.refusals
 
     def _admission(self, name: str, role: Role) -> bytes:
         admission = operations.admit_identity(name, signer(name).key.public_key, role)

@@ -105,9 +105,11 @@ class ChangeRows:
         """Adds the rows of a relationship, or of the twin's own fields."""
         fields: dict[str, CanonicalValue] = {}
         match update.operation:
-            case Relate(name=name, target_id=target) | Unrelate(name=name, target_id=target):
-                removed = type(update.operation) is Unrelate
-                self._put(update, f"relationship/{name}/{target}", NO_VALUE, removed=removed)
+            case Relate(name=name, target_id=target, properties=properties):
+                described = columns(properties) if properties else NO_VALUE
+                self._put(update, f"relationship/{name}/{target}", described)
+            case Unrelate(name=name, target_id=target):
+                self._put(update, f"relationship/{name}/{target}", NO_VALUE, removed=True)
             case CreateTwin(model=model):
                 self._created.add(update.twin_id)
                 owner = update.origin[1].partition("/")[0]

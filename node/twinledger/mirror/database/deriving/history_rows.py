@@ -9,6 +9,7 @@ from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.ledger.receipt import EventKind, Receipt, Refusal, firings, stored_detail
 from twinledger.ledger.trees.merkle import EMPTY_ROOT
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
+from twinledger.mirror.database.deriving import approval_rows
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.values import sample_columns
 from twinledger.twins.effects import applied_operations
@@ -43,6 +44,7 @@ class HistoryRows:
     updates: list[Values] = field(default_factory=list)
     samples: list[Values] = field(default_factory=list)
     firings: list[Values] = field(default_factory=list)
+    approval_attempts: list[Values] = field(default_factory=list)
 
     def add(self, block: CertifiedBlock) -> list[Update] | None:
         """Adds a block's rows. Returns its updates, or None if its body was pruned.
@@ -84,6 +86,9 @@ class HistoryRows:
                 updates += self._add_updates(content, receipt, source)
                 if len(receipt.events) > len(content.operations):
                     self._add_firings(receipt, refusals[index], (height, index), time_us)
+                    self.approval_attempts += approval_rows.attempts(
+                        receipt, refusals[index], (height, index), time_us
+                    )
             refusal = None
             if not receipt.committed:
                 rejected += 1
@@ -95,7 +100,7 @@ class HistoryRows:
     def _add_updates(self, body: TransactionBody, receipt: Receipt, source: Values) -> list[Update]:
         signers, block_time_us, height, index, _ = source
         updates = []
-        for number, event, message, by, _ in applied_operations(
+        for number, event, message, by, effect in applied_operations(
             receipt, body.operations, [signers]
         ):
             if not event.version:  # only twins have versions
@@ -105,7 +110,7 @@ class HistoryRows:
             key = (event.subject, event.version)
             path = message.put_content.path if event.kind is EventKind.CONTENT_PUT else None
             row = (*key, event.kind.value, height, index, number, authors, observed_us)
-            self.updates.append((*row, block_time_us, path))
+            self.updates.append((*row, block_time_us, path, (effect and effect.approval) or None))
             time_us = block_time_us if observed_us is None else observed_us
             updates.append(Update(*key, operation, (time_us, authors, observed_us, *source[1:])))
             if type(operation) is Record:

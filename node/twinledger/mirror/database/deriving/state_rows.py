@@ -19,12 +19,15 @@ from twinledger.ledger.json_form import record_to_json, to_json
 from twinledger.ledger.names import IdentityName, TwinId
 from twinledger.ledger.state import split_leaf
 from twinledger.mirror.database import schema
+from twinledger.mirror.database.deriving import approval_rows
 from twinledger.mirror.database.deriving.typed_values import typed_rows
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.values import columns, json_text, origin_columns, storable
-from twinledger.twins.access_rules import Permission
+from twinledger.twins.access_rules import Permission, Rule
+from twinledger.twins.approvals import APPROVALS
 from twinledger.twins.content.records import CONTENTS, Content
-from twinledger.twins.models.records import MODELS, ModelRecord
+from twinledger.twins.fleets import FLEETS, decode_fleet, fleet_rules
+from twinledger.twins.models.records import COMPILED_MODELS, MODELS, ModelRecord, decode_compiled
 from twinledger.twins.policy import POLICIES, Policy
 from twinledger.twins.records import (
     PROPERTY_FORM,
@@ -32,6 +35,7 @@ from twinledger.twins.records import (
     Origin,
     TwinRecord,
     relationship_origin,
+    relationship_properties,
 )
 from twinledger.twins.rules import records as rule_records
 from twinledger.twins.rules.printing import print_rule
@@ -91,7 +95,9 @@ def _property(_key: Values, raw: bytes) -> list[Values]:
 
 
 def _relationship(_key: Values, raw: bytes) -> list[Values]:
-    return [origin_columns(relationship_origin(raw))]
+    properties = relationship_properties(raw)
+    json = columns(properties)[-1] if properties else None
+    return [(*origin_columns(relationship_origin(raw)), json)]
 
 
 def _series(_key: Values, raw: bytes) -> list[Values]:
@@ -141,17 +147,32 @@ def _totals(_key: Values, raw: bytes) -> list[Values]:
 
 
 def _rules(_key: Values, raw: bytes) -> list[Values]:
+    return [(rule.subject.text, *_rule_columns(rule)) for rule in Policy.decode(raw).rules]
+
+
+def _fleet_rules(_key: Values, raw: bytes) -> list[Values]:
+    rules = fleet_rules(decode_fleet(raw))
+    return [(rule.subject.text, rule.model, *_rule_columns(rule)) for rule in rules]
+
+
+def _rule_columns(rule: Rule) -> Values:
+    reads, permissions = Permission.READ in rule.permissions, " ".join(to_json(rule.permissions))
+    return rule.path, to_json(rule.effect), reads, permissions, rule.expires_at_us
+
+
+def _sign_offs(_key: Values, raw: bytes) -> list[Values]:
     return [
         (
-            rule.subject.text,
-            rule.path,
-            to_json(rule.effect),
-            Permission.READ in rule.permissions,
-            " ".join(to_json(rule.permissions)),
-            rule.expires_at_us,
+            *(each.path, Permission.ADMINISTER in each.permissions),
+            *(" ".join(to_json(each.permissions)), each.required),
+            *(" ".join(party.text for party in each.parties), each.expires_at_us),
         )
-        for rule in Policy.decode(raw).rules
+        for each in Policy.decode(raw).sign_offs
     ]
+
+
+def _families(key: Values, raw: bytes) -> list[Values]:
+    return [(family,) for family in decode_compiled(key[0], raw).lineage()]
 
 
 def _model(_key: Values, raw: bytes) -> list[Values]:
@@ -224,11 +245,14 @@ def _number(name: str) -> Values:
 def _proposal(key: Values, raw: bytes) -> list[Values]:
     proposal = Proposal.decode(key[0], raw)
     change = to_json(change_value(proposal.change))
+    fields = record_to_json(proposal, change=change, plan=proposal.plan)
+    if not proposal.basis:  # of protocol 1, so its row stays as earlier releases wrote it
+        fields = {name: each for name, each in fields.items() if name not in ("reason", "basis")}
     return [
         (
             *(proposal.status.value, change["kind"], proposal.proposer, proposal.height),
             *(proposal.expires_at_us, proposal.decided_height or None),
-            json_text(record_to_json(proposal, change=change, plan=proposal.plan)),
+            json_text(fields),
         )
     ]
 
@@ -253,7 +277,17 @@ PROJECTIONS: Final = {
         Projection(schema.content_holders, _parts(2), _holders),
     ),
     TOTALS: (Projection(schema.totals, _totals_key, _totals),),
-    POLICIES: (Projection(schema.rules, _whole, _rules),),
+    POLICIES: (
+        Projection(schema.rules, _whole, _rules),
+        Projection(schema.sign_offs, _whole, _sign_offs),
+    ),
+    FLEETS: (Projection(schema.fleet_rules, _whole, _fleet_rules),),
+    COMPILED_MODELS: (Projection(schema.model_families, _whole, _families),),
+    APPROVALS: (
+        Projection(schema.approvals, _number, approval_rows.approval),
+        Projection(schema.approval_seats, _number, approval_rows.seats),
+        Projection(schema.approval_twins, _number, approval_rows.twins),
+    ),
     MODELS: (Projection(schema.models, _whole, _model),),
     rule_records.RULES: (Projection(schema.twin_rules, _whole, _rule_head),),
     rule_records.VERSIONS: (

@@ -1,6 +1,6 @@
 """Version 8: the tables, columns and views for the records and operations of protocol 2.
 
-A mirror of version 7 stops at the first block of protocol 2, so there is nothing to fill in.
+A mirror of version 7 stops at the first block of protocol 2, so there is little to fill in.
 """
 
 from collections.abc import Callable
@@ -8,10 +8,12 @@ from typing import Final
 
 from sqlalchemy import Connection
 
-from twinledger.mirror.database.migrations import additions
+from twinledger.mirror.database.migrations import additions, v8_access, v8_approvals
 
 _STEPS: Final[tuple[Callable[[Connection], None], ...]] = (
-    # One step for each feature, in a module of its own.
+    v8_access.add_fleet_rules,
+    v8_approvals.add_approvals,
+    v8_approvals.add_relationship_properties,
 )
 
 

@@ -1,8 +1,11 @@
 """A reader's rights as SQL conditions, for queries about many twins.
 
 If hidden rows were dropped only after a query, they would still move its order, its counts and its
-cursors. So `Access.decide` is restated here for the permission to read, over the table `rules`.
+cursors. So `Access.decide` is restated here for the permission to read, over the tables of rules.
 Tests compare the two on random policies, and `confirm` gives the node's own code the last word.
+
+Fleet rules join a twin's own as in `Policy.with_fleet`. They are part of a query only if one names
+the reader, so nobody else pays for them.
 """
 
 from collections.abc import Iterable
@@ -11,11 +14,13 @@ from typing import Any, Final
 from sqlalchemy import (
     CompoundSelect,
     FromClause,
+    Select,
     and_,
     func,
     or_,
     select,
     true,
+    union,
     union_all,
 )
 
@@ -33,15 +38,10 @@ def reads(view: View, twin_id: Sql, key: str | Sql) -> Sql:
     """Returns the condition that the reader may read a key of a twin."""
     if view.visibility.whole:
         return true()
-    rule, twin = alias(schema.rules, "reads"), alias(schema.twins, "reads")
-    if isinstance(key, str):
-        covers: Sql = rule.c.path.in_([*upwards(key)])
-    else:
-        beginning = func.substr(key + "/", 1, func.length(rule.c.path) + 1)
-        covers = or_(rule.c.path == WHOLE_TWIN, beginning == rule.c.path + "/")
+    (rule, applies), twin = _rules_of(view, twin_id, "reads"), alias(schema.twins, "reads")
     by_rule = (
         select(rule.c.effect == _GRANT)
-        .where(rule.c.twin_id == twin_id, _applies(view, rule), covers)
+        .where(applies, _covers(rule.c.path, key))
         .order_by(func.length(rule.c.path).desc(), rule.c.effect == _GRANT)
         .limit(1)
         .correlate_except(rule)
@@ -58,10 +58,10 @@ def sees(view: View, twin_id: Sql) -> Sql:
     """Returns the condition that the reader may read any part of a twin."""
     if view.visibility.whole:
         return true()
-    rule = alias(schema.rules, "sees")
+    rule, applies = _rules_of(view, twin_id, "sees")
     granted = (
         select(rule.c.path)
-        .where(rule.c.twin_id == twin_id, _applies(view, rule))
+        .where(applies)
         .group_by(rule.c.path)
         .having(func.max(rule.c.effect) == _GRANT)  # so no rule there is a "revoke"
         .correlate_except(rule)
@@ -75,6 +75,7 @@ def candidates(view: View) -> CompoundSelect[Any]:
     return union_all(
         select(twin.c.twin_id).where(twin.c.owner == view.reader.member),
         select(rule.c.twin_id).where(_applies(view, rule), rule.c.effect == _GRANT),
+        *([_granted_fleets(view)] if _has_fleet_rules(view) else []),
     )
 
 
@@ -84,13 +85,81 @@ def confirm(view: View, twin_id: str, keys: Iterable[str] = ()) -> None:
     invariant(
         visibility.whole
         or (visibility.knows(twin) and all(visibility.reads(twin, key) for key in keys)),
-        "the mirror's table of rules differs from the policies; check the mirror",
+        "the mirror's tables of rules differ from the policies; check the mirror",
     )
+
+
+def _rules_of(view: View, twin_id: Sql, role: str) -> tuple[FromClause, Sql]:
+    """Returns rows with `path` and `effect`, and which of them apply to the reader and a twin."""
+    rule = alias(schema.rules, role)
+    applies = and_(rule.c.twin_id == twin_id, _applies(view, rule))
+    if not _has_fleet_rules(view):
+        return rule, applies
+    own = select(rule.c.path, rule.c.effect).where(applies).correlate_except(rule)
+    return union_all(own, _fleet_rules_of(view, twin_id)).subquery(), true()
+
+
+def _has_fleet_rules(view: View) -> bool:
+    """Returns whether any fleet rule applies to the reader."""
+    rule = schema.fleet_rules
+
+    def look() -> bool:
+        return view.row(select(rule.c.owner).where(_applies(view, rule)).limit(1)) is not None
+
+    return view.once(_has_fleet_rules, look)
+
+
+def _fleet_rules_of(view: View, twin_id: Sql) -> Select[Any, Any]:
+    rule, twin = alias(schema.fleet_rules, "of_twin"), alias(schema.twins, "in_fleet")
+    family, sign_off = alias(schema.model_families, "of_twin"), alias(schema.sign_offs, "of_twin")
+    inherits = select(family.c.family).where(
+        family.c.model_id == twin.c.model, family.c.family == rule.c.family
+    )
+    guarded = select(sign_off.c.path).where(
+        sign_off.c.twin_id == twin.c.twin_id,
+        sign_off.c.administers,
+        _in_force(view, sign_off),
+        _covers(sign_off.c.path, rule.c.path),
+    )
+    return (
+        select(rule.c.path, rule.c.effect)
+        .where(twin.c.twin_id == twin_id, rule.c.owner == twin.c.owner, _applies(view, rule))
+        .where(or_(rule.c.family == twin.c.model, inherits.correlate_except(family).exists()))
+        .where(~guarded.correlate_except(sign_off).exists())
+        .correlate_except(rule, twin)
+    )
+
+
+def _granted_fleets(view: View) -> Select[Any]:
+    """Returns a query for the twins of which a fleet rule grants the reader anything."""
+    rule, twin = alias(schema.fleet_rules, "candidates"), alias(schema.twins, "candidates")
+    family = alias(schema.model_families, "candidates")
+    grants = select(rule.c.owner).where(_applies(view, rule), rule.c.effect == _GRANT)
+    fleets = union(
+        grants.add_columns(rule.c.family.label("model")),
+        grants.add_columns(family.c.model_id).where(family.c.family == rule.c.family),
+    ).subquery()
+    # As an expression, the owner does not draw the database to all twins of that member.
+    return select(twin.c.twin_id).where(
+        twin.c.model == fleets.c.model, twin.c.owner + "" == fleets.c.owner
+    )
+
+
+def _covers(path: Sql, key: str | Sql) -> Sql:
+    """Returns the condition that a key is at or below a path."""
+    if isinstance(key, str):
+        return path.in_([*upwards(key)])
+    beginning = func.substr(key + "/", 1, func.length(path) + 1)
+    return or_(path == WHOLE_TWIN, beginning == path + "/")
+
+
+def _in_force(view: View, item: FromClause) -> Sql:
+    return or_(item.c.expires_at_us.is_(None), item.c.expires_at_us > view.visibility.time_us)
 
 
 def _applies(view: View, rule: FromClause) -> Sql:
     return and_(
         rule.c.subject.in_(subjects_of(view.reader.identity, view.reader.role)),
         rule.c.reads,
-        or_(rule.c.expires_at_us.is_(None), rule.c.expires_at_us > view.visibility.time_us),
+        _in_force(view, rule),
     )
