@@ -13,6 +13,7 @@ from twinledger.client.connection.failures import Expired as Expired
 from twinledger.client.connection.failures import Rejected as Rejected
 from twinledger.client.connection.failures import RuleLacksRight as RuleLacksRight
 from twinledger.client.connection.warning import LedgerWarning as LedgerWarning
+from twinledger.client.correcting.corrector import Corrected as Corrected
 from twinledger.client.exporting.result import Export as Export
 from twinledger.client.importing.plan import ImportCounts as ImportCounts
 from twinledger.client.importing.plan import ImportPlan as ImportPlan
@@ -119,4 +120,6 @@ from twinledger.twins.records import Origin as Origin
 from twinledger.twins.records import Property as Property
 from twinledger.twins.records import Relationship as Relationship
 from twinledger.twins.records import Series as Series
+from twinledger.twins.series.corrections import Correction as Correction
+from twinledger.twins.series.corrections import SampleChange as SampleChange
 from twinledger.twins.series.range_totals import Totals as Totals

@@ -14,6 +14,7 @@ from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.content.contents import Contents
 from twinledger.client.content.opening import Opener, opened_proof
+from twinledger.client.correcting.proving import with_corrections
 from twinledger.client.exporting.result import Export, ExportProgress
 from twinledger.client.identities import Identities
 from twinledger.client.importing.imports import Imports
@@ -274,6 +275,9 @@ class Ledger:
                 return await asyncio.to_thread(verified, raw, question, self.chain_id, trusted)
 
         proof = await self._session.read(attempt, timeout_seconds)
+        if question.details:
+            prove = partial(self.prove, trusted=trusted, timeout_seconds=timeout_seconds)
+            return await with_corrections(proof, self._session, self._reads, prove)
         if question.opens:
             return await opened_proof(proof, self._opener, timeout_seconds)
         return proof

@@ -860,7 +860,8 @@ def from_json(content: Any, path: str = "") -> Operation:
     # Each shorthand is inserted at the front, so the last one comes first.
     for name, entries in reversed(shorthands.items()):
         entries_path = json_form.join(path, name)
-        if "changes" not in message.DESCRIPTOR.fields_by_name:
+        field = message.DESCRIPTOR.fields_by_name.get("changes")
+        if field is None or field.message_type != Change.DESCRIPTOR:
             json_form.refuse(entries_path, f"{message.DESCRIPTOR.name} changes no properties")
         changes = [*_expand(name, entries, entries_path), *message.changes]
         message.ClearField("changes")

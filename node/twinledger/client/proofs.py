@@ -44,11 +44,13 @@ class Question:
         kind: The claim that is asked for.
         fields: The fields of its request.
         opens: Whether the proof is to disclose the private value or file whose record it proves.
+        details: Whether a proof of totals is to have the records of their corrections too.
     """
 
     kind: str
     fields: dict[str, Any]
     opens: bool = False
+    details: bool = False
 
     def to_message(self, trusted_size: int) -> pb.ProveRequest:
         """Returns the protobuf request.
@@ -169,12 +171,13 @@ def totals(
     """Asks for the totals of a series from one full hour until before another.
 
     With `hourly` the proof shows each hour, at most 1,000, and samples can be checked against it.
+    It counts the corrected samples, and shows the corrections as far as they fit.
 
     Raises:
         LedgerError: BAD_REQUEST for other bounds.
     """
     keys = covering_keys(twin_id, series, microseconds(start), microseconds(end), hourly=hourly)
-    return state([key.encode() for key in keys])
+    return replace(state([key.encode() for key in keys]), details=True)
 
 
 @checked

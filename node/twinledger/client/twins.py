@@ -3,6 +3,7 @@
 from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from datetime import date
 from decimal import Decimal
+from functools import partial
 from typing import Annotated, Final
 
 from twinledger.arguments.checking import checked_methods, unchecked
@@ -14,19 +15,20 @@ from twinledger.client.connection.failures import RETRYABLE, NotAccepted, NotSig
 from twinledger.client.connection.session import Session
 from twinledger.client.content.opening import Opener
 from twinledger.client.content.staging import Stager, Terms, value_sources
+from twinledger.client.correcting.corrector import Corrected, SeriesCorrector, Wanted
 from twinledger.client.migrating import Migration
 from twinledger.client.operations import Change
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import warn_if_no_series
 from twinledger.client.reading.past import Moment, Past, if_created
-from twinledger.client.reading.recorded_samples import read_samples
+from twinledger.client.reading.recorded_samples import corrections_between, read_samples
 from twinledger.client.reading.twin_lists import Listing, whole_twins
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.differences import TwinDiff, differences
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
-from twinledger.client.samples import Pairs, Samples, samples_by_series
+from twinledger.client.samples import Pairs, Samples, sample_of, samples_by_series
 from twinledger.client.sending.batcher import Batcher
 from twinledger.client.sending.recording import Recorder
 from twinledger.client.sending.sender import Sender
@@ -37,6 +39,7 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import escape_relationship, escape_twin_id
 from twinledger.queries.trace import MAX_TWINS, Direction
 from twinledger.twins.commands import Command
+from twinledger.twins.series.corrections import Correction, SampleChange
 from twinledger.twins.series.range_totals import Totals
 
 _update_twin: Final = unchecked(operations.update_twin)
@@ -62,6 +65,7 @@ class Twins:
         self._past = past
         self._opener = opener
         self._stager = Stager(session, sender, reads, opener)
+        self._corrector = partial(SeriesCorrector, session, sender, reads)
 
     async def create(
         self,
@@ -206,6 +210,94 @@ class Twins:
         """
         recorder = Recorder(self._session, self._sender, timeout_seconds)
         return await recorder.record(twin_id, samples_by_series(samples), one_by_one=one_by_one)
+
+    async def correct(
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        time: Time,
+        value: Value,
+        *,
+        reason: str,
+        old: Value = None,
+        samples: Samples | None = None,
+        authors: Sequence[Identity] = (),
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> Corrected:
+        """Gives the sample of a time another value; `correct_many` explains the arguments.
+
+        If the time has several values, `old` says which is wrong.
+        """
+        change = SampleChange(*sample_of(time, old), sample_of(time, value)[1])
+        corrector = self._corrector(twin_id, series, reason, samples, authors, timeout_seconds)
+        return await corrector.run([Wanted(change, old is not None)], dry_run=dry_run)
+
+    async def withdraw(
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        time: Time,
+        *,
+        reason: str,
+        old: Value = None,
+        samples: Samples | None = None,
+        authors: Sequence[Identity] = (),
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> Corrected:
+        """Withdraws the sample of a time, so that it no longer counts; otherwise as `correct`."""
+        change = SampleChange(*sample_of(time, old), withdrawn=True)
+        corrector = self._corrector(twin_id, series, reason, samples, authors, timeout_seconds)
+        return await corrector.run([Wanted(change, old is not None)], dry_run=dry_run)
+
+    async def correct_many(
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        changes: Iterable[SampleChange],
+        *,
+        reason: str,
+        samples: Samples | None = None,
+        authors: Sequence[Identity] = (),
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> Corrected:
+        """Replaces or withdraws samples: all are checked first, then each hour is corrected.
+
+        The old values stay on the ledger, with the reason. A warning names each rule that fired
+        when one of them was recorded. It needs protocol 2.
+
+        Args:
+            twin_id: The twin.
+            series: The series.
+            changes: The changes, of any hours, whose samples are all held in memory.
+            reason: Why, in at most 1,000 bytes.
+            samples: A copy of the samples of those hours, if their blocks are pruned.
+            authors: All signers, if a sign-off demands several.
+            dry_run: Change nothing, and simulate the first hour's correction.
+            timeout_seconds: How long to try each transaction.
+
+        Raises:
+            LedgerError: SAMPLE_NOT_FOUND, SAMPLE_AMBIGUOUS or SAMPLES_NEEDED before anything is
+                sent; HOUR_CHANGED if somebody corrects the same sample meanwhile.
+        """
+        corrector = self._corrector(twin_id, series, reason, samples, authors, timeout_seconds)
+        return await corrector.run(map(Wanted, changes), dry_run=dry_run)
+
+    async def corrections(
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        start: Time | None = None,
+        end: Time | None = None,
+    ) -> Sequence[Correction]:
+        """Returns the corrections of the samples from one time until before another, by hour.
+
+        Each has only its changes within the range. They are proven, and so is that none is
+        missing. They outlive the samples' blocks.
+        """
+        return await corrections_between(self._session, self._reads, twin_id, series, start, end)
 
     def batcher(
         self,
@@ -474,8 +566,9 @@ class Twins:
     ) -> Samples:
         """Returns the samples of a series from one time until before another, in recorded order.
 
-        Each hour is proven: its samples, their order, and that none is missing. How the samples of
-        different hours interleave is the node's word. All are held in memory.
+        Corrections are applied. Each hour is proven: its samples, their order, and that none is
+        missing. How the samples of different hours interleave is the node's word. All are held in
+        memory.
 
         Raises:
             LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED; PRUNED if no node has their blocks any more.

@@ -3,13 +3,16 @@
 Each update goes through the `apply` that the ledger executed, on a state that holds only this twin,
 so no effect is defined twice. `Context.rebuilding` leaves out the checks that need the rest of the
 ledger. An operation that reads the rest anyway is refused, so the result is never silently wrong.
+
+A correction needs samples that have passed. So a history with corrections takes a second pass,
+which keeps the samples of the corrected times.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium
@@ -20,16 +23,22 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
 from twinledger.ledger.state import Overlay
 from twinledger.ledger.untrusted import quoted
+from twinledger.queries.corrected_series import CorrectedSeries
+from twinledger.twins import tallies
+from twinledger.twins.change import encoded_origin
 from twinledger.twins.content.records import CONTENT_VERSIONS
+from twinledger.twins.models import model_of
 from twinledger.twins.models.records import COMPILED_MODELS
+from twinledger.twins.operations.corrections import CorrectSamples, stored_value
 from twinledger.twins.operations.kind import TwinOperationKind
 from twinledger.twins.operations.parsed import ParsedOperation
 from twinledger.twins.operations.registry import read_operation
+from twinledger.twins.operations.telemetry import Record
 from twinledger.twins.reading import find_twin, load_twin
-from twinledger.twins.records import Origin, TwinRecord
+from twinledger.twins.records import Origin, SeriesSpan, TwinRecord
 from twinledger.twins.rules.deciding import transaction_budget
 from twinledger.twins.series.totals import TOTALS
-from twinledger.twins.state_keys import twin_key
+from twinledger.twins.state_keys import series_key, twin_key
 from twinledger.twins.state_kinds import (
     COMMAND,
     Readers,
@@ -47,6 +56,10 @@ _GROWING: Final = (TOTALS, CONTENT_VERSIONS)
 """The records that are no part of a twin, and become more without a bound."""
 _OWN_FIELDS: Final = ("model", "owner", "retired", "successor_id")
 """The fields of a twin's record that an update may change."""
+
+
+CorrectedTimes: TypeAlias = Mapping[str, set[int]]
+"""The times of the samples that get corrected, by series."""
 
 
 class Update(NamedTuple):
@@ -74,6 +87,14 @@ class ModelNeededError(Exception):
         self.key = key
 
 
+class SecondPassNeededError(Exception):
+    """The updates held corrections. Add them again to a new fold that is given `corrected`."""
+
+    def __init__(self, corrected: CorrectedTimes) -> None:
+        super().__init__()
+        self.corrected = corrected
+
+
 class ByBlockTime:
     """A twin after the updates that were added so far. It is also the state that they run on.
 
@@ -82,7 +103,10 @@ class ByBlockTime:
             today will do.
     """
 
-    def __init__(self, twin_id: TwinId) -> None:
+    def __init__(self, twin_id: TwinId, corrected: CorrectedTimes | None = None) -> None:
+        self._expected = corrected or {}
+        self._series = {name: CorrectedSeries(each) for name, each in self._expected.items()}
+        self._corrected: dict[str, set[int]] = {}
         self.models: dict[bytes, bytes | None] = {}
         self._twin_id = twin_id
         self._records: dict[bytes, bytes] = {}
@@ -103,13 +127,44 @@ class ByBlockTime:
         if twin is not None and twin.version != update.version - 1:
             draft.put(twin_key(self._twin_id), replace(twin, version=update.version - 1).encode())
         operation.kind.apply(draft, operation.value, _context(update))
+        if isinstance(operation.value, CorrectSamples):
+            self._correct(draft, operation.value, update)
+        elif self._series and isinstance(operation.value, Record):
+            for batch in operation.value.batches:
+                if series := self._series.get(batch.series):
+                    series.add(batch.times_us, batch.values)
         changes = {key: raw for key, raw in draft.changes.items() if not key.startswith(_GROWING)}
         _merge(self._records, changes)
         _merge(self._tallies, draft.tallies)
         return {key: raw for key, raw in changes.items() if leaf_position(key, Code.INTERNAL)}
 
+    def _correct(self, draft: Overlay, correction: CorrectSamples, update: Update) -> None:
+        """Gives a series the span that execution takes from the recounts."""
+        name, times_us = correction.hour.series, {each.time_us for each in correction.changes}
+        key = series_key(self._twin_id, name)
+        if (raw := draft.get(key)) is None or not times_us:
+            return
+        self._corrected.setdefault(name, set()).update(times_us)
+        if name not in self._series:
+            return
+        model, before = model_of(draft, load_twin(draft, self._twin_id)), SeriesSpan.decode(raw)
+        if (after := self._series[name].correct(correction.changes)) is None:
+            draft.delete(key)
+            tallies.remove_series(draft, key)
+            return
+        is_last = before.latest_us in times_us
+        value = stored_value(after.value, before, name, model) if is_last else before.value
+        origin = encoded_origin(_context(update), correction.observed_at_us)
+        draft.put(key, after._replace(value=value).encode(origin, bytes(16)))
+
+    def check_corrections(self) -> None:
+        """Raises SecondPassNeededError if it has met a correction that it did not expect."""
+        if any(not it <= self._expected.get(name, set()) for name, it in self._corrected.items()):
+            raise SecondPassNeededError(self._corrected)
+
     def twin(self) -> Rebuilt | None:
-        """Returns the twin, or None before its creation."""
+        """Returns the twin, or None before its creation. Raises as `check_corrections`."""
+        self.check_corrections()
         record = find_twin(self, self._twin_id)
         return None if record is None else _rebuilt(record, self._records)
 
@@ -135,14 +190,16 @@ class ByDeviceTime:
 
     Each part has the value that the ledger stored for the update with the latest time that is not
     after `time_us`; of updates with equal times, the later in the ledger counts. An update's time
-    is its `observed_at`, or else its block's. Samples count by their own times. Model and owner
-    begin as the twin was created.
+    is its `observed_at`, or else its block's. Samples count by their own times, with all their
+    corrections. Model and owner begin as the twin was created.
     """
 
-    def __init__(self, twin_id: TwinId, time_us: int) -> None:
+    def __init__(
+        self, twin_id: TwinId, time_us: int, corrected: CorrectedTimes | None = None
+    ) -> None:
         self._twin_id = twin_id
         self._time_us = time_us
-        self._ledger = ByBlockTime(twin_id)
+        self._ledger = ByBlockTime(twin_id, corrected)
         self.models = self._ledger.models
         self._exists = False
         self._records: dict[bytes, bytes] = {}
@@ -157,6 +214,13 @@ class ByDeviceTime:
         if isinstance(kind, TwinOperationKind) and kind.until is not None:
             earlier = ParsedOperation(kind, kind.until(operation.value, self._time_us))
             _merge(self._records, self._ledger.apply(earlier, update))
+            return
+        if isinstance(correction := operation.value, CorrectSamples):
+            due = tuple(each for each in correction.changes if each.time_us <= self._time_us)
+            written = self._ledger.apply(
+                ParsedOperation(kind, replace(correction, changes=due)), update
+            )
+            _merge(self._records, written if due else {})
             return
         before = find_twin(self._ledger, self._twin_id)
         changes = self._ledger.apply(operation, update)
@@ -181,6 +245,7 @@ class ByDeviceTime:
 
     def twin(self) -> Rebuilt | None:
         """Returns the twin, or None if every update is later. Its version is the newest added."""
+        self._ledger.check_corrections()
         if not (self._exists or self._records):
             return None
         record = replace(load_twin(self._ledger, self._twin_id), **self._fields)

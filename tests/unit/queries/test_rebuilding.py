@@ -2,13 +2,15 @@
 
 import pickle
 import random
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 import pytest
 
 from tests.support.execution.chain import MAKER, START_US, UTILITY, Chain, replace_effect
+from tests.support.execution.protocol_2 import correcting, upgraded
 from tests.support.execution.twin_traffic import (
     LIMITS,
     VERSIONS,
@@ -19,6 +21,7 @@ from tests.support.execution.twin_traffic import (
     populated,
 )
 from tests.support.ledger.refusals import refused
+from twinledger.client import SampleChange, Samples
 from twinledger.client import operations as op
 from twinledger.client.reading.proven_records import twin_with_leaves
 from twinledger.client.records.twins import TwinUpdate
@@ -30,7 +33,13 @@ from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.state_tree_page import EMPTY
 from twinledger.node.services.updates import stored_updates
-from twinledger.queries.rebuilding import ByBlockTime, ByDeviceTime, Rebuilt, Update
+from twinledger.queries.rebuilding import (
+    ByBlockTime,
+    ByDeviceTime,
+    Rebuilt,
+    SecondPassNeededError,
+    Update,
+)
 from twinledger.storage.chain.reader import StoredBlock
 from twinledger.twins.models.records import COMPILED_MODELS
 from twinledger.twins.operations.commands import KEPT_MAX
@@ -113,11 +122,68 @@ def test_the_updates_rebuild_what_execution_stored_at_every_height(kind: type[Tw
 @pytest.mark.full
 def test_every_kind_of_update_rebuilds_what_execution_stored() -> None:
     missing = {name for name, kind in KINDS.items() if isinstance(kind, TwinOperationKind)}
+    missing.remove("correct_samples")  # it has its own comparison
     for seed in range(1, 100):
         missing -= {name for kind in TRAFFIC for name in compare_at_every_height(kind, seed)}
         if seed >= 20 and not missing:
             break
     assert not missing, "twin_traffic.py never commits these"
+
+
+def corrected_traffic(seed: int) -> Iterator[tuple[RecordingChain, list[tuple[int, Any]]]]:
+    """Records and corrects at a few times, and yields the true samples after each step."""
+    chance, chain = random.Random(seed), RecordingChain()
+    upgraded(chain).submit(op.create_twin(PUMP))
+    times_us = [START_US - hour * HOUR_US - part for hour in (1, 2, 30) for part in (5, 9)]
+    samples: list[tuple[int, Any]] = []
+    for step in range(30):
+        value = chance.choice([step, step + 0.5, float(step), f"code {step}"])
+        if not samples or chance.random() < 0.4:
+            samples.append((chance.choice(times_us), value))
+            sent = [op.record(PUMP, {"flow": samples[-1:]})]
+        else:
+            time_us, old = samples[at := chance.randrange(len(samples))]
+            change = SampleChange(time_us, old, value, withdrawn=chance.random() < 0.6)
+            hours = {each // HOUR_US: [] for each, _ in samples}
+            for sample in samples:
+                hours[sample[0] // HOUR_US].append(sample)
+            sent = correcting(PUMP, "flow", hours.pop(time_us // HOUR_US), change)
+            sent[:0] = [
+                op.recount_samples(PUMP, "flow", Samples(*zip(*each, strict=True)))
+                for each in hours.values()
+            ]
+            samples[at : at + 1] = [] if change.withdrawn else [(time_us, value)]
+        assert chain.submit(*sent).committed
+        yield chain, samples
+
+
+def in_two_passes(fold: Callable[..., Any], chain: RecordingChain) -> Rebuilt | None:
+    def rebuilt(corrected: object) -> Rebuilt | None:
+        each = fold(corrected)
+        for _, update in chain.updates:
+            each.add(update)
+        return each.twin()
+
+    try:
+        return rebuilt({})
+    except SecondPassNeededError as needed:
+        return rebuilt(needed.corrected)
+
+
+@pytest.mark.parametrize(
+    "seed", [0, 1, *(pytest.param(each, marks=pytest.mark.full) for each in range(2, 30))]
+)
+def test_a_corrected_series_is_rebuilt_by_both_kinds_of_time(seed: int) -> None:
+    cut_us = START_US - 2 * HOUR_US - 7
+    for chain, samples in corrected_traffic(seed):
+        by_block = in_two_passes(partial(ByBlockTime, PUMP), chain)
+        assert comparable(by_block) == comparable(chain.stored(PUMP))
+
+        past = in_two_passes(partial(ByDeviceTime, PUMP, cut_us), chain)
+        series = twin_with_leaves(*past, 0, partial=False).series if past else ()
+        due = sorted((each for each in samples if each[0] <= cut_us), key=lambda each: each[0])
+        expected = [(len(due), due[0][0], *due[-1])] if due else []
+        assert [(it.count, it.earliest_us, it.latest_us, it.value) for it in series] == expected
 
 
 def history(*operations: op.Operation, chain: RecordingChain | None = None) -> list[Update]:

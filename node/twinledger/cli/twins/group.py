@@ -5,6 +5,7 @@ import click
 from twinledger.cli.content.files import attach, fetch, files
 from twinledger.cli.content.sharing import erase, share, unshare
 from twinledger.cli.shell.examples import ExampledGroup
+from twinledger.cli.twins.corrections import correct, list_corrections
 from twinledger.cli.twins.devices import answer, list_commands, send_command
 from twinledger.cli.twins.proving import prove
 from twinledger.cli.twins.reading import diff, get, history, list_twins, trace, watch
@@ -51,6 +52,8 @@ for _command in (
     erase,
     record,
     print_samples,
+    correct,
+    list_corrections,
     migrate,
     send_command,
     list_commands,

@@ -109,8 +109,9 @@ def totals(
 ) -> None:
     """Shows the count, minimum, maximum, sum and mean of a series over whole hours.
 
-    Samples count by their own times. Totals are kept for ever, also when the nodes no longer keep
-    the samples. `twinledger verify` checks a proof offline, and a file of samples against it.
+    Samples count by their own times, as they are after any corrections, whose number is shown.
+    Totals are kept for ever, also when the nodes no longer keep the samples. `twinledger verify`
+    checks a proof offline, and a file of samples against it.
     """
     if every and (zone is None or hourly or out):
         raise click.UsageError(
@@ -141,26 +142,27 @@ def totals(
         write_proof(question, None, out, connection)
     elif wants_json():
         print_json({"twin": twin_id, "series": series, "totals": rows, **warnings_json([])})
-    elif every:
-        print_table(
-            ("FROM", "TO", "SAMPLES", "MIN", "MAX", "SUM", "MEAN"),
-            [(time_text(row.from_us), time_text(row.to_us), *_figures(row)) for row in rows],
-        )
-    elif hourly:
-        print_table(
-            ("HOUR", "SAMPLES", "MIN", "MAX", "SUM", "MEAN"),
-            [(time_text(row.from_us), *_figures(row)) for row in rows],
-        )
     else:
-        labels = ("from", "to", "samples", "min", "max", "sum", "mean")
-        cells = (time_text(from_us), time_text(to_us), *_figures(rows[0]))
-        print_fields([("twin", twin_id), ("series", series), *zip(labels, cells, strict=True)])
+        labels, figures = _figures(rows)
+        bounds = [(time_text(row.from_us), time_text(row.to_us)) for row in rows]
+        if every or hourly:
+            times = ("FROM", "TO") if every else ("HOUR",)
+            lines = [(*at[: len(times)], *it) for at, it in zip(bounds, figures, strict=True)]
+            print_table((*times, *map(str.upper, labels)), lines)
+        else:
+            fields = zip(("from", "to", *labels), (*bounds[0], *figures[0]), strict=True)
+            print_fields([("twin", twin_id), ("series", series), *fields])
 
 
-def _figures(row: Totals) -> tuple[object, ...]:
-    if row.mean is None:
-        return (row.count, None, None, None, None)
-    return (row.count, row.min, row.max, rounded(row.sum), rounded(row.mean))
+def _figures(rows: list[Totals]) -> tuple[list[str], list[list[object]]]:
+    """Returns the labels and each row's cells; the number of corrections only if there are any."""
+    labels = ["samples", "min", "max", "sum", "mean"]
+    labels += ["corrections"] if any(row.corrections for row in rows) else []
+    cells: list[list[object]] = []
+    for row in rows:
+        sums = (None, None) if row.mean is None else (rounded(row.sum), rounded(row.mean))
+        cells.append([row.count, row.min, row.max, *sums, row.corrections][: len(labels)])
+    return labels, cells
 
 
 async def explain_emptiness(ledger: Ledger, twin_id: str, series: str) -> None:

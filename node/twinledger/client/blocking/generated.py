@@ -28,6 +28,7 @@ from twinledger.client.commands import CommandOutcome
 from twinledger.client.connecting import connect
 from twinledger.client.connection.session import TIMEOUT_SECONDS
 from twinledger.client.content.contents import Contents
+from twinledger.client.correcting.corrector import Corrected
 from twinledger.client.exporting.result import Export, ExportProgress
 from twinledger.client.identities import Identities
 from twinledger.client.importing.imports import Imports
@@ -74,6 +75,7 @@ from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content
 from twinledger.twins.models import ModelRecord
+from twinledger.twins.series.corrections import Correction, SampleChange
 from twinledger.twins.series.range_totals import Totals
 from twinledger.v1.rule_pb2 import RuleDefinition
 
@@ -279,6 +281,112 @@ class SyncTwins:
                 twin_id, samples, one_by_one=one_by_one, timeout_seconds=timeout_seconds
             )
         )
+
+    def correct(
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        time: Time,
+        value: Value,
+        *,
+        reason: str,
+        old: Value = None,
+        samples: Samples | None = None,
+        authors: Sequence[Identity] = (),
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> Corrected:
+        """Gives the sample of a time another value; `correct_many` explains the arguments.
+
+        See `Twins.correct`.
+        """
+        return self._thread.run(
+            self._async.correct(
+                twin_id,
+                series,
+                time,
+                value,
+                reason=reason,
+                old=old,
+                samples=samples,
+                authors=authors,
+                dry_run=dry_run,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def withdraw(
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        time: Time,
+        *,
+        reason: str,
+        old: Value = None,
+        samples: Samples | None = None,
+        authors: Sequence[Identity] = (),
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> Corrected:
+        """Withdraws the sample of a time, so that it no longer counts; otherwise as `correct`.
+
+        See `Twins.withdraw`.
+        """
+        return self._thread.run(
+            self._async.withdraw(
+                twin_id,
+                series,
+                time,
+                reason=reason,
+                old=old,
+                samples=samples,
+                authors=authors,
+                dry_run=dry_run,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def correct_many(
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        changes: Iterable[SampleChange],
+        *,
+        reason: str,
+        samples: Samples | None = None,
+        authors: Sequence[Identity] = (),
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> Corrected:
+        """Replaces or withdraws samples: all are checked first, then each hour is corrected.
+
+        See `Twins.correct_many`.
+        """
+        return self._thread.run(
+            self._async.correct_many(
+                twin_id,
+                series,
+                changes,
+                reason=reason,
+                samples=samples,
+                authors=authors,
+                dry_run=dry_run,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def corrections(
+        self,
+        twin_id: TwinName,
+        series: PathName,
+        start: Time | None = None,
+        end: Time | None = None,
+    ) -> Sequence[Correction]:
+        """Returns the corrections of the samples from one time until before another, by hour.
+
+        See `Twins.corrections`.
+        """
+        return self._thread.run(self._async.corrections(twin_id, series, start, end))
 
     def batcher(
         self,

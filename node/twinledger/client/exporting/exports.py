@@ -157,6 +157,7 @@ class _Work:
                 done = writer.counts["samples"] + writer.left_out[Omission.PRUNED_SAMPLES]
                 self._report("Reading samples", done, self.sample_count)
             writer.left_out[Omission.PRUNED_SAMPLES] += windows.pruned
+            writer.left_out[Omission.CORRECTED_VALUES] += windows.corrected
 
     async def write_histories(self, *, is_wanted: bool) -> None:
         """Writes the histories, or counts them as left out."""

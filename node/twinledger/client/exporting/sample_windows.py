@@ -13,7 +13,8 @@ from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.connection.session import Session
 from twinledger.client.exporting.spool import SeriesSpan, SpooledTwin
 from twinledger.client.reading import twin_requests
-from twinledger.client.reading.recorded_samples import SeriesHour, samples_of_hours
+from twinledger.client.reading.corrected_hours import SeriesHour
+from twinledger.client.reading.recorded_samples import samples_of_hours
 from twinledger.client.reading.twin_lists import READ_AHEAD
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.samples import Samples
@@ -36,6 +37,7 @@ class SampleWindows:
 
     Attributes:
         pruned: How many of them no node has, once `read` has ended.
+        corrected: How many samples of their hours were replaced or withdrawn; likewise.
     """
 
     def __init__(self, session: Session, reads: Reads, entry: SpooledTwin) -> None:
@@ -47,6 +49,7 @@ class SampleWindows:
         self._pruned_version = 0
         """The newest version that begins an hour which is gone."""
         self.pruned: int = 0
+        self.corrected: int = 0
 
     async def read(self) -> AsyncIterator[list[HourOfSamples]]:
         """Yields the windows, each ordered by hour and series.
@@ -108,7 +111,7 @@ class SampleWindows:
             (span.name, each.from_us): each
             for span, answer in zip(series, answers, strict=True)
             for each in answer
-            if each.count and each.first_version <= self._version
+            if 0 < each.first_version <= self._version
         }
 
     async def _available(self, window: _Hours) -> list[HourOfSamples]:
@@ -118,7 +121,10 @@ class SampleWindows:
         """
         hours = {key: it for key, it in window.items() if it.first_version > self._pruned_version}
         with suppress_codes(Code.PRUNED):
-            series = await samples_of_hours(self._session, self._twin_id, hours, self._version)
+            series, corrected = await samples_of_hours(
+                self._session, self._reads, self._twin_id, hours, self._version
+            )
+            self.corrected += corrected
             return [it for name in series for it in _by_hour(self._twin_id, name, series[name])]
         by_age = sorted(hours.items(), key=lambda item: item[1].first_version)
         if len(by_age) == 1:

@@ -3,10 +3,11 @@
 ``docs/time-travel.md`` says what each answer rests on.
 """
 
-from collections.abc import AsyncGenerator, Awaitable
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing
 from dataclasses import dataclass, replace
 from datetime import datetime
+from functools import partial
 from typing import TypeAlias
 
 from twinledger.client.connection.session import Session
@@ -16,10 +17,17 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin, TwinUpdate
 from twinledger.client.wire import PAGE_SIZE, microseconds
 from twinledger.ledger import names
-from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.canonical import INT_MAX, Timestamp
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.proofs.checking.rendering import time_text
-from twinledger.queries.rebuilding import ByBlockTime, ByDeviceTime, ModelNeededError, Update
+from twinledger.queries.rebuilding import (
+    ByBlockTime,
+    ByDeviceTime,
+    CorrectedTimes,
+    ModelNeededError,
+    SecondPassNeededError,
+    Update,
+)
 from twinledger.v1.twin_service_pb2 import GetHistoryRequest
 
 Moment: TypeAlias = int | datetime | Timestamp
@@ -94,30 +102,50 @@ class Past:
         if isinstance(at, int):
             raise LedgerError(Code.BAD_REQUEST, f"{at} is a height; a device's time must be a time")
         time_us = self.session.time.now_us if at is None else microseconds(at)
-        rebuild = _Rebuild(self.reads, ByDeviceTime(names.twin_id(twin_id), time_us))
-        async with aclosing(self._history(twin_id)) as updates:
-            async for update in updates:
-                await rebuild.add(update)
-        twin = rebuild.twin()
+        fold = partial(ByDeviceTime, names.twin_id(twin_id), time_us)
+        twin, _ = await self._rebuild(twin_id, fold, INT_MAX)
         if twin is None:
             detail = f"every update of {twin_id} is dated after {time_text(time_us)}"
             raise LedgerError(Code.TWIN_NOT_YET_CREATED, detail)
         return twin
 
     async def _at_height(self, twin_id: str, height: int) -> Twin:
-        rebuild, created = _Rebuild(self.reads, ByBlockTime(names.twin_id(twin_id))), ""
-        async with aclosing(self._history(twin_id)) as updates:
-            async for update in updates:
-                origin = update.origin
-                if origin.height > height:
-                    created = f"at height {origin.height}, {time_text(origin.block_time_us)}"
-                    break
-                await rebuild.add(update)
-        twin = rebuild.twin()
+        fold = partial(ByBlockTime, names.twin_id(twin_id))
+        twin, created = await self._rebuild(twin_id, fold, height)
         if twin is None:
             detail = f"{twin_id} was created {created}, after height {height}"
             raise LedgerError(Code.TWIN_NOT_YET_CREATED, detail)
         return replace(twin, height=height)
+
+    async def _rebuild(
+        self,
+        twin_id: str,
+        fold: Callable[[CorrectedTimes], ByBlockTime | ByDeviceTime],
+        height: int,
+    ) -> tuple[Twin | None, str]:
+        """Returns a twin from its updates up to a height, and when the next update was made."""
+        first = _Rebuild(self.reads, fold({}))
+        following = await self._feed(first, twin_id, height)
+        try:
+            return first.twin(), following
+        except SecondPassNeededError as needed:
+            second = _Rebuild(self.reads, fold(needed.corrected))
+        second.fold.models.update(first.fold.models)
+        await self._feed(second, twin_id, first.newest.origin.height if first.newest else 0)
+        try:
+            return second.twin(), following
+        except SecondPassNeededError:
+            detail = f"the history of {twin_id} had other corrections when it was read again"
+            raise LedgerError(Code.HISTORY_INCOMPLETE, detail) from None
+
+    async def _feed(self, rebuild: "_Rebuild", twin_id: str, height: int) -> str:
+        async with aclosing(self._history(twin_id)) as updates:
+            async for update in updates:
+                origin = update.origin
+                if origin.height > height:
+                    return f"at height {origin.height}, {time_text(origin.block_time_us)}"
+                await rebuild.add(update)
+        return ""
 
     async def _history(self, twin_id: str) -> AsyncGenerator[TwinUpdate, None]:
         """Yields a twin's updates, or raises HISTORY_INCOMPLETE at the first that is unknown.

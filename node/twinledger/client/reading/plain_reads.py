@@ -85,12 +85,16 @@ class PlainReads:
 
     async def state_record(self, key: bytes) -> bytes | None:
         """Returns the newest record at a key of the state tree, from a proof left unchecked."""
-        request = proofs.state([key]).to_message(0)
+        return (await self.state_records([key])).get(key)
+
+    async def state_records(self, keys: Sequence[bytes]) -> dict[bytes, bytes | None]:
+        """Does the same for up to 1,000 keys."""
+        request = proofs.state(keys).to_message(0)
         request.settled = True
 
-        async def attempt(node: RemoteNode, seconds: float) -> bytes | None:
+        async def attempt(node: RemoteNode, seconds: float) -> dict[bytes, bytes | None]:
             claim = Bundle.decode((await node.ledger.Prove(request, timeout=seconds)).bundle).claim
-            return cast("StateClaim", claim).values[0].value
+            return {each.key: each.value for each in cast("StateClaim", claim).values}
 
         return await self._session.read(attempt)
 

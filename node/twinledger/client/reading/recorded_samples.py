@@ -2,16 +2,25 @@
 
 Each hour's totals name the versions that added to it, and end a hash chain over its samples. So
 the history is read without proofs, which would disclose whole transactions, and only where needed.
+The chain is that of the corrected samples, so the proven corrections are applied as samples pass.
 """
 
 from collections import defaultdict
-from collections.abc import AsyncIterator, Iterable, Mapping
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from itertools import compress
-from typing import TypeAlias
+from typing import Any
 
 from twinledger.arguments.forms import Time
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
+from twinledger.client.reading.best_effort import warn_if_no_series
+from twinledger.client.reading.corrected_hours import (
+    SeriesHour,
+    corrections_of_hours,
+    hour_of,
+    read_corrections,
+)
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.samples import Samples
 from twinledger.client.wire import PAGE_SIZE, batch_values, stated_microseconds
@@ -19,13 +28,11 @@ from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
+from twinledger.twins.series.corrections import Correction, Corrector
 from twinledger.twins.series.range_totals import Totals
 from twinledger.twins.series.totals import CALENDAR_END_US, chain_samples, hour_text
 from twinledger.v1 import telemetry_pb2
 from twinledger.v1 import twin_service_pb2 as pb
-
-SeriesHour: TypeAlias = tuple[str, int]
-"""A series, and the first microsecond of an hour."""
 
 
 class _MismatchError(LedgerError):
@@ -46,33 +53,52 @@ async def read_samples(
 ) -> Samples:
     """Returns the samples from one time until before another, in the order of recording.
 
-    Those that came after the twin's `last_version` are checked, but left out.
+    Samples and corrections that came after the twin's `last_version` are checked, but left out.
     """
-    from_us = 0 if start is None else stated_microseconds(start)
-    to_us = CALENDAR_END_US if end is None else stated_microseconds(end)
-    if to_us < from_us:
-        raise LedgerError(Code.BAD_REQUEST, "the range ends before it begins")
-    # No sample is ahead of the ledger by as much as an hour.
-    end_us = min(to_us, session.time.now_us + HOUR_US)
-    numbers = range(max(from_us, 0) // HOUR_US, -(-end_us // HOUR_US))
+    from_us, to_us = _bounds(session, start, end)
+    numbers = range(max(from_us, 0) // HOUR_US, -(-to_us // HOUR_US))
     if len(numbers) > PAGE_SIZE:  # proving that decades are empty costs more than one read
-        for each in (await reads.twin(twin_id, None)).series:
+        twin = await reads.twin(twin_id, None)
+        for each in twin.series if twin.version <= last_version else ():  # it may have shrunk
             if each.name == series:
                 first, last = each.earliest_us // HOUR_US, each.latest_us // HOUR_US
                 numbers = range(max(numbers.start, first), min(numbers.stop, last + 1))
     hours = await _filled_hours(reads, twin_id, series, numbers) if numbers else {}
     wanted = {(series, hour_us): totals for hour_us, totals in hours.items()}
-    samples = (await samples_of_hours(session, twin_id, wanted, last_version))[series]
+    samples = (await samples_of_hours(session, reads, twin_id, wanted, last_version))[0][series]
     is_wanted = [from_us <= each < to_us for each in samples.times_us]
     samples.times_us = [*compress(samples.times_us, is_wanted)]
     samples.values = [*compress(samples.values, is_wanted)]
     return samples
 
 
+async def corrections_between(
+    session: Session, reads: Reads, twin_id: str, series: str, start: Time | None, end: Time | None
+) -> list[Correction]:
+    """Returns the corrections of a range's samples, each with only its changes in the range."""
+    times_us, corrections = range(*_bounds(session, start, end)), []
+    await reads.twin(twin_id, None)  # a twin that does not exist has none either
+    async for _, correction in read_corrections(reads, twin_id, series, times_us):
+        if changes := tuple(each for each in correction.changes if each.time_us in times_us):
+            corrections.append(replace(correction, changes=changes))
+    if not corrections:
+        await warn_if_no_series(session, twin_id, series)
+    return corrections
+
+
+def _bounds(session: Session, start: Time | None, end: Time | None) -> tuple[int, int]:
+    from_us = 0 if start is None else stated_microseconds(start)
+    to_us = CALENDAR_END_US if end is None else stated_microseconds(end)
+    if to_us < from_us:
+        raise LedgerError(Code.BAD_REQUEST, "the range ends before it begins")
+    # No sample is ahead of the ledger by as much as an hour.
+    return from_us, min(to_us, hour_of(session.time.now_us) + 2 * HOUR_US)
+
+
 async def _filled_hours(
     reads: Reads, twin_id: str, series: str, numbers: range
 ) -> dict[int, Totals]:
-    """Returns the totals of the hours that have samples, by their first microsecond.
+    """Returns the totals of the hours that ever had samples, by their first microsecond.
 
     Hours are numbered from 1970. A long range is halved, so that an empty decade costs one call.
     """
@@ -83,7 +109,7 @@ async def _filled_hours(
         to_us=numbers.stop * HOUR_US,
         hourly=len(numbers) <= PAGE_SIZE,
     )
-    filled = {each.from_us: each for each in await reads.totals(request, None) if each.count}
+    filled = {it.from_us: it for it in await reads.totals(request, None) if it.first_version}
     if request.hourly or not filled:
         return filled
     middle = len(numbers) // 2
@@ -92,13 +118,56 @@ async def _filled_hours(
 
 
 async def samples_of_hours(
-    session: Session, twin_id: str, hours: Mapping[SeriesHour, Totals], last_version: int
-) -> defaultdict[str, Samples]:
+    session: Session,
+    reads: Reads,
+    twin_id: str,
+    hours: Mapping[SeriesHour, Totals],
+    last_version: int,
+) -> tuple[defaultdict[str, Samples], int]:
     """Returns all samples of some hours by series, from one pass over the twin's history.
+
+    With them comes the number of corrections of samples up to `last_version`.
 
     Raises:
         LedgerError: PRUNED; ANSWER_UNPROVEN if no node's samples match the totals.
     """
+    corrections = await corrections_of_hours(reads, twin_id, hours)
+    readings = {
+        hour: HourReading(totals, corrections[hour])
+        for hour, totals in hours.items()
+        # An hour that was empty by then needs no blocks.
+        if totals.count or any(each.version > last_version for each in corrections[hour])
+    }
+    made = (it for each in corrections.values() for it in each if it.version <= last_version)
+    count = sum(len(each.changes) for each in made)
+    return await _read(session, twin_id, readings, last_version), count
+
+
+@dataclass(frozen=True, slots=True)
+class HourReading:
+    """The samples that are to be read of one hour.
+
+    Attributes:
+        totals: Their number and digest after the corrections, and the versions that added them.
+        corrections: The hour's corrections, oldest first.
+        digest: The digest before the first of them.
+        note: If given, it gets each batch as it was recorded, after its version and transaction.
+    """
+
+    totals: Totals
+    corrections: Sequence[Correction]
+    digest: bytes = ZERO_HASH
+    note: Callable[[tuple[int, bytes], list[int], list[Any]], None] | None = None
+
+    async def alone(self, session: Session, twin_id: str, series: str) -> Samples:
+        """Returns these samples; raises as `samples_of_hours`."""
+        hours = {(series, self.totals.from_us): self}
+        return (await _read(session, twin_id, hours, INT_MAX))[series]
+
+
+async def _read(
+    session: Session, twin_id: str, hours: Mapping[SeriesHour, HourReading], last_version: int
+) -> defaultdict[str, Samples]:
     tries = len(session.nodes.addresses)
     while True:
         reading = _Reading(session, twin_id, hours, last_version)
@@ -120,15 +189,20 @@ class _Reading:
         self,
         session: Session,
         twin_id: str,
-        hours: Mapping[SeriesHour, Totals],
+        hours: Mapping[SeriesHour, HourReading],
         last_version: int,
     ) -> None:
         self._session = session
         self._twin_id = twin_id
-        self._hours = hours
+        self._readings = hours
+        self._hours = {hour: each.totals for hour, each in hours.items()}
         self._last_version = last_version
-        self._missing = {hour: totals.count for hour, totals in hours.items()}
-        self._digests = dict.fromkeys(hours, ZERO_HASH)
+        self._missing = {hour: totals.count for hour, totals in self._hours.items()}
+        self._digests = {hour: each.digest for hour, each in hours.items()}
+        self._correctors = {
+            hour: [(it.version, Corrector(it.changes)) for it in each.corrections]
+            for hour, each in hours.items()
+        }
         self._samples = defaultdict[str, Samples](Samples)
         self.sources = set[RemoteNode]()
 
@@ -137,9 +211,10 @@ class _Reading:
             async for update in self._updates(versions):
                 for batch in update.operation.record.batches:
                     if batch.times_us:
-                        self._add(update.version, batch)
+                        self._add(update, batch)
         for hour, totals in self._hours.items():
-            if self._digests[hour] != totals.digest:
+            lacks_old_value = any(each.pending for _, each in self._correctors[hour])
+            if self._digests[hour] != totals.digest or lacks_old_value:
                 raise self._mismatch(hour)
         return self._samples
 
@@ -171,23 +246,27 @@ class _Reading:
             for update in page:
                 yield update
 
-    def _add(self, version: int, batch: telemetry_pb2.Batch) -> None:
-        hour = batch.series, batch.times_us[0] // HOUR_US * HOUR_US
+    def _add(self, update: pb.TwinUpdate, batch: telemetry_pb2.Batch) -> None:
+        hour, version = (batch.series, hour_of(batch.times_us[0])), update.version
         totals = self._hours.get(hour)
         if totals is None or not totals.first_version <= version <= totals.last_version:
             return
-        times_us = batch.times_us[:]
-        self._missing[hour] -= len(times_us)
-        if self._missing[hour] < 0:  # at once, so that a node cannot fill the memory
-            raise self._mismatch(hour)
         try:
-            values = batch_values(batch)
-            self._digests[hour] = chain_samples(self._digests[hour], times_us, values)
+            recorded = wanted = newest = batch.times_us[:], batch_values(batch)
+            for corrected_at, corrector in self._correctors[hour]:
+                newest = corrector.apply(*newest)
+                wanted = newest if corrected_at <= self._last_version else wanted
+            self._digests[hour] = chain_samples(self._digests[hour], *newest)
         except (LedgerError, ValueError, OverflowError) as error:  # no block holds such a batch
             raise self._mismatch(hour) from error
+        self._missing[hour] -= len(newest[0])
+        if self._missing[hour] < 0:  # at once, so that a node cannot fill the memory
+            raise self._mismatch(hour)
+        if note := self._readings[hour].note:
+            note((version, update.origin.transaction_id), *recorded)
         if version <= self._last_version:
-            self._samples[batch.series].times_us += times_us
-            self._samples[batch.series].values += values
+            self._samples[batch.series].times_us += wanted[0]
+            self._samples[batch.series].values += wanted[1]
 
     def _mismatch(self, hour: SeriesHour) -> LedgerError:
         series, hour_us = hour

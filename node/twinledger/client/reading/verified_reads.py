@@ -140,6 +140,10 @@ class VerifiedReads:
         """Returns the newest record at a key of the state tree."""
         return (await self._light.state([key], None))[0][key]
 
+    async def state_records(self, keys: Sequence[bytes]) -> dict[bytes, bytes | None]:
+        """Does the same for several keys."""
+        return (await self._light.state(keys, None))[0]
+
     async def complete_twin(self, twin_id: str, timeout_seconds: float | None = None) -> Twin:
         """Returns a twin as `twin` does, but one node cannot leave out a readable part of it."""
         twin = await self.twin(twin_id, timeout_seconds)

@@ -24,8 +24,9 @@ from twinledger.ledger.transaction import TransactionId
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content, Holder
 from twinledger.twins.records import Action, Origin, Property, Relationship, Series
+from twinledger.twins.series.corrections import SampleChange
 from twinledger.twins.series.range_totals import Totals
-from twinledger.v1 import operation_pb2, twin_service_pb2
+from twinledger.v1 import operation_pb2, telemetry_pb2, twin_service_pb2
 
 Item = TypeVar("Item")
 
@@ -95,6 +96,19 @@ def totals_from_message(message: twin_service_pb2.Totals) -> Totals:
     """Converts the protobuf message."""
     content = {each.name: getattr(message, each.name) for each in fields(Totals)}
     return Totals(**content | {name: from_message(content[name]) for name in ("min", "max")})
+
+
+def sample_changes(message: telemetry_pb2.CorrectSamples) -> tuple[SampleChange, ...]:
+    """Returns the changes of a correction."""
+    return tuple(
+        SampleChange(
+            each.time_us,
+            from_message(each.old_value),
+            None if each.withdraw else from_message(each.new_value),
+            each.withdraw,
+        )
+        for each in message.changes
+    )
 
 
 def _command(twin_id: str, message: twin_service_pb2.Command) -> Command:
@@ -367,7 +381,18 @@ class TwinUpdate:
             top, _, path = self.opened.path.partition("/")
             return (ChangedProperty(path, Section(top), Action.SET, self.opened.value),)
         changes = getattr(getattr(self.operation, kind), "changes", ())
-        return tuple(map(ChangedProperty.from_message, changes))
+        return (
+            () if kind == "correct_samples" else tuple(map(ChangedProperty.from_message, changes))
+        )
+
+    @property
+    def corrected(self) -> dict[str, tuple[SampleChange, ...]]:
+        """The samples that a correction changed, by series; else empty. Raises likewise."""
+        message, is_correction = (
+            self.operation.correct_samples,
+            self._readable_kind() == "correct_samples",
+        )
+        return _by_path({message.series: sample_changes(message)}) if is_correction else {}
 
     @property
     def samples(self) -> dict[str, Samples]:

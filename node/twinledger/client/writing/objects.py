@@ -49,7 +49,7 @@ def reshaped(transaction: Sequence[Operation], twin_id: str, twin: Twin | None) 
     result = [deepcopy(each) if changed_twin(each) == twin_id else each for each in transaction]
     own = [_message(each) for each in result if changed_twin(each) == twin_id]
     for message in own:
-        meant = [*getattr(message, "changes", ())]
+        meant = [it for it in getattr(message, "changes", ()) if isinstance(it, Change)]
         changes = [new for each in meant for new in _apply(deepcopy(each), stored, twin)]
         if changes != meant:
             del message.changes[:]

@@ -49,6 +49,7 @@ class Omission(Enum):
     OUTSIDE_SUCCESSORS = "successors outside the export", "they would lead nowhere"
     UNASKED_SAMPLES = "samples", "add --samples to export them"
     PRUNED_SAMPLES = "samples in pruned blocks", _PRUNED
+    CORRECTED_VALUES = "old values of corrected samples", "it has the samples as they are corrected"
     UNASKED_HISTORIES = "histories of twins", "add --history to export them"
     PARTIAL_HISTORIES = "histories of which this identity may read only a part", _HIDDEN
     PRUNED_HISTORIES = "histories with updates in pruned blocks", _PRUNED

@@ -115,9 +115,21 @@ EXCHANGE: dict[Code, Entry] = {
     ),
     Code.IMPORT_CONFLICT: Entry(
         "The import has other values for the same times or properties",
-        "Add --on-conflict skip to leave them out. --on-conflict write replaces properties, and"
-        " adds samples beside the recorded ones. Nothing was recorded.",
+        "Add --correct --reason TEXT if the recorded samples are wrong, or --on-conflict skip to"
+        " leave the new values out. --on-conflict write replaces properties, and adds samples"
+        " beside the recorded ones. Nothing was recorded.",
         EXISTS,
+    ),
+    Code.SAMPLE_AMBIGUOUS: Entry(
+        "The series has several values for this time",
+        "Say which one is wrong, with --old VALUE (old= in Python). Nothing was changed.",
+        INVALID,
+    ),
+    Code.SAMPLES_NEEDED: Entry(
+        "A correction needs all samples of its hour, and their blocks are pruned",
+        "Give a copy of them with --samples FILE (samples= in Python): the file that was imported,"
+        " an export, or a mirror's CSV. It is checked against the ledger. Nothing was changed.",
+        STATE,
     ),
     Code.IMPORT_INCOMPLETE: Entry(
         "The import recorded only a part of the data",

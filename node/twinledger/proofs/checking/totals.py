@@ -1,13 +1,15 @@
 """Reads a claim of state values as the totals of a series, and checks samples against them.
 
-A claim with any totals has nothing else, and its periods follow one another without a gap. So it
-proves the range from the first to the last completely: no period can be left out or counted twice.
+The periods of a claim with any totals follow one another without a gap. So it proves the range from
+the first to the last completely: no period can be left out or counted twice. Besides them it has
+only corrections of that range. Those may be left out, but the totals count them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from itertools import pairwise
+from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
 from twinledger.ledger.canonical import CanonicalValue
@@ -15,8 +17,10 @@ from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.limits import HOUR_US
+from twinledger.ledger.untrusted import quoted
 from twinledger.proofs.claims import Claim, StateClaim
 from twinledger.proofs.wording.phrases import plural
+from twinledger.twins.series.corrections import CORRECTIONS, Correction, split_hour_record_key
 from twinledger.twins.series.range_totals import Totals, combined, of_periods
 from twinledger.twins.series.totals import TOTALS, TotalsKey, chain_samples, hour_text
 
@@ -31,11 +35,22 @@ _HOURS_NAMED_MAX: Final = 10
 
 
 class ProvenTotals(NamedTuple):
-    """The periods of one series that a claim proves, in order."""
+    """The periods of one series that a claim proves, in order, and some of their corrections."""
 
     twin_id: str
     series: str
     periods: list[Totals]
+    corrections: Sequence[Correction] = ()
+
+    @property
+    def corrected(self) -> int:
+        """The number of samples that were replaced or withdrawn, counted at each correction."""
+        return sum(each.corrections for each in self.periods)
+
+    @property
+    def not_detailed(self) -> int:
+        """How many of them are in none of `corrections`."""
+        return self.corrected - sum(len(each.changes) for each in self.corrections)
 
     def to_json(self) -> Any:
         """Returns the totals of the whole range, with those of each period."""
@@ -45,6 +60,8 @@ class ProvenTotals(NamedTuple):
             "series": self.series,
             **whole,
             "periods": to_json(self.periods),
+            "correction_records": to_json(list(self.corrections)),
+            "corrections_not_detailed": self.not_detailed,
         }
 
 
@@ -63,19 +80,34 @@ def totals_in(claim: Claim) -> ProvenTotals | None:
     if not texts:
         return None
     keys = sorted(map(TotalsKey.parse, texts))
-    if len(keys) < len(values) or keys[0][:2] != keys[-1][:2]:
+    records = {key: raw for key, raw in values.items() if key.startswith(CORRECTIONS)}
+    if len(keys) + len(records) < len(values) or keys[0][:2] != keys[-1][:2]:
         raise LedgerError(Code.PROOF_STATE, "it mixes the totals of a series with other records")
     for one, other in pairwise(key.period for key in keys):
         if one.to_us != other.from_us:
             detail = f"its periods {one.name} and {other.name} overlap, or leave a gap"
             raise LedgerError(Code.PROOF_STATE, detail)
-    return ProvenTotals(keys[0].twin_id, keys[0].series, of_periods(keys, values.get))
+    corrections = sorted((_correction(*each, keys) for each in records.items()), key=itemgetter(0))
+    periods = of_periods(keys, values.get)
+    return ProvenTotals(keys[0].twin_id, keys[0].series, periods, [it for _, it in corrections])
+
+
+def _correction(
+    key: bytes, raw: bytes | None, periods: Sequence[TotalsKey]
+) -> tuple[tuple[int, int], Correction]:
+    """Returns a correction after its hour and version, unless it is none of these periods'."""
+    hour, _ = split_hour_record_key(key[len(CORRECTIONS) :].decode("ascii", "replace"))
+    is_within = periods[0].period.from_us <= hour.period.from_us < periods[-1].period.to_us
+    if raw is None or hour[:2] != periods[0][:2] or not is_within:
+        raise LedgerError(Code.PROOF_STATE, f"{quoted(key)} is no correction of its totals")
+    correction = Correction.decode(raw)
+    return (hour.period.from_us, correction.version), correction
 
 
 def check_samples(claim: Claim, times_us: Sequence[int], values: Sequence[CanonicalValue]) -> int:
     """Checks that the samples in a verified claim's range are exactly those that were recorded.
 
-    Within each hour they must be in the order of recording.
+    They must be corrected as on the ledger, and within each hour in the order of recording.
 
     Returns:
         The number of samples outside the range, which are not checked.
@@ -86,7 +118,7 @@ def check_samples(claim: Claim, times_us: Sequence[int], values: Sequence[Canoni
     totals = totals_in(claim)
     if totals is None or any(p.count and p.to_us - p.from_us > HOUR_US for p in totals.periods):
         raise LedgerError(Code.NO_HOURLY_TOTALS)
-    recorded = {each.from_us: each for each in totals.periods if each.count}
+    recorded = {it.from_us: it for it in totals.periods if it.count or it.digest}
     from_us, to_us = totals.periods[0].from_us, totals.periods[-1].to_us
     given: dict[int, list[int]] = {hour_us: [] for hour_us in recorded}
     for index, time_us in enumerate(times_us):
@@ -97,8 +129,10 @@ def check_samples(claim: Claim, times_us: Sequence[int], values: Sequence[Canoni
         hour = recorded.get(hour_us) or Totals(hour_us, hour_us + HOUR_US)
         times, contents = [times_us[i] for i in indexes], [values[i] for i in indexes]
         if chain_samples(ZERO_HASH, times, contents) != hour.digest:
+            fault = f"in the hour from {hour_text(hour_us)} {_difference(len(times), hour.count)}"
+            corrected = plural(hour.corrections, "sample")
             faults.append(
-                f"in the hour from {hour_text(hour_us)} {_difference(len(times), hour.count)}"
+                fault + (f" (the ledger has {corrected} corrected)" if hour.corrections else "")
             )
     if faults:
         more = len(faults) - _HOURS_NAMED_MAX
@@ -122,25 +156,34 @@ def order_of_recording(
     hours: dict[int, list[int]] = {}
     for index, time_us in enumerate(times_us):
         hours.setdefault(time_us - time_us % HOUR_US, []).append(index)
+    changed = 0
+    for hour_us in hours.keys() & digests.keys():
+        indexes = hours[hour_us]
+        of_hour = [times_us[i] for i in indexes], [values[i] for i in indexes]
+        order = order_for_digest(digests[hour_us], *of_hour, drops_repeats=drops_repeats)
+        if order is not None:
+            hours[hour_us] = [indexes[each] for each in order]
+            changed += hours[hour_us] != indexes
+    return [index for indexes in hours.values() for index in indexes], changed
+
+
+def order_for_digest(
+    digest: bytes, times_us: Sequence[int], values: Sequence[CanonicalValue], *, drops_repeats: bool
+) -> list[int] | None:
+    """Returns the indexes of an hour's samples, as they are or sorted, that give a digest."""
 
     def digest_of(indexes: Sequence[int]) -> bytes:
         return chain_samples(
             ZERO_HASH, [times_us[i] for i in indexes], [values[i] for i in indexes]
         )
 
-    changed = 0
-    for hour_us in hours.keys() & digests.keys():
-        if digest_of(hours[hour_us]) == digests[hour_us]:
-            continue
-        by_time = sorted(hours[hour_us], key=times_us.__getitem__)
-        candidates = [by_time]
+    def orders() -> Iterator[list[int]]:
+        yield [*range(len(times_us))]
+        yield (by_time := sorted(range(len(times_us)), key=times_us.__getitem__))
         if drops_repeats:
-            candidates.append(list({digest_of([each]): each for each in by_time}.values()))
-        for indexes in candidates:
-            if digest_of(indexes) == digests[hour_us]:
-                hours[hour_us], changed = indexes, changed + 1
-                break
-    return [index for indexes in hours.values() for index in indexes], changed
+            yield list({digest_of([each]): each for each in by_time}.values())
+
+    return next((each for each in orders() if digest_of(each) == digest), None)
 
 
 def _difference(given: int, recorded: int) -> str:

@@ -14,7 +14,15 @@ from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.wire import optional
 from twinledger.proofs.wording import phrases
-from twinledger.proofs.wording.phrases import listing, moment, name, names, plural, value
+from twinledger.proofs.wording.phrases import (
+    for_reason,
+    listing,
+    moment,
+    name,
+    names,
+    plural,
+    value,
+)
 from twinledger.v1 import content_pb2, governance_pb2, operation_pb2, rule_pb2, telemetry_pb2
 
 _ANY_DEPTH: Final = Limits(max_value_depth=MAX_DEPTH)
@@ -149,7 +157,7 @@ def _conditions(message: Any) -> list[str]:
     if "unless_late" in fields:
         conditions.append("on condition that it replaced no value that was observed later")
     if "reason" in fields:
-        conditions.append(f"giving the reason {value(fields['reason'])}")
+        conditions.append(for_reason(fields["reason"]))
     return conditions
 
 

@@ -16,6 +16,7 @@ from twinledger.ledger.escapes import relationship_name, with_own_names
 from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.untrusted import legible_quote
 
+_REASON_MAX: Final = 1_000
 TEXT_CHARACTERS_MAX: Final = 80
 """Of a longer text a sentence quotes only the beginning, so that it cannot bury the sentence."""
 _ITEMS_MAX: Final = 8
@@ -94,6 +95,11 @@ def value(content: CanonicalValue) -> str:
             return _collection(content)
         case _:
             return "null" if content is None else repr(content).lower()
+
+
+def for_reason(reason: str) -> str:
+    """Returns `giving the reason "..."`. One that the ledger allows is quoted whole."""
+    return f"giving the reason {(legible_quote if len(reason) <= _REASON_MAX else value)(reason)}"
 
 
 def rounded(number: float) -> str:

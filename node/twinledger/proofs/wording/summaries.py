@@ -11,6 +11,7 @@ from typing import Any, Final, TypeAlias
 from twinledger.ledger.canonical import decode
 from twinledger.ledger.errors import invariant
 from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.json_form import value_from_json
 from twinledger.ledger.receipt import Event, EventKind, Receipt, firings
 from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.proofs import claims, signed_transactions
@@ -18,6 +19,7 @@ from twinledger.proofs.wording.leaves import LEAF_WORDS, LeafWords, count_leaves
 from twinledger.proofs.wording.operations import describe
 from twinledger.proofs.wording.phrases import (
     day,
+    for_reason,
     listing,
     moment,
     name,
@@ -308,6 +310,7 @@ def _totals(header: BlockHeader, facts: Facts) -> Iterator[str]:
         f"On {_when(header)} the ledger had recorded exactly {samples}"
         f" of {name(totals['twin'])}'s {name(totals['series'])} dated from"
         f" {moment(totals['from_us'])} until before {moment(totals['to_us'])}{_figures(totals)}."
+        f" {_corrected(totals)}"
     )
     if file := facts.get("samples"):
         outside = plural(file["outside"], "sample")
@@ -316,6 +319,29 @@ def _totals(header: BlockHeader, facts: Facts) -> Iterator[str]:
             + (f" NOT CHECKED: its {outside} with other dates." if file["outside"] else "")
         )
         yield from file.get("remarks", ())
+    for record in totals["correction_records"]:
+        origin = record["origin"]
+        who = f"On {moment(origin['block_time_us'])} {names(origin['authors'])}"
+        changes = "; and ".join(map(_sample_change, record["changes"]))
+        yield f"{who} {changes}, {for_reason(record['reason'])}."
+
+
+def _corrected(totals: Facts) -> str:
+    if not totals["corrections"]:
+        return "No sample was corrected."
+    samples = plural(totals["corrections"], "sample was", "samples were")
+    text = f"{samples} CORRECTED or withdrawn, and these are the figures afterwards."
+    if hidden := totals["corrections_not_detailed"]:
+        text += f" This file has no details of {hidden:,} of them."
+    return text
+
+
+def _sample_change(change: Facts) -> str:
+    sample = f"the sample dated {moment(change['time_us'])}"
+    old, new = (value(value_from_json(change[each])) for each in ("old", "new"))
+    if change["withdrawn"]:
+        return f"withdrew {sample}, which was {old}"
+    return f"corrected {sample} from {old} to {new}"
 
 
 def _figures(totals: Facts) -> str:

@@ -282,11 +282,19 @@ def _span_after(
         after = after._replace(earliest_us=nearest(span.latest_us).earliest_us)
     if span.latest_us in changed_us:
         last = nearest(span.earliest_us)
-        value = _typed(decode_leaf(last.value), span)
-        with suppress_codes(Code.MODEL_VIOLATION):  # it may be older than the twin's model
-            value = value if model is None else model.series_type(hour.series).conform(value)
-        after = after._replace(latest_us=last.latest_us, value=encode(value))
+        value = stored_value(last.value, span, hour.series, model)
+        after = after._replace(latest_us=last.latest_us, value=value)
     return after
+
+
+def stored_value(
+    signed: bytes, span: SeriesSpan, series: str, model: CompiledModel | None
+) -> bytes:
+    """Returns what a series stores if a correction makes a sample its last; both are encoded."""
+    value = _typed(decode_leaf(signed), span)
+    with suppress_codes(Code.MODEL_VIOLATION):  # it may be older than the twin's model
+        value = value if model is None else model.series_type(series).conform(value)
+    return encode(value)
 
 
 def _typed(value: Any, span: SeriesSpan) -> Any:

@@ -29,7 +29,7 @@ def summed_again(state: StateView, key: TotalsKey) -> PeriodRecord:
     Subtracting the old values instead would keep their rounding errors, and could not restore an
     extreme.
     """
-    records = [find_totals(state, key._replace(period=part)) for part in _parts(key.period)]
+    records = [find_totals(state, key._replace(period=part)) for part in parts_of(key.period)]
     parts = [each for each in records if each is not None]
     return PeriodRecord(
         salt=b"",
@@ -64,7 +64,7 @@ def nearest_filled_hour(
             )
             totals = find_totals(state, hour._replace(period=period)) if is_ahead else None
             if totals is not None and totals.samples:
-                yield from [period] if period.is_hour else filled(_parts(period))
+                yield from [period] if period.is_hour else filled(parts_of(period))
 
     month, last = periods_at(hour.period.from_us)[_MONTH], periods_at(bound_us)[_MONTH]
     while True:
@@ -76,7 +76,7 @@ def nearest_filled_hour(
         month = periods_at(month.to_us if is_later else month.from_us - 1)[_MONTH]
 
 
-def _parts(period: Period) -> list[Period]:
+def parts_of(period: Period) -> list[Period]:
     """Returns the days of a month, or the hours of a day."""
     level = _DAY if periods_at(period.from_us)[_MONTH] == period else _HOUR
     first = periods_at(period.from_us)[level]

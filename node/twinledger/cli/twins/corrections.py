@@ -1,0 +1,176 @@
+"""`twinledger twin correct` and `twin corrections`: changes a sample, and lists such changes."""
+
+from collections.abc import Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import click
+
+from twinledger.cli.shell.arguments import escaping, time_of
+from twinledger.cli.shell.completion import twin_argument
+from twinledger.cli.shell.connection import Connection, connection_options, writing_options
+from twinledger.cli.shell.dry_runs import dry_run_option
+from twinledger.cli.shell.examples import exampled_command
+from twinledger.cli.shell.output import (
+    print_json,
+    print_sentence,
+    print_table,
+    time_text,
+    wants_json,
+    warnings_json,
+)
+from twinledger.cli.shell.rendering import event_lines, value_text
+from twinledger.cli.shell.sample_files import read_source, sample_value
+from twinledger.cli.shell.table_options import series_options
+from twinledger.cli.twins.model_values import as_meant, fitted_to_model
+from twinledger.cli.twins.sample_types import fitted_file
+from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
+from twinledger.client import Corrected, Ledger, SampleChange, Samples, Timestamp
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.ledger.escapes import escape_path, path_name
+from twinledger.ledger.json_form import to_json
+from twinledger.proofs.wording.phrases import plural
+
+
+@exampled_command(
+    example="""
+twinledger twin correct pack-42 soh 2026-01-01T00:00Z 87 --reason "decimal slip"
+twinledger twin correct pack-42 soh 2026-01-01T00:00Z --withdraw --reason "sensor unplugged"
+twinledger twin correct pack-42 soh 2026-01-01T00:00Z 87 --reason slip --samples january.csv
+""",
+    context_settings=NEGATIVE_VALUES,
+)
+@twin_argument
+@click.argument("series", callback=escaping(escape_path))
+@click.argument("time_us", metavar="TIME", callback=time_of)
+@value_argument("value")
+@click.option("--withdraw", is_flag=True, help="Let the sample no longer count.")
+@click.option("--reason", required=True, metavar="TEXT", help="Why. It stays on the ledger.")
+@click.option("--old", metavar="VALUE", help="The wrong value, if the time has several.")
+@click.option("--text", is_flag=True, help="Take each value as a text, such as the code 0071.")
+@click.option(
+    "--samples",
+    "file",
+    type=click.Path(dir_okay=False, allow_dash=True, path_type=Path),
+    help="A table with all samples of the hour, if the nodes have pruned its blocks.",
+)
+@series_options
+@dry_run_option
+@writing_options
+def correct(
+    *,
+    twin_id: str,
+    series: str,
+    time_us: int,
+    value: str | None,
+    withdraw: bool,
+    reason: str,
+    old: str | None,
+    text: bool,
+    file: Path | None,
+    mapping: TableMapping,
+    dry_run: bool,
+    connection: Connection,
+) -> None:
+    """Gives the sample of a TIME another VALUE, or withdraws it.
+
+    Totals then have the corrected figures, and count the correction. The old value stays on the
+    ledger, with who corrected it, when and why. It needs protocol 2 and the right to correct.
+    """
+    if (value is None) != withdraw:
+        raise click.UsageError("give either the right VALUE, such as 87, or --withdraw")
+    if file is None and mapping.given():
+        raise click.UsageError("the options for tables need --samples FILE")
+    source = None if file is None else read_source(file, mapping, path_name(series), as_text=text)
+    typed = {"twin_id": twin_id, "name": series, "sample": value}
+
+    async def send(ledger: Ledger, meant: Mapping[str, Any]) -> Corrected:
+        options: dict[str, Any] = {"reason": reason, "dry_run": dry_run}
+        if old is not None:
+            as_typed = (
+                old if text else (await fitted_to_model(ledger, {**typed, "sample": old}))["sample"]
+            )
+            options["old"] = sample_value(as_typed, as_text=text)
+        if source is not None:
+            copy = await fitted_file(ledger, typed, source)
+            options["samples"] = Samples(map(Timestamp, copy.times_us), copy.values)
+        if withdraw:
+            return await ledger.twins.withdraw(twin_id, series, Timestamp(time_us), **options)
+        new = sample_value(meant["sample"], as_text=text and meant == typed)
+        return await ledger.twins.correct(twin_id, series, Timestamp(time_us), new, **options)
+
+    result = connection.run(lambda ledger: as_meant(ledger, typed, partial(send, ledger)))
+    if wants_json():
+        print_json({"twin": twin_id, "series": series, **to_json(result), **warnings_json([])})
+    else:
+        print_corrected(f"{twin_id}'s {series}", result)
+
+
+def print_corrected(subject: str, result: Corrected) -> None:
+    """Prints the first changes of a series that were made, or that would be."""
+    for change in result.changes[:10]:
+        sample, old = f"{subject} at {Timestamp(change.time_us).isoformat()}", _text(change.old)
+        verbs = (
+            ("Corrected", "Withdrew") if result.receipts else ("Would correct", "Would withdraw")
+        )
+        how = f", which was {old}" if change.withdrawn else f" from {old} to {_text(change.new)}"
+        print_sentence(f"{verbs[change.withdrawn]} {sample}{how}.")
+    if rest := result.changes[10:]:
+        click.echo(f"Likewise {plural(len(rest), 'more sample')}.")
+    if result.receipts:
+        last = result.receipts[-1]
+        for line in event_lines(last)[last.firings[0].position :] if last.firings else ():
+            click.echo(line)
+        click.echo(f"in block {last.height}, transaction {last.transaction_id.hex()}")
+        return
+    for firing in result.simulation.receipt.firings if result.simulation else ():
+        print_sentence(f"The rule {firing.rule} would {'fail' if firing.failed else 'fire'}.")
+    if result.simulation is None:
+        click.echo("Its hour takes several transactions, so rules were not tried.")
+    click.echo("Nothing was changed. This is one node's unproven answer.")
+
+
+def _text(value: Any) -> str:
+    return value_text(value, full=True)
+
+
+@exampled_command(
+    "corrections",
+    example="twinledger twin corrections pack-42 soh --from 2026-01-01T00:00Z",
+)
+@twin_argument
+@click.argument("series", callback=escaping(escape_path))
+@click.option("--from", "start", callback=time_of, metavar="TIME", help="Only from this time on.")
+@click.option("--to", "end", callback=time_of, metavar="TIME", help="Only before this time.")
+@connection_options
+def list_corrections(
+    twin_id: str, series: str, start: int | None, end: int | None, connection: Connection
+) -> None:
+    """Lists the corrected samples of a series: old and new value, who, when and why.
+
+    A TIME is that of the samples. The list is proven to be complete, also after pruning.
+    """
+    corrections = connection.run(lambda it: it.twins.corrections(twin_id, series, start, end))
+    if wants_json():
+        content = {"twin": twin_id, "series": series, "corrections": list(corrections)}
+        print_json(content | warnings_json([]))
+    elif not corrections:
+        click.echo("No sample was corrected.")
+    else:
+        rows = [
+            (
+                *_cells(change),
+                ",".join(it.origin.authors),
+                time_text(it.origin.block_time_us),
+                it.reason,
+            )
+            for it in corrections
+            for change in it.changes
+        ]
+        print_table(("SAMPLE", "OLD", "NEW", "BY", "WHEN", "REASON"), rows)
+
+
+def _cells(change: SampleChange) -> Sequence[str]:
+    new = "(withdrawn)" if change.withdrawn else _text(change.new)
+    return Timestamp(change.time_us).isoformat(), _text(change.old), new

@@ -1,0 +1,10 @@
+"""Corrections of samples: presents an hour to the ledger again, and changes some of its samples.
+
+Read in this order:
+
+* ``hours`` finds the samples that an hour has now, also if its blocks are pruned.
+* ``recounting`` builds the operations that present an hour, and sends them with a correction.
+* ``corrector`` checks what a caller wants changed, and corrects hour after hour.
+* ``consequences`` says what stands on a wrong value: the work of rules, and a former unit.
+* ``proving`` adds the records of corrections to a proof of totals.
+"""

@@ -1,0 +1,215 @@
+"""Checks which samples a caller wants changed, and corrects them hour after hour."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, Final, NamedTuple
+
+from twinledger.client import operations
+from twinledger.client.connection.failures import Rejected
+from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import warn
+from twinledger.client.correcting import consequences
+from twinledger.client.correcting.hours import Hour, SeriesHours
+from twinledger.client.correcting.recounting import OUTDATED, Recounting, in_corrections
+from twinledger.client.models import Models
+from twinledger.client.operations import Operation
+from twinledger.client.reading.best_effort import warn_if_no_series
+from twinledger.client.reading.corrected_hours import hour_of
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.simulations import Simulation
+from twinledger.client.records.twins import Twin
+from twinledger.client.samples import Samples, sample_of
+from twinledger.client.sending.packing import Cost
+from twinledger.client.sending.sender import Sender
+from twinledger.client.writing.enums import enum_values
+from twinledger.credentials.identity import Identity
+from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.receipt import Firing
+from twinledger.proofs.wording.phrases import listing, plural, value
+from twinledger.twins.models.describing import parts_by_path
+from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.twins.series.corrections import SampleChange
+from twinledger.twins.series.totals import hour_text, sample_bytes
+
+_NAMED_MAX: Final = 4
+_RULES_UNKNOWN: Final = (
+    "Whether a rule acted on the old value is not known: its transaction could not be read."
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Corrected:
+    """The result of correcting samples, or of a dry run.
+
+    Attributes:
+        changes: The changes, each with the value that the sample had.
+        receipts: The receipt of each transaction; none in a dry run.
+        firings: The rules that fired on the twin when the old values were recorded, as far as
+            nodes still have those blocks. Their work stays. It is not proven.
+        simulation: In a dry run, what the first correction would do; None if its hour needs
+            several transactions, so that only the rights and the new values could be checked.
+    """
+
+    changes: tuple[SampleChange, ...]
+    receipts: tuple[TransactionReceipt, ...] = ()
+    firings: tuple[Firing, ...] = ()
+    simulation: Simulation | None = None
+
+
+class Wanted(NamedTuple):
+    """A change as a caller asks for it. Unless `names_old`, its time must have only one value."""
+
+    change: SampleChange
+    names_old: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class SeriesCorrector:
+    """One call that corrects samples of a series."""
+
+    session: Session
+    sender: Sender
+    reads: Reads
+    twin_id: str
+    series: str
+    reason: str
+    copy: Samples | None = None
+    authors: Sequence[Identity] = ()
+    timeout_seconds: float | None = None
+
+    async def run(self, wanted: Iterable[Wanted], *, dry_run: bool = False) -> Corrected:
+        """Checks all changes against their hours, and then submits or simulates them."""
+        twin = await self.reads.twin(self.twin_id, self.timeout_seconds)
+        by_hour = defaultdict[int, list[Wanted]](list)
+        for each in await self._typed(twin, wanted):
+            by_hour[hour_of(each.change.time_us)].append(each)
+        times_us = frozenset(it.change.time_us for each in by_hour.values() for it in each)
+        query = self.session, self.reads, self.twin_id, self.series
+        hours = SeriesHours(*query, self.copy or Samples(), times_us)
+        recountings, sources = list[Recounting](), list[tuple[int, bytes] | None]()
+        for hour_us in sorted(by_hour):
+            hour = await hours.read(hour_us)
+            changes = await self._resolved(twin, hour, by_hour[hour_us])
+            sources += (hour.sources.get(sample_bytes(it.time_us, it.old)) for it in changes)
+            for part in in_corrections(changes, self.session.limits):
+                recountings.append(Recounting(hours, hour, part))
+                Cost.of(self._correction(part), self.session.limits)  # it raises if malformed
+        result = Corrected(tuple(it for each in recountings for it in each.changes))
+        if not recountings:
+            return result
+        if known := [each[0] for each in sources if each]:
+            models = Models(self.sender, self.reads)
+            warn(
+                await consequences.unit_warnings(
+                    self.session, models, twin, self.series, min(known)
+                )
+            )
+        if dry_run:
+            result = replace(result, simulation=await self._simulate(recountings[0]))
+        else:
+            result = replace(result, receipts=await self._submit(recountings))
+        ids = [each and each[1] for each in sources]
+        firings, are_all = await consequences.firings_after(self.session, self.twin_id, ids)
+        warnings = consequences.firing_warnings(firings) + ([] if are_all else [_RULES_UNKNOWN])
+        warn(warnings, may_raise=False)
+        return replace(result, firings=tuple(firings))
+
+    async def _typed(self, twin: Twin, wanted: Iterable[Wanted]) -> list[Wanted]:
+        """Returns the changes with checked times and values, and the values of enums for names."""
+        parts = {}
+        if twin.model.startswith(CHECKED_PREFIX):
+            records = await Models(self.sender, self.reads).resolve(twin.model)
+            parts = parts_by_path(twin.model, records)
+        typed = []
+        for change, names_old in wanted:
+            time_us, new = sample_of(change.time_us, change.new)
+            old, new = (
+                enum_values(it, parts, self.series)
+                for it in (sample_of(time_us, change.old)[1], new)
+            )
+            typed.append(Wanted(replace(change, time_us=time_us, old=old, new=new), names_old))
+        return typed
+
+    async def _resolved(self, twin: Twin, hour: Hour, wanted: list[Wanted]) -> list[SampleChange]:
+        """Returns the changes of an hour, each with the value that its own sample has."""
+        free = defaultdict[int, list[Any]](list)
+        for time_us, recorded in hour.samples:
+            free[time_us].append(recorded)
+        changes = []
+        for change, names_old in wanted:
+            time_us, values = change.time_us, free[change.time_us]
+            keys = [sample_bytes(time_us, each) for each in values]
+            if not values:
+                raise await self._no_sample(twin, hour, time_us)
+            has = f"{self._subject(time_us)} is {listing(map(value, values[:_NAMED_MAX]))}"
+            if not names_old and len(set(keys)) > 1:
+                raise LedgerError(Code.SAMPLE_AMBIGUOUS, has)
+            key = sample_bytes(time_us, change.old) if names_old else keys[0]
+            if key not in keys:
+                raise LedgerError(Code.SAMPLE_NOT_FOUND, f"{has}, not {value(change.old)}")
+            if not change.withdrawn and key == sample_bytes(time_us, change.new):
+                detail = f"{self._subject(time_us)} is already {value(change.new)}"
+                raise LedgerError(Code.BAD_CORRECTION, detail)
+            changes.append(replace(change, old=values.pop(keys.index(key))))
+        return changes
+
+    async def _no_sample(self, twin: Twin, hour: Hour, time_us: int) -> LedgerError:
+        detail = f"{self._subject(time_us)} has no value"
+        span = next((each for each in twin.series if each.name == self.series), None)
+        changes = [it for each in hour.corrections for it in each.changes]
+        if any(each.withdrawn and each.time_us == time_us for each in changes):
+            detail += " any more: it was withdrawn"
+        elif hour.samples:
+            nearest = sorted(hour.samples, key=lambda it: abs(it[0] - time_us))[:_NAMED_MAX]
+            nearest.sort(key=lambda it: it[0])
+            texts = (f"{value(each)} at {Timestamp(at).isoformat()}" for at, each in nearest)
+            detail += f"; the nearest of that hour: {listing(texts)}"
+        elif span is not None:
+            first, last = (Timestamp(it).isoformat() for it in (span.earliest_us, span.latest_us))
+            detail += f", nor has its hour; the samples run from {first} to {last}"
+        else:
+            await warn_if_no_series(self.session, self.twin_id, self.series)
+        return LedgerError(Code.SAMPLE_NOT_FOUND, detail)
+
+    def _subject(self, time_us: int) -> str:
+        return f"{self.series} of {self.twin_id} at {Timestamp(time_us).isoformat()}"
+
+    def _correction(self, changes: Sequence[SampleChange]) -> Operation:
+        return operations.correct_samples(self.twin_id, self.series, changes, self.reason)
+
+    async def _simulate(self, recounting: Recounting) -> Simulation | None:
+        """Simulates a correction. One that needs several transactions is tried without them."""
+        correction, own = self._correction(recounting.changes), self.sender.signer().identity
+        others = [each.name for each in self.authors if each.name != own]
+        first, *more = await recounting.transactions([correction])
+        try:
+            simulated = [correction] if more else first
+            return await self.sender.simulate(simulated, self.timeout_seconds, others)
+        except Rejected as rejection:
+            if not more or rejection.code not in OUTDATED:
+                raise
+        return None
+
+    async def _submit(self, recountings: Sequence[Recounting]) -> tuple[TransactionReceipt, ...]:
+        async def commit(transaction: Sequence[Operation]) -> TransactionReceipt:
+            return await self.sender.commit_all(transaction, self.timeout_seconds, self.authors)
+
+        done, previous = 0, None
+        for recounting in recountings:
+            try:
+                if (
+                    previous is not None
+                    and previous.hour.totals.from_us == recounting.hour.totals.from_us
+                ):
+                    recounting.hour = await recounting.hours.read_again(previous.hour)
+                await recounting.send([self._correction(recounting.changes)], commit)
+            except LedgerError as error:
+                if done:
+                    hour = hour_text(recounting.hour.totals.from_us)
+                    error.detail += f" (it stopped at {hour}, after {plural(done, 'change')})"
+                raise
+            done, previous = done + len(recounting.changes), recounting
+        return tuple(it for each in recountings for it in each.receipts)

@@ -1,0 +1,180 @@
+"""Builds the recounts that a correction needs, and sends them with it.
+
+A small hour and its correction are one transaction. A dense one is presented in several before it.
+If samples arrive meanwhile, only those are presented afterwards.
+"""
+
+import math
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import aclosing
+from dataclasses import dataclass, field
+from typing import Final
+
+from twinledger.client import operations
+from twinledger.client.connection.failures import Rejected
+from twinledger.client.correcting.hours import Hour, SeriesHours
+from twinledger.client.operations import Operation
+from twinledger.client.reading.corrected_hours import hour_of, hours_where
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.samples import Samples
+from twinledger.client.sending.packing import Cost, Room
+from twinledger.client.sending.recording import PER_BLOCK
+from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import Limits
+from twinledger.proofs.wording.phrases import names
+from twinledger.twins.series.corrections import Corrector, SampleChange
+
+OUTDATED: Final = (Code.HOUR_CHANGED, Code.RECOUNT_MISSING)
+"""The rejections that another recount can remove."""
+_ATTEMPTS: Final = 6
+
+
+@dataclass(slots=True)
+class Recounting:
+    """The recounts for one correction.
+
+    Attributes:
+        hours: The series.
+        hour: The hour as it was last read.
+        changes: The changes of the correction.
+        presented: How many of the hour's samples the ledger has taken.
+        receipts: Those of the transactions that took effect.
+    """
+
+    hours: SeriesHours
+    hour: Hour
+    changes: Sequence[SampleChange]
+    presented: int = 0
+    receipts: list[TransactionReceipt] = field(default_factory=list)
+
+    @classmethod
+    async def of(cls, hours: SeriesHours, changes: Sequence[SampleChange]) -> "Recounting":
+        """Reads the hour of some changes. Raises as `SeriesHours.read`, or SAMPLE_NOT_FOUND."""
+        hour = await hours.read(hour_of(changes[0].time_us))
+        corrector = Corrector(changes)
+        corrector.apply(hour.samples.times_us, hour.samples.values)
+        for position in corrector.pending:
+            time = Timestamp(changes[position].time_us).isoformat()
+            detail = f"{hours.series} of {hours.twin_id} no longer has that value at {time}"
+            raise LedgerError(Code.SAMPLE_NOT_FOUND, detail)
+        return cls(hours, hour, changes)
+
+    async def operations(self) -> list[Operation]:
+        """Returns the recounts that are still to be sent, in order; each fits a transaction."""
+        rest = self.hour.samples[self.presented :]
+        recounts = [*self._parts(rest, self.changes, self.presented)]
+        if (neighbour := await self._neighbour()) is not None:
+            recounts[:0] = self._parts(neighbour.samples, (), 0)
+        return recounts
+
+    async def transactions(self, last: Sequence[Operation]) -> list[list[Operation]]:
+        """Returns the transactions that present the rest, and end in the correction."""
+        limits, wanted = self.hours.session.limits, [*await self.operations(), *last]
+        items = [(str(at), Cost.of(each, limits), each) for at, each in enumerate(wanted)]
+        # From the end, so that the newest samples and the correction share a transaction.
+        return [each[::-1] for each in _room(limits).pack(items[::-1])][::-1]
+
+    async def send(
+        self,
+        last: Sequence[Operation],
+        commit: Callable[[Sequence[Operation]], Awaitable[TransactionReceipt]],
+    ) -> None:
+        """Sends those transactions, and again while only other samples of the hour change.
+
+        Raises:
+            LedgerError: HOUR_CHANGED if somebody has corrected one of the same samples, or if the
+                hour keeps changing; any other rejection.
+        """
+        for attempts_left in reversed(range(_ATTEMPTS)):
+            try:
+                for transaction in await self.transactions(last):
+                    self.receipts.append(await commit(transaction))
+                    self._note(transaction)
+            except Rejected as rejection:
+                if rejection.code not in OUTDATED or not attempts_left:
+                    raise
+                if rejection.code is Code.RECOUNT_MISSING:  # the same identity began another
+                    self.presented = 0
+                await self.catch_up()
+            else:
+                return
+
+    async def catch_up(self) -> None:
+        """Reads the hour again, or raises HOUR_CHANGED if one of the samples was corrected."""
+        known, self.hour = len(self.hour.corrections), await self.hours.read_again(self.hour)
+        times_us = {each.time_us for each in self.changes}
+        for correction in self.hour.corrections[known:]:
+            self.presented = 0
+            for change in (each for each in correction.changes if each.time_us in times_us):
+                sample = f"{self.hours.series} at {Timestamp(change.time_us).isoformat()}"
+                detail = f"{names(correction.origin.authors)} has just corrected {sample}"
+                raise LedgerError(Code.HOUR_CHANGED, detail)
+
+    def _note(self, transaction: Sequence[Operation]) -> None:
+        for recount in (each.recount_samples for each in transaction):
+            if recount.changes:
+                self.presented = recount.presented + sum(len(it.times_us) for it in recount.batches)
+
+    def _parts(
+        self, samples: Samples, changes: Sequence[SampleChange], presented: int
+    ) -> Iterator[Operation]:
+        if not samples:
+            return
+        hours, limits = self.hours, self.hours.session.limits
+        recount = operations.recount_samples(
+            hours.twin_id, hours.series, samples, changes, presented=presented
+        )
+        share = _room(limits).share(Cost.of(recount, limits))
+        if share <= 1 or len(samples) == 1:
+            yield recount
+            return
+        length = math.ceil(len(samples) / math.ceil(share * 1.3))  # each repeats the changes
+        for start in range(0, len(samples), length):
+            yield from self._parts(samples[start : start + length], changes, presented + start)
+
+    async def _neighbour(self) -> Hour | None:
+        """Returns the hour that becomes the series' first or last, if this one is emptied."""
+        hours, totals = self.hours, self.hour.totals
+        if sum(each.withdrawn for each in self.changes) < totals.count:
+            return None
+        for series in (await hours.reads.twin(hours.twin_id, None)).series:
+            is_first, is_last = (
+                series.earliest_us >= totals.from_us,
+                series.latest_us < totals.to_us,
+            )
+            if series.name != hours.series or is_first == is_last:
+                continue
+            earlier = range(series.earliest_us, totals.from_us)
+            others = earlier if is_last else range(totals.to_us, series.latest_us + 1)
+            query = hours.reads, hours.twin_id, hours.series, others
+            async with aclosing(
+                hours_where(*query, lambda it: it.count, backwards=is_last)
+            ) as each:
+                async for nearest in each:
+                    return await self._read_neighbour(nearest.from_us)
+        return None
+
+    async def _read_neighbour(self, hour_us: int) -> Hour:
+        try:
+            return await self.hours.read(hour_us)
+        except LedgerError as error:
+            if error.code is Code.SAMPLES_NEEDED:
+                error.detail += "; that hour becomes an end of the series, so it is presented too"
+            raise
+
+
+def _room(limits: Limits) -> Room:
+    return Room.of(limits, per_block=PER_BLOCK)
+
+
+def in_corrections(changes: Sequence[SampleChange], limits: Limits) -> list[list[SampleChange]]:
+    """Divides the changes of an hour, if they would leave a recount too little room for samples."""
+    room = _room(limits)
+    small = Room(room.size // 4, room.work // 4, len(changes))
+
+    def cost(change: SampleChange) -> Cost:
+        size = operations.correct_samples("a", "a", [change], "").ByteSize()
+        return Cost(size, size)  # a change has no more work than bytes
+
+    return [*small.pack(("", cost(each), each) for each in changes)]
