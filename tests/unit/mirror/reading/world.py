@@ -68,7 +68,8 @@ class World:
         for number in range(16):
             created = [self._creation(twin_id) for twin_id in TWINS[3 * number : 3 * number + 3]]
             self._block([*created, *(self._transaction() for _ in range(14))])
-        self._add_fleet_rules()
+            if number == 11:
+                self._add_fleet_rules()
         self.height = len(self.states) - 1
 
     @contextmanager
