@@ -1,4 +1,4 @@
-"""The program of a later release: it also knows protocol version 2. Only tests start it."""
+"""The program of a later release: it also executes protocol version 2. Only tests start it."""
 
 import sys
 from pathlib import Path

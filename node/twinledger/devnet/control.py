@@ -22,20 +22,21 @@ from twinledger.devnet.following import (
 from twinledger.devnet.layout import DEFAULT_IDENTITY, FILE_NAME, Layout, NodeEntry, profile_path
 from twinledger.devnet.mirror import NAME as MIRROR
 from twinledger.devnet.mirror import MirrorProcess
-from twinledger.devnet.preview import has_preview
+from twinledger.devnet.preview import PREVIEW_VERSION, enable_preview, has_preview
 from twinledger.devnet.process import PROGRAM, NodeProcess, Process, running_nodes
 from twinledger.devnet.status import NodeView, agreed_leader, leader_of, view_nodes
 from twinledger.devnet.updating import update_folder
 from twinledger.files.text import plain_text
 from twinledger.files.user_files import read_file, replace_file
 from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import LedgerError, suppress_codes
 
 LEADER: Final = "leader"
 """The name of the current leader, accepted wherever a node's name is expected."""
 
 READY_SECONDS: Final = 60.0
 STOP_SECONDS: Final = 15.0
+_DRAIN_SECONDS: Final = 3.0
 _POLL_SECONDS: Final = 0.2
 """The pause between status polls; each poll costs every starting node a connection."""
 
@@ -240,6 +241,27 @@ class Devnet:
                 await self.drain(node, ready_seconds)
             await self.restart(node.name, ready_seconds)
         return nodes
+
+    async def start_preview(self, views: Sequence[NodeView]) -> list[str]:
+        """Puts the preview in force on a marked devnet that is up; returns warnings.
+
+        Nodes that were started without it are restarted one by one. A mirror that ran beside them
+        may be of an earlier release, so it is stopped.
+        """
+        outdated = [
+            view.entry
+            for view in _on_ledger(views)
+            if view.status and PREVIEW_VERSION not in view.status.protocol_versions
+        ]
+        if outdated and (mirror := self.mirror.find()):
+            _stop({mirror: MIRROR}, STOP_SECONDS)
+        for node in outdated:
+            with suppress_codes(Code.NOT_DRAINED):  # a small devnet cannot spare any node
+                await self.drain(node, _DRAIN_SECONDS)
+            await self.restart(node.name)
+        if outdated:
+            await self.up()
+        return await enable_preview(self.layout)
 
     def stop_retired(self) -> DownReport:
         """Stops the retired nodes that still run."""

@@ -7,40 +7,96 @@ from typing import Final
 
 from twinledger.client import Ledger, connect, operations
 from twinledger.consortium.governance.changes import ChangeProtocol
+from twinledger.consortium.governance.proposals import Status
 from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
-from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout
+from twinledger.devnet.layout import DEFAULT_IDENTITY, PREVIEW_MARK, Layout
 from twinledger.files.user_files import replace_file
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.maintenance.upgrades import FILLER_BLOCKS, ask_readiness, fill_blocks
 
-_MARK: Final = "preview"
+PREVIEW_VERSION: Final = max(KNOWN_VERSIONS)
+
+_SPARE_BLOCKS: Final = (0, 100, 2_000)
+"""The room for others' writes during the vote, at each attempt."""
 
 
 def mark_preview(folder: Path) -> None:
     """Lets the nodes of the devnet in a folder execute previews, from their next start on."""
-    replace_file(folder / _MARK, b"The nodes of this devnet execute previews of protocols.\n")
+    replace_file(
+        folder / PREVIEW_MARK, b"The nodes of this devnet execute previews of protocols.\n"
+    )
 
 
 def has_preview(folder: Path) -> bool:
     """Returns whether the devnet in a folder is marked so."""
-    return (folder / _MARK).exists()
+    return (folder / PREVIEW_MARK).exists()
 
 
-async def enable_preview(layout: Layout) -> None:
-    """Has the admins of a running devnet vote for the newest protocol, from the next block on."""
+async def enable_preview(layout: Layout) -> list[str]:
+    """Has the admins of a running devnet put the newest protocol in force; returns warnings.
+
+    Raises:
+        LedgerError: NODES_NOT_READY if nodes that the devnet does not start are needed.
+    """
     async with AsyncExitStack() as stack:
-        admins = [layout.identity(f"{member}/{DEFAULT_IDENTITY}") for member in layout.members]
-        connecting = [connect(profile=layout.profile, identity=each) for each in admins]
-        await vote_for_newest([await stack.enter_async_context(each) for each in connecting])
+        names = [f"{member}/{DEFAULT_IDENTITY}" for member in layout.members]
+        keys = [layout.identity(name) for name in names if layout.key_file(name).exists()]
+        connecting = [connect(profile=layout.profile, identity=each) for each in keys]
+        admins = [await stack.enter_async_context(each) for each in connecting]
+        await admins[0].catch_up()
+        now = await admins[0].consortium(allow_uncertified=True)
+        if now.protocol is not None and now.protocol.at(now.height + 1) >= PREVIEW_VERSION:
+            return []
+        readiness = await ask_readiness(admins[0], now.consortium, PREVIEW_VERSION)
+        readiness.require_enough()
+        warnings = [
+            f"{node} stops: it is not ready for the preview." for node in readiness.not_ready
+        ]
+        if now.protocol is not None and now.protocol.version < PREVIEW_VERSION:
+            warnings += [
+                f"The vote for the preview has voided proposal {each.number}."
+                for each in await admins[0].proposals()
+                if now.status_of(each, admins[0].now_us) == Status.OPEN
+            ]
+        await vote_for_newest(admins)
+        return warnings
 
 
 async def vote_for_newest(admins: Sequence[Ledger]) -> None:
-    """Passes that vote with these admins, one for each member. Nobody else may write meanwhile."""
-    now, version = await admins[0].consortium(), max(KNOWN_VERSIONS)
-    if now.protocol is not None and now.protocol.version >= version:
-        return
-    voters = admins[1 : now.plan(ChangeProtocol(version, now.height + 2)).approvals_needed]
-    planned = now.plan(ChangeProtocol(version, await admins[0].linearize() + len(voters) + 2))
+    """Passes that vote with these admins, one for each member, and makes the blocks up to it.
+
+    Raises:
+        LedgerError: PROTOCOL_TOO_OLD if an earlier vote chose a height that is far away.
+    """
+    ledger = admins[0]
+    for spare_blocks in _SPARE_BLOCKS[:-1]:
+        with suppress_codes(Code.PROTOCOL_NOT_LATER):  # others' writes overtook the vote
+            begins = await _agree(admins, spare_blocks)
+            break
+    else:
+        begins = await _agree(admins, _SPARE_BLOCKS[-1])
+    height = await ledger.linearize()
+    if begins - height > FILLER_BLOCKS:
+        detail = f"{PREVIEW_VERSION}, which is agreed and begins with block {begins:,}"
+        raise LedgerError(Code.PROTOCOL_TOO_OLD, f"the preview is protocol {detail}")
+    await fill_blocks(ledger, height, begins - 1, FILLER_BLOCKS)
+
+
+async def _agree(admins: Sequence[Ledger], spare_blocks: int) -> int:
+    """Votes for the newest protocol unless it is agreed on; returns its first block."""
+    height = await admins[0].linearize()
+    now = await admins[0].consortium(allow_uncertified=True)
+    if now.protocol is not None and now.protocol.version >= PREVIEW_VERSION:
+        return now.protocol.activation_height
+    needed = now.plan(ChangeProtocol(PREVIEW_VERSION, now.height + 2)).approvals_needed
+    if len(admins) < needed:
+        detail = f"{needed} members must vote, and the devnet has the keys of {len(admins)}"
+        raise LedgerError(Code.PROTOCOL_TOO_OLD, detail)
+    begins = max(height, now.height) + needed + 1 + spare_blocks
+    planned = now.plan(ChangeProtocol(PREVIEW_VERSION, begins))
     receipt = await admins[0].submit(operations.propose(planned.ground, planned.change))
-    for voter in voters:
+    for voter in admins[1:needed]:
         await voter.submit(
             operations.vote(int(receipt.events[0].subject), planned.hash, approve=True)
         )
+    return begins

@@ -26,15 +26,8 @@ def check_chain(transaction: Transaction, chain_id: bytes) -> None:
 
 def check_protocol(transaction: Transaction, state: StateView, height: int) -> None:
     """Raises PROTOCOL_TOO_OLD if the block of a height lacks something that a transaction uses."""
-    if transaction.protocol == 1:
-        return
-    protocol = load_protocol(state)
-    if protocol.at(height) < transaction.protocol:
-        detail = f"it needs protocol {transaction.protocol}"
-        if protocol.version >= transaction.protocol:
-            begin = f"{protocol.activation_height:,}; the next is {height:,}"
-            detail += f", which is agreed and begins with block {begin}"
-        raise LedgerError(Code.PROTOCOL_TOO_OLD, detail)
+    if transaction.protocol > 1:
+        load_protocol(state).require(transaction.protocol, height)
 
 
 def check_time(transaction: Transaction, time_us: int, limits: Limits) -> None:

@@ -38,7 +38,9 @@ class LedgerError(Exception):
     @property
     def next_step(self) -> str:
         """A sentence that advises the reader on the next step."""
-        return CATALOGUE[self.code].next_step
+        entry = CATALOGUE[self.code]
+        special = entry.special_case
+        return special[1] if special and special[0] in self.detail else entry.next_step
 
     @property
     def summary(self) -> str:

@@ -98,6 +98,7 @@ class Components:
     def __init__(self, resources: Resources, protocol_versions: Collection[int]) -> None:
         """Builds the parts, each from those built before it."""
         self._resources = resources
+        self.protocol_versions = protocol_versions
         self.stopping = False
         """Whether the node is shutting down, and so accepts no more transactions."""
         chain, folder = resources.stores.chain, resources.folder

@@ -303,6 +303,7 @@ def _operator_service(
         ),
         setup_warnings=partial(setup_warnings, resources, connections.ports),
         started_s=time.monotonic(),
+        protocol_versions=components.protocol_versions,
     )
 
 

@@ -247,6 +247,10 @@ class GetStatusResponse(google.protobuf.message.Message):
     READY_FIELD_NUMBER: builtins.int
     BACKED_UP_AT_US_FIELD_NUMBER: builtins.int
     PROPOSAL_EXPIRES_AT_US_FIELD_NUMBER: builtins.int
+    PROTOCOL_VERSIONS_FIELD_NUMBER: builtins.int
+    PROTOCOL_FIELD_NUMBER: builtins.int
+    PENDING_PROTOCOL_FIELD_NUMBER: builtins.int
+    PENDING_PROTOCOL_HEIGHT_FIELD_NUMBER: builtins.int
     node_id: builtins.str
     """The node's id."""
     member: builtins.str
@@ -301,6 +305,12 @@ class GetStatusResponse(google.protobuf.message.Message):
     """
     proposal_expires_at_us: builtins.int
     """When the next open proposal expires; microseconds since 1970. Absent if none is open."""
+    protocol: builtins.int
+    """The protocol version of the next block; absent in release 1.0.0."""
+    pending_protocol: builtins.int
+    """A newer version that is agreed on, but has not begun; absent if there is none."""
+    pending_protocol_height: builtins.int
+    """The first block of that version."""
     @property
     def peers(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___PeerStatus]:
         """The other nodes."""
@@ -316,6 +326,10 @@ class GetStatusResponse(google.protobuf.message.Message):
     @property
     def shut_out(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
         """The members that this node's operator shut out, in the order of their names."""
+
+    @property
+    def protocol_versions(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.int]:
+        """The protocol versions that it executes, ascending. Empty in release 1.0.0, which executes 1."""
 
     def __init__(
         self,
@@ -349,15 +363,25 @@ class GetStatusResponse(google.protobuf.message.Message):
         ready: builtins.bool | None = ...,
         backed_up_at_us: builtins.int | None = ...,
         proposal_expires_at_us: builtins.int | None = ...,
+        protocol_versions: collections.abc.Iterable[builtins.int] | None = ...,
+        protocol: builtins.int | None = ...,
+        pending_protocol: builtins.int | None = ...,
+        pending_protocol_height: builtins.int | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_ready", b"_ready", "_signed_height", b"_signed_height", "backed_up_at_us", b"backed_up_at_us", "certified_height", b"certified_height", "proposal_expires_at_us", b"proposal_expires_at_us", "ready", b"ready", "signed_height", b"signed_height"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_ready", b"_ready", "_signed_height", b"_signed_height", "applied_height", b"applied_height", "backed_up_at_us", b"backed_up_at_us", "block_time_us", b"block_time_us", "certificates", b"certificates", "certified_at_s", b"certified_at_s", "certified_height", b"certified_height", "chain_id", b"chain_id", "clock_ahead_us", b"clock_ahead_us", "committed_height", b"committed_height", "disk_free_bytes", b"disk_free_bytes", "evidence_count", b"evidence_count", "head", b"head", "height", b"height", "leader_id", b"leader_id", "member", b"member", "node_id", b"node_id", "peers", b"peers", "pool_bytes", b"pool_bytes", "pool_capacity", b"pool_capacity", "pool_transactions", b"pool_transactions", "proposal_expires_at_us", b"proposal_expires_at_us", "ready", b"ready", "role", b"role", "shut_out", b"shut_out", "signed_height", b"signed_height", "term", b"term", "uptime_us", b"uptime_us", "version", b"version", "warnings", b"warnings"]) -> None: ...
+    def HasField(self, field_name: typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_pending_protocol", b"_pending_protocol", "_pending_protocol_height", b"_pending_protocol_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_protocol", b"_protocol", "_ready", b"_ready", "_signed_height", b"_signed_height", "backed_up_at_us", b"backed_up_at_us", "certified_height", b"certified_height", "pending_protocol", b"pending_protocol", "pending_protocol_height", b"pending_protocol_height", "proposal_expires_at_us", b"proposal_expires_at_us", "protocol", b"protocol", "ready", b"ready", "signed_height", b"signed_height"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["_backed_up_at_us", b"_backed_up_at_us", "_certified_height", b"_certified_height", "_pending_protocol", b"_pending_protocol", "_pending_protocol_height", b"_pending_protocol_height", "_proposal_expires_at_us", b"_proposal_expires_at_us", "_protocol", b"_protocol", "_ready", b"_ready", "_signed_height", b"_signed_height", "applied_height", b"applied_height", "backed_up_at_us", b"backed_up_at_us", "block_time_us", b"block_time_us", "certificates", b"certificates", "certified_at_s", b"certified_at_s", "certified_height", b"certified_height", "chain_id", b"chain_id", "clock_ahead_us", b"clock_ahead_us", "committed_height", b"committed_height", "disk_free_bytes", b"disk_free_bytes", "evidence_count", b"evidence_count", "head", b"head", "height", b"height", "leader_id", b"leader_id", "member", b"member", "node_id", b"node_id", "peers", b"peers", "pending_protocol", b"pending_protocol", "pending_protocol_height", b"pending_protocol_height", "pool_bytes", b"pool_bytes", "pool_capacity", b"pool_capacity", "pool_transactions", b"pool_transactions", "proposal_expires_at_us", b"proposal_expires_at_us", "protocol", b"protocol", "protocol_versions", b"protocol_versions", "ready", b"ready", "role", b"role", "shut_out", b"shut_out", "signed_height", b"signed_height", "term", b"term", "uptime_us", b"uptime_us", "version", b"version", "warnings", b"warnings"]) -> None: ...
     @typing.overload
     def WhichOneof(self, oneof_group: typing.Literal["_backed_up_at_us", b"_backed_up_at_us"]) -> typing.Literal["backed_up_at_us"] | None: ...
     @typing.overload
     def WhichOneof(self, oneof_group: typing.Literal["_certified_height", b"_certified_height"]) -> typing.Literal["certified_height"] | None: ...
     @typing.overload
+    def WhichOneof(self, oneof_group: typing.Literal["_pending_protocol", b"_pending_protocol"]) -> typing.Literal["pending_protocol"] | None: ...
+    @typing.overload
+    def WhichOneof(self, oneof_group: typing.Literal["_pending_protocol_height", b"_pending_protocol_height"]) -> typing.Literal["pending_protocol_height"] | None: ...
+    @typing.overload
     def WhichOneof(self, oneof_group: typing.Literal["_proposal_expires_at_us", b"_proposal_expires_at_us"]) -> typing.Literal["proposal_expires_at_us"] | None: ...
+    @typing.overload
+    def WhichOneof(self, oneof_group: typing.Literal["_protocol", b"_protocol"]) -> typing.Literal["protocol"] | None: ...
     @typing.overload
     def WhichOneof(self, oneof_group: typing.Literal["_ready", b"_ready"]) -> typing.Literal["ready"] | None: ...
     @typing.overload

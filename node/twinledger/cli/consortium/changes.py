@@ -1,7 +1,7 @@
 """`consortium plan` and `consortium propose`: preview a change, or put it to the vote."""
 
 import functools
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -9,25 +9,23 @@ import click
 
 from twinledger.cli.consortium.rendering import (
     basis_json,
-    namespace_warnings,
-    plan_json,
+    one_vote_warnings,
     print_basis,
+    print_before_vote,
     print_outcome,
-    print_plan,
-    quorum_warnings,
-    warn_of_one_vote,
+    reason_lines,
 )
-from twinledger.cli.content.warnings import removal_warnings
+from twinledger.cli.consortium.reviewing import Review, review
+from twinledger.cli.consortium.upgrading import force_option, readiness_text
 from twinledger.cli.shell.arguments import named_numbers
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
-from twinledger.cli.shell.output import print_json, print_warnings, wants_json
+from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.client import Ledger, TransactionReceipt
 from twinledger.client.operations import propose as propose_operation
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.wire import request
-from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import (
     AdmitMember,
     Change,
@@ -37,15 +35,21 @@ from twinledger.consortium.governance.changes import (
     RemoveMember,
 )
 from twinledger.consortium.operations.governance import read_grant
+from twinledger.consortium.operations.kind import read_reason
 from twinledger.consortium.rules import RULE_RANGES
 from twinledger.ledger import names
 from twinledger.ledger.limits import RANGES
 from twinledger.ledger.names import MemberName
 from twinledger.maintenance.joining import read_join_file
-from twinledger.maintenance.removals import answering_nodes, check_removal
+from twinledger.maintenance.removals import check_removal
+from twinledger.maintenance.upgrades import suggest_height
+from twinledger.proofs.wording.proposals import meaning
 from twinledger.v1 import governance_pb2
 
 _NAMESPACES = click.argument("namespaces", nargs=-1, required=True, metavar="NAMESPACE...")
+_REASON = click.option("--reason", metavar="TEXT", help="Why, for the voters. Needs protocol 2.")
+_SUGGESTED = 0
+"""The height of an upgrade until one is chosen."""
 
 
 @click.group(cls=ExampledGroup, example="twinledger consortium plan admit join.json --devnet D")
@@ -66,15 +70,23 @@ def _change(words: str) -> Callable[[Callable[..., Change]], None]:
 
     def register(build: Callable[..., Change]) -> None:
         @functools.wraps(build)
-        def run(connection: Connection, **arguments: Any) -> None:
+        def run(
+            connection: Connection, reason: str | None, force: bool = False, **arguments: Any
+        ) -> None:
             group = click.get_current_context().parent
-            act = _propose if group and group.command is propose else _show_plan
-            act(build(**arguments), connection)
+            change = build(**arguments)
+            reason = read_reason(reason or "", is_required=False)
+            if group and group.command is propose:
+                _propose(change, reason, connection, force=force)
+            else:
+                _show_plan(change, reason, connection)
 
         for group, options in ((plan, connection_options), (propose, writing_options)):
             # Decorators append to this list, so each command needs a copy.
             vars(run)["__click_params__"] = list(vars(build)["__click_params__"])
-            group.command(words.partition(" ")[0], example=example)(options(run))
+            if group is propose and build.__name__ == "protocol":
+                force_option(run)
+            group.command(words.partition(" ")[0], example=example)(options(_REASON(run)))
 
     return register
 
@@ -104,15 +116,16 @@ def rules(texts: tuple[str, ...]) -> Change:
     )
 
 
-@_change("protocol 2 100000")
+@_change("protocol 2")
 @click.argument("version", type=click.IntRange(1, 2**32 - 1))
-@click.argument("height", type=click.IntRange(1, 2**63 - 1))
-def protocol(version: int, height: int) -> Change:
+@click.argument("height", type=click.IntRange(1, 2**63 - 1), required=False)
+def protocol(version: int, height: int | None) -> Change:
     """Upgrades the ledger to protocol VERSION, from block number HEIGHT on.
 
-    Nodes whose program does not know that version stop there.
+    Without HEIGHT it chooses one that leaves about three days to vote, at the recent rate of
+    blocks. It shows which nodes are ready: the others stop there.
     """
-    return ChangeProtocol(version, height)
+    return ChangeProtocol(version, height or _SUGGESTED)
 
 
 @_change("grant-namespace dtmi:com:example maker")
@@ -138,35 +151,45 @@ def _granted(namespaces: tuple[str, ...], member: str) -> GrantNamespaces:
     return read_grant(request(governance_pb2.GrantNamespaces, **fields))
 
 
-def _show_plan(change: Change, connection: Connection) -> None:
+async def _reviewed(ledger: Ledger, change: Change) -> tuple[ConsortiumState, Review]:
+    """Plans a change on the newest state."""
+    now = await ledger.consortium(allow_uncertified=True)
+    if isinstance(change, ChangeProtocol) and change.activation_height == _SUGGESTED:
+        change = ChangeProtocol(change.version, await suggest_height(ledger, now, change.version))
+    return now, await review(ledger, now, now.plan(change))
+
+
+def _show_plan(change: Change, reason: str, connection: Connection) -> None:
     """Plans a change and prints its effects."""
-
-    async def work(ledger: Ledger) -> tuple[ConsortiumState, Collection[NodeId]]:
-        print_warnings(await removal_warnings(ledger, change))
-        return await ledger.consortium(allow_uncertified=True), await answering_nodes(ledger)
-
-    now, answering = connection.run(work)
-    planned = now.plan(change)
+    now, reviewed = connection.run(lambda ledger: _reviewed(ledger, change))
     if wants_json():
-        print_json({**plan_json(planned, answering), "basis": basis_json(now)})
-    else:
-        print_basis(now)
-        print_plan(planned, answering)
+        print_json({**reviewed.to_json(), "reason": reason, "basis": basis_json(now)})
+        return
+    print_basis(now)
+    for line in reason_lines(reason):
+        click.echo(line)
+    reviewed.print()
 
 
-def _propose(change: Change, connection: Connection) -> None:
+def _propose(change: Change, reason: str, connection: Connection, *, force: bool) -> None:
     """Plans a change and proposes exactly that plan."""
+    warnings = one_vote_warnings(connection.co_signers)
 
     async def work(ledger: Ledger) -> TransactionReceipt:
-        now = await ledger.consortium(allow_uncertified=True)
-        planned = now.plan(change)
+        nonlocal change
+        now, reviewed = await _reviewed(ledger, change)
+        planned, readiness = reviewed.planned, reviewed.readiness
+        change = planned.change
+        if reason and readiness and now.protocol and now.protocol.version == 1:
+            raise click.UsageError("leave out --reason: proposals have one only from protocol 2 on")
         if not wants_json():
             print_basis(now)
         await check_removal(ledger, planned)
-        answering = await answering_nodes(ledger)
-        print_warnings([*namespace_warnings(planned), *quorum_warnings(planned, answering)])
-        print_warnings(await removal_warnings(ledger, change))
-        warn_of_one_vote(connection.co_signers)
-        return await ledger.submit(propose_operation(planned.ground, planned.change))
+        if readiness and not force:
+            readiness.require_enough()
+        warnings.extend(reviewed.warnings)
+        nodes = [readiness_text(readiness)] if readiness else []
+        print_before_vote([*meaning(change, planned.before), *nodes], warnings)
+        return await ledger.submit(propose_operation(planned.ground, change, reason=reason))
 
-    print_outcome(connection.run_up_to_date(work))
+    print_outcome(connection.run_up_to_date(work), change, warnings)

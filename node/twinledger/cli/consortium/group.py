@@ -6,7 +6,7 @@ from typing import Any
 
 import click
 
-from twinledger.cli.consortium import changes, evidence, voting
+from twinledger.cli.consortium import changes, evidence, upgrading, voting
 from twinledger.cli.consortium.recover import recover
 from twinledger.cli.consortium.rendering import basis_json, print_basis
 from twinledger.cli.shell.connection import Connection, connection_options
@@ -43,6 +43,7 @@ for command in (
     voting.proposals,
     voting.vote,
     voting.withdraw,
+    upgrading.activate,
     voting.update_node,
     voting.replace_node,
     voting.bring_node,
@@ -100,7 +101,7 @@ def init(folder: Path, key: Path | None, sealed: bool, **about: Any) -> None:
 @consortium.command(example="twinledger consortium show --devnet D")
 @connection_options
 def show(connection: Connection) -> None:
-    """Shows the members and their nodes as the ledger has them."""
+    """Shows the protocol, the members and their nodes as the ledger has them."""
 
     async def work(ledger: Ledger) -> tuple[ConsortiumState, bytes]:
         return await ledger.consortium(allow_uncertified=True), ledger.chain_id
@@ -110,10 +111,13 @@ def show(connection: Connection) -> None:
     if wants_json():
         about = {"chain_id": chain_id, "name": current.name, "height": now.height}
         agreed = {"members": current.members, "namespaces": dict(current.namespaces)}
+        agreed |= upgrading.protocol_json(now.protocol, now.height)
         print_json({**about, **agreed, "basis": basis_json(now)})
         return
     print_basis(now)
     click.echo(f"{current.name}, chain {chain_id.hex()}, at height {now.height}")
+    if now.protocol is not None:
+        click.echo(upgrading.protocol_text(now.protocol, now.height))
     print_table(
         ("MEMBER", "NODE", "PEER ADDRESS", "CLIENT ADDRESS", "VOTER", "CERTIFICATE UNTIL"),
         [row for member in current.members for row in _rows(member)],

@@ -1,11 +1,12 @@
 """Renders plans and proposals as text and as JSON."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import asdict
 from typing import Any, Final
 
 import click
 
+from twinledger.cli.consortium.upgrading import pending_text
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.output import (
     print_fields,
@@ -14,6 +15,7 @@ from twinledger.cli.shell.output import (
     print_warnings,
     time_text,
     wants_json,
+    warnings_json,
 )
 from twinledger.client import TransactionReceipt
 from twinledger.client.records.consortium import ConsortiumState
@@ -26,13 +28,14 @@ from twinledger.consortium.governance.changes import (
     GrantNamespaces,
 )
 from twinledger.consortium.governance.plan import Plan, Quorums, change_value
-from twinledger.consortium.governance.proposals import Proposal
-from twinledger.consortium.governance.protocol import RELEASED_VERSIONS
+from twinledger.consortium.governance.proposals import Proposal, Status
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.namespaces import holder_of
 from twinledger.consortium.rules import default_quorum
 from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.json_form import record_to_json
+from twinledger.ledger.json_form import record_to_json, to_json
+from twinledger.ledger.untrusted import legible_quote
+from twinledger.proofs.wording.proposals import meaning
 
 _OUTCOMES: Final = {
     "PROPOSED": "Proposal {} is made, with your approval.",
@@ -43,23 +46,44 @@ _OUTCOMES: Final = {
 }
 
 
-def print_outcome(receipt: TransactionReceipt) -> None:
-    """Prints the outcome of a proposal or a vote, and how others vote on a new proposal."""
+def print_outcome(
+    receipt: TransactionReceipt, change: Change | None = None, warnings: Sequence[str] = ()
+) -> None:
+    """Prints the outcome of a proposal or a vote on a change, and what comes next.
+
+    The `warnings` are for JSON; a person has seen them before the vote.
+    """
     if wants_json():
-        print_json(receipt)
+        print_json(to_json(receipt) | warnings_json(warnings))
         return
-    (event,) = receipt.events
+    event = receipt.events[0]
     text = f"{_OUTCOMES[event.kind].format(event.subject)} (block {receipt.height})"
     if event.kind == "PROPOSED":
         vote = next_command(Step.VOTE, number=event.subject)
         text += f"\nOthers vote with --approve or --reject, or see the plan with neither: {vote}"
+    elif event.kind == "PROPOSAL_PASSED" and isinstance(change, ChangeProtocol):
+        text = f"Proposal {event.subject} has passed. (block {receipt.height})"
+        if change.activation_height > receipt.height + 1:
+            text += f"\n{pending_text(change)}"
     click.echo(text)
 
 
-def warn_of_one_vote(co_signers: Collection[object]) -> None:
-    """Warns whoever may expect that further signatures are further votes."""
-    if co_signers:
-        print_warnings(["--also-sign casts no further vote: only the first admin who signs votes."])
+def print_before_vote(lines: Iterable[str], warnings: Iterable[str]) -> None:
+    """Prints on standard error what is about to be approved or rejected; nothing with --json."""
+    if not wants_json():
+        click.echo("\n".join(lines), err=True)
+        print_warnings(warnings)
+
+
+def reason_lines(reason: str) -> list[str]:
+    """Returns a proposer's reason in quotes, so that it cannot pass for the program's words."""
+    return [f"Reason: {legible_quote(reason)}"] if reason else []
+
+
+def one_vote_warnings(co_signers: Collection[object]) -> list[str]:
+    """Returns a warning for whoever may expect that further signatures are further votes."""
+    text = "--also-sign casts no further vote: only the first admin or delegate who signs votes."
+    return [text] if co_signers else []
 
 
 def change_text(change: Change) -> str:
@@ -102,13 +126,14 @@ def plan_json(planned: Plan, answering: Collection[NodeId]) -> dict[str, Any]:
         "approvals_needed": planned.approvals_needed,
         "before": _side_json(planned.before, answering),
         "after": _side_json(planned.after, answering),
-        "warnings": _warnings(planned, answering),
+        "meaning": meaning(planned.change, planned.before),
+        "warnings": plan_warnings(planned, answering),
     }
 
 
-def _warnings(planned: Plan, answering: Collection[NodeId]) -> list[str]:
-    warnings = [*plan_warnings(planned.change), *namespace_warnings(planned)]
-    return [*warnings, *quorum_warnings(planned, answering)]
+def plan_warnings(planned: Plan, answering: Collection[NodeId]) -> list[str]:
+    """Returns the risks that a plan shows."""
+    return [*namespace_warnings(planned), *quorum_warnings(planned, answering)]
 
 
 def _side_json(consortium: Consortium, answering: Collection[NodeId]) -> dict[str, Any]:
@@ -127,8 +152,9 @@ def _side_json(consortium: Consortium, answering: Collection[NodeId]) -> dict[st
     }
 
 
-def print_plan(planned: Plan, answering: Collection[NodeId]) -> None:
-    """Prints a plan as a table of before and after."""
+def print_plan(planned: Plan, answering: Collection[NodeId], warnings: Iterable[str]) -> None:
+    """Prints a plan in words, and as a table of before and after."""
+    click.echo("\n".join([*meaning(planned.change, planned.before), ""]))
     before, after = _side_json(planned.before, answering), _side_json(planned.after, answering)
     print_fields(
         [
@@ -137,7 +163,7 @@ def print_plan(planned: Plan, answering: Collection[NodeId]) -> None:
             ("approvals needed", f"{planned.approvals_needed} of {len(before['members'])} members"),
         ]
     )
-    for warning in _warnings(planned, answering):
+    for warning in warnings:
         click.echo(f"Warning: {warning}")
     click.echo()
     rows = [
@@ -193,24 +219,22 @@ def _text(value: Any) -> str:
     return (", ".join(value) or "none") if isinstance(value, list) else str(value)
 
 
-def proposal_json(proposal: Proposal) -> Any:
-    """Returns a proposal as JSON, with the hash of its plan."""
+def proposal_json(proposal: Proposal, now: ConsortiumState, time_us: int) -> Any:
+    """Returns a proposal as JSON, with the hash of its plan and what it means."""
     return record_to_json(
         proposal,
+        standing=now.status_of(proposal, time_us),
+        meaning=meaning_of(proposal, now, time_us),
         change=change_json(proposal.change),
         plan=proposal.plan,
         decided_height=proposal.decided_height or None,
     )
 
 
-def plan_warnings(change: Change) -> list[str]:
-    """Returns the risks of a change that have nothing to do with quorums."""
-    match change:
-        case ChangeProtocol(version, height) if version not in RELEASED_VERSIONS:
-            stops = f"every node that runs it stops before height {height}"
-            return [f"This program does not know version {version}: {stops}. Upgrade first."]
-        case _:
-            return []
+def meaning_of(proposal: Proposal, now: ConsortiumState, time_us: int) -> list[str]:
+    """Returns a proposal in words; while it can pass, they also say what it replaces."""
+    is_open = now.status_of(proposal, time_us) == Status.OPEN
+    return meaning(proposal.change, now.consortium if is_open else None)
 
 
 def quorum_warnings(planned: Plan, answering: Collection[NodeId]) -> list[str]:
@@ -267,12 +291,12 @@ def _value_text(value: Any) -> str:
     return " ".join(value) if isinstance(value, list) else str(value)
 
 
-def print_proposals(proposals: list[Proposal], ground: bytes | None, time_us: int) -> None:
+def print_proposals(proposals: list[Proposal], now: ConsortiumState, time_us: int) -> None:
     """Prints one proposal per line, and whether an open one can still pass.
 
     Args:
         proposals: The proposals.
-        ground: The ground that a plan made now would have; None if it is not known.
+        now: The consortium.
         time_us: The current time in microseconds since 1970, which is close to the block time.
     """
     print_table(
@@ -280,7 +304,7 @@ def print_proposals(proposals: list[Proposal], ground: bytes | None, time_us: in
         [
             (
                 each.number,
-                each.status_text(ground, time_us),
+                now.status_of(each, time_us),
                 change_text(each.change),
                 each.proposer,
                 ", ".join(member for member, vote in each.votes.items() if vote),

@@ -7,16 +7,19 @@ import click
 from twinledger.cli.consortium.rendering import (
     basis_json,
     change_text,
-    plan_json,
+    meaning_of,
+    one_vote_warnings,
     print_basis,
+    print_before_vote,
     print_outcome,
-    print_plan,
     print_proposals,
     proposal_json,
+    reason_lines,
     replacement_warnings,
-    warn_of_one_vote,
 )
-from twinledger.cli.content.warnings import removal_warnings
+from twinledger.cli.consortium.reviewing import review
+from twinledger.cli.consortium.upgrading import force_option, readiness_text
+from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import hex_bytes
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.examples import exampled_command
@@ -25,9 +28,8 @@ from twinledger.cli.shell.output import print_answer, print_json, print_warnings
 from twinledger.client import Ledger, TransactionReceipt, operations
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
-from twinledger.consortium.governance.changes import RemoveMember
-from twinledger.consortium.governance.plan import ground_of
-from twinledger.consortium.governance.proposals import Proposal, Status
+from twinledger.consortium.governance.proposals import HEIGHT_PASSED, Proposal, Status
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.joining import read_join_file
 from twinledger.maintenance.removals import answering_nodes, check_removal
@@ -38,7 +40,7 @@ _PLAN_BYTES = 32
 @exampled_command(example="twinledger consortium proposals --devnet D")
 @connection_options
 def proposals(connection: Connection) -> None:
-    """Lists proposals, the newest first, decided ones too."""
+    """Lists proposals, the newest first, decided ones too, and says what the open ones mean."""
 
     async def work(ledger: Ledger) -> tuple[list[Proposal], ConsortiumState, int]:
         return (
@@ -49,12 +51,15 @@ def proposals(connection: Connection) -> None:
 
     all_proposals, now, now_us = connection.run(work)
     if wants_json():
-        listed = [proposal_json(each) for each in all_proposals]
+        listed = [proposal_json(each, now, now_us) for each in all_proposals]
         print_json({"proposals": listed, "basis": basis_json(now)})
-    else:
-        print_basis(now)
-        ground = ground_of(now.consortium, now.protocol) if now.protocol else None
-        print_proposals(all_proposals, ground, now_us)
+        return
+    print_basis(now)
+    print_proposals(all_proposals, now, now_us)
+    for each in all_proposals:
+        if each.reason or now.status_of(each, now_us) == Status.OPEN:
+            lines = [*meaning_of(each, now, now_us), *reason_lines(each.reason)]
+            click.echo("\n  ".join([f"\nProposal {each.number}:", *lines]))
 
 
 @exampled_command(
@@ -70,16 +75,23 @@ twinledger consortium vote 1 --approve --devnet D --as maker/admin
     metavar="HEX",
     help="Fail with PLAN_CHANGED, and cast nothing, unless the proposal has this plan.",
 )
+@force_option
 @writing_options
-def vote(number: int, approve: bool | None, plan: str | None, connection: Connection) -> None:
+def vote(
+    number: int, approve: bool | None, plan: str | None, force: bool, connection: Connection
+) -> None:
     """Shows a proposal's plan or, with --approve or --reject, votes on it for your member.
 
     NUMBER is the proposal's, as `consortium proposals` lists it. The vote counts only for the
-    change that is displayed; it is refused if the proposal makes another.
+    change that is displayed; it is refused if the proposal makes another. Admins and delegates
+    may vote.
     """
     expected = None if plan is None else hex_bytes(plan, _PLAN_BYTES, "--plan")
 
+    warnings, change = one_vote_warnings(connection.co_signers), None
+
     async def work(ledger: Ledger) -> TransactionReceipt | None:
+        nonlocal change
         all_proposals, now = (
             await ledger.proposals(),
             await ledger.consortium(allow_uncertified=True),
@@ -92,17 +104,35 @@ def vote(number: int, approve: bool | None, plan: str | None, connection: Connec
         if approve is None:
             await _show_proposal(ledger, proposal, now)
             return None
+        change, words = proposal.change, meaning_of(proposal, now, ledger.now_us)
+        print_before_vote([_heading(proposal), *words, *reason_lines(proposal.reason)], ())
         if not wants_json():
-            click.echo(_heading(proposal), err=True)
             print_basis(now)
-        if approve and isinstance(proposal.change, RemoveMember):
-            await check_removal(ledger, now.plan(proposal.change))
-            print_warnings(await removal_warnings(ledger, proposal.change))
-        warn_of_one_vote(connection.co_signers)
+        if approve:
+            warnings.extend(await _check_approval(ledger, proposal, now, force=force))
+        if not wants_json():
+            print_warnings(warnings)
         return await ledger.submit(operations.vote(number, proposal.plan, approve=approve))
 
     if (receipt := connection.run_up_to_date(work)) is not None:
-        print_outcome(receipt)
+        print_outcome(receipt, change, warnings)
+
+
+async def _check_approval(
+    ledger: Ledger, proposal: Proposal, now: ConsortiumState, *, force: bool
+) -> list[str]:
+    """Refuses an approval that is useless or would stop the ledger; returns the warnings."""
+    status = now.status_of(proposal, ledger.now_us)
+    if status not in (Status.OPEN, HEIGHT_PASSED) or now.protocol is None:
+        return []  # the ledger says why it counts no more
+    planned = now.plan_of(proposal)
+    await check_removal(ledger, planned)
+    reviewed = await review(ledger, now, planned, proposal)
+    if reviewed.readiness:
+        if reviewed.is_deciding and not force:
+            reviewed.readiness.require_enough()
+        print_before_vote([readiness_text(reviewed.readiness)], ())
+    return reviewed.warnings
 
 
 def _heading(proposal: Proposal) -> str:
@@ -115,27 +145,29 @@ def _heading(proposal: Proposal) -> str:
 
 async def _show_proposal(ledger: Ledger, proposal: Proposal, now: ConsortiumState) -> None:
     """Prints a proposal and, while it can be voted on, what it would do."""
-    ground = ground_of(now.consortium, now.protocol) if now.protocol else None
-    is_open = proposal.status_text(ground, ledger.now_us) == Status.OPEN
-    planned = now.plan(proposal.change) if is_open else None
-    answering = await answering_nodes(ledger) if planned else ()
-    if planned:
-        print_warnings(await removal_warnings(ledger, proposal.change))
+    now_us, reviewed = ledger.now_us, None
+    status = now.status_of(proposal, now_us)
+    if status == Status.OPEN:
+        reviewed = await review(ledger, now, now.plan_of(proposal), proposal)
     if wants_json():
-        effects = planned and plan_json(planned, answering)
-        content = {"proposal": proposal_json(proposal), "effects": effects, "voted": False}
-        print_json({**content, "basis": basis_json(now)})
+        content = {"proposal": proposal_json(proposal, now, now_us), "voted": False}
+        print_json(
+            {**content, "effects": reviewed and reviewed.to_json(), "basis": basis_json(now)}
+        )
         return
     print_basis(now)
-    click.echo(f"{_heading(proposal)}\n")
-    print_proposals([proposal], ground, ledger.now_us)
-    if planned:
-        click.echo()
-        print_plan(planned, answering)
+    click.echo("\n".join([_heading(proposal), *reason_lines(proposal.reason), ""]))
+    print_proposals([proposal], now, now_us)
+    click.echo()
+    if reviewed:
+        reviewed.print()
         choice = f"--approve or --reject, and --plan {proposal.plan.hex()}"
         click.echo(f"\nNo vote was cast. To vote on exactly this, add {choice}")
-    else:
-        click.echo("\nNo vote was cast, and none can be any more.")
+        return
+    click.echo("\n".join(meaning_of(proposal, now, now_us)))
+    click.echo("\nNo vote was cast, and none can be any more.")
+    if status == HEIGHT_PASSED:
+        click.echo(f"To propose it with a later height: {next_command(Step.PROPOSE_PROTOCOL)}")
 
 
 @exampled_command(example="twinledger consortium withdraw 1 --devnet D")

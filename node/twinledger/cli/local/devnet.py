@@ -2,7 +2,7 @@
 
 import asyncio
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -14,7 +14,15 @@ from rich.text import Text
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import DIRECTORY
-from twinledger.cli.shell.output import print_answer, print_json, spinner, table_text, wants_json
+from twinledger.cli.shell.output import (
+    print_answer,
+    print_json,
+    print_warnings,
+    spinner,
+    table_text,
+    wants_json,
+    warnings_json,
+)
 from twinledger.devnet.control import (
     READY_SECONDS,
     Devnet,
@@ -26,13 +34,14 @@ from twinledger.devnet.creation import NODES_MAX, create
 from twinledger.devnet.following import newest_state
 from twinledger.devnet.layout import FILE_NAME, Layout
 from twinledger.devnet.mirror import VARIABLE as MIRROR_VARIABLE
-from twinledger.devnet.preview import enable_preview, mark_preview
+from twinledger.devnet.preview import has_preview, mark_preview
 from twinledger.devnet.status import NodeView, to_json
 from twinledger.devnet.updating import refresh_profile, update_folder
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import LedgerError
 
 _REFRESH_SECONDS = 0.5
+_PREVIEW_NOTE = "Protocol 2 is a preview: a later release may not open this devnet."
 
 _DEFAULT_NODES = 4
 _DIR = click.option(
@@ -94,7 +103,8 @@ def devnet() -> None:
 @click.option(
     "--preview",
     is_flag=True,
-    help="Use protocol 2, a preview that may change: a later release may not open this devnet.",
+    help="Use protocol 2 for good, also in an existing devnet. It is a preview that may change: a"
+    " later release may not open this devnet.",
 )
 def up(
     nodes: int | None, folder: Path, detach: bool, insecure: bool, mirror: bool, preview: bool
@@ -106,7 +116,7 @@ def up(
     prints.
     """
     fresh = not (folder / FILE_NAME).exists()
-    net = _open_or_create(folder, nodes, insecure)
+    net, warnings = _open_or_create(folder, nodes, insecure), list[str]()
     if preview:
         mark_preview(folder)
     try:
@@ -116,8 +126,12 @@ def up(
             net.stop_retired()
         if not fresh:
             _refresh(net.layout, views)
-        elif preview:
-            asyncio.run(enable_preview(net.layout))
+        if preview:
+            had_mirror = net.mirror.find() is not None
+            with spinner("Enabling the preview ..."):
+                warnings = asyncio.run(net.start_preview(views))
+                net, views = asyncio.run(net.look())
+            mirror |= had_mirror
         if mirror:
             _start_mirror(net)
     except KeyboardInterrupt:
@@ -126,7 +140,9 @@ def up(
     # Print the table once to a pipe or file, where a live table would write control characters.
     live = not detach and not wants_json() and sys.stdout.isatty()
     if not live:
-        _print(net, views)
+        _print(net, views, warnings)
+    else:
+        print_warnings(warnings)
     if not detach:
         _show_until_interrupted(net.layout.path, live=live)
 
@@ -287,11 +303,13 @@ def _refresh(layout: Layout, views: list[NodeView]) -> None:
         click.echo(f"profile.toml stays as it was: {error.message}", err=True)
 
 
-def _print(net: Devnet, views: list[NodeView]) -> None:
+def _print(net: Devnet, views: list[NodeView], warnings: Sequence[str] = ()) -> None:
     if wants_json():
-        print_json(to_json(net.layout, views) | {"mirror": net.mirror.url()})
+        more = {"mirror": net.mirror.url(), "preview": has_preview(net.layout.path)}
+        print_json(to_json(net.layout, views) | more | warnings_json(warnings))
         return
     click.echo(_status_text(net, views))
+    print_warnings(warnings)
     for note in _notes(views):
         click.echo(note, err=True)
 
@@ -302,8 +320,9 @@ def _status_text(net: Devnet, views: list[NodeView]) -> str:
     nodes = [node | {"head": node["head"] and node["head"][:12]} for node in status["nodes"]]
     nodes += [node | {"role": "retired"} for node in status["retired"]]
     table = table_text([*_COLUMNS], ([*map(node.get, _COLUMNS.values())] for node in nodes))
+    preview = f"\n{_PREVIEW_NOTE}" if has_preview(layout.path) else ""
     explorer = f"\nExplorer: {url}" if (url := net.mirror.url()) else ""
-    return f"chain {layout.chain_id.hex()} in {layout.path}\n{table}{explorer}"
+    return f"chain {layout.chain_id.hex()} in {layout.path}\n{table}{preview}{explorer}"
 
 
 def _notes(views: list[NodeView]) -> Iterator[str]:

@@ -83,7 +83,10 @@ def run(ctx: click.Context, config: Path, peers: Path | None, preview: bool) -> 
     data folder records the reason, and `node status` shows it.
     """
     from twinledger.consortium.governance.protocol import KNOWN_VERSIONS, RELEASED_VERSIONS
+    from twinledger.devnet.layout import may_preview
     from twinledger.node import main
 
+    if preview and not may_preview(config.parent, peers):
+        raise click.UsageError(f"only a devnet can use a preview: {Step.START_PREVIEW}")
     versions = KNOWN_VERSIONS if preview else RELEASED_VERSIONS
     ctx.exit(main.run(config, ask_passphrase, peers, versions))

@@ -131,6 +131,8 @@ def _print_status(reported: NodeStatus) -> None:
             ("disk free", f"{reported.disk_free_bytes >> 20} MiB"),
             ("uptime", f"{reported.uptime_us / 1e6:.0f} s"),
             ("version", reported.version),
+            ("protocol", _protocol_text(reported)),
+            ("executes", ", ".join(map(str, reported.protocol_versions or [1]))),
         ]
     )
     click.echo()
@@ -151,6 +153,13 @@ def _print_status(reported: NodeStatus) -> None:
     )
     for warning in reported.warnings:
         click.echo(f"Warning: {completed(fill_in(warning, node=reported.node_id))}")
+
+
+def _protocol_text(reported: NodeStatus) -> str | None:
+    if reported.pending_protocol is None:
+        return None if reported.protocol is None else str(reported.protocol)
+    pending = f"{reported.pending_protocol} from block {reported.pending_protocol_height} on"
+    return f"{reported.protocol}; {pending}"
 
 
 def _clock_text(ahead_us: int | None) -> str:

@@ -14,11 +14,17 @@ from twinledger.cli.shell.connection import caller_options, find_caller, find_tr
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_answer
+from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.credentials.certificates import host_name, host_names, to_pem
 from twinledger.credentials.profile import Profile, TrustedNode
 from twinledger.files.user_files import replace_file
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.read_token import LIFETIME_US, METADATA_KEY, make_token
+from twinledger.ledger.read_token import (
+    LIFETIME_US,
+    METADATA_KEY,
+    PROTOCOL_METADATA_KEY,
+    make_token,
+)
 
 _METHOD: Final = re.compile(r"/?((?:twinledger|grpc\.health)\.v1\.\w+)[/.](\w+)", re.ASCII)
 """The spellings that grpcurl accepts."""
@@ -103,6 +109,7 @@ def token(
         options = ["-plaintext"]
         if authority and save_certificate:
             options = ["-cacert", str(save_certificate.absolute()), "-authority", authority]
+        options += ["-H", f"{PROTOCOL_METADATA_KEY}: {max(KNOWN_VERSIONS)}"] if method else []
         options += [] if data is None else ["-d", data]
         call = [*options, "--", node.client_address, called if method else "list"]
         text = answer["command"] = _grpcurl_command(value, call)

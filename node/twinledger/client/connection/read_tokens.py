@@ -9,14 +9,22 @@ from typing import Any, Final
 import grpc.aio
 
 from twinledger.client.connection.failures import NotSigned
+from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.read_token import BOOTSTRAP_METHOD, METADATA_KEY, make_token
+from twinledger.ledger.read_token import (
+    BOOTSTRAP_METHOD,
+    METADATA_KEY,
+    PROTOCOL_METADATA_KEY,
+    make_token,
+)
 
 _RENEW_SECONDS: Final = 20.0
 """A token is reused for a third of its lifetime, which leaves the rest for clock skew."""
 
-Metadata = tuple[tuple[str, bytes], ...]
+_PROTOCOL: Final = (PROTOCOL_METADATA_KEY, str(max(KNOWN_VERSIONS)))
+
+Metadata = tuple[tuple[str, str | bytes], ...]
 
 
 def bearer_token(identity: Identity, chain_id: bytes, node: str, method: str, now_us: int) -> str:
@@ -56,7 +64,7 @@ class ReadTokens:
         now = time.monotonic()
         renew_at, metadata = self._cache.get((node, method), (0.0, ()))
         if now >= renew_at:
-            metadata = ((METADATA_KEY, self._make(self.identity, node, method)),)
+            metadata = ((METADATA_KEY, self._make(self.identity, node, method)), _PROTOCOL)
             self._cache[node, method] = now + _RENEW_SECONDS, metadata
         return metadata
 

@@ -216,6 +216,10 @@ class NodeStatus:
         ready: Whether clients should be sent to it; None if it does not say.
         backed_up_at_us: When it last sent a whole backup; 0 if never, None if it does not say.
         proposal_expires_at_us: When the next open proposal expires; None if none is open.
+        protocol_versions: The protocol versions that it executes; none in release 1.0.0.
+        protocol: The protocol version of the next block; None if it does not say.
+        pending_protocol: A newer version that is agreed on, but has not begun.
+        pending_protocol_height: The first block of that version.
     """
 
     node_id: str
@@ -247,6 +251,10 @@ class NodeStatus:
     ready: bool | None = None
     backed_up_at_us: int | None = None
     proposal_expires_at_us: int | None = None
+    protocol_versions: tuple[int, ...] = ()
+    protocol: int | None = None
+    pending_protocol: int | None = None
+    pending_protocol_height: int | None = None
 
     @classmethod
     def from_message(cls, message: operator_service_pb2.GetStatusResponse) -> "NodeStatus":
@@ -281,6 +289,10 @@ class NodeStatus:
             ready=optional(message, "ready"),
             backed_up_at_us=optional(message, "backed_up_at_us"),
             proposal_expires_at_us=optional(message, "proposal_expires_at_us"),
+            protocol_versions=tuple(message.protocol_versions),
+            protocol=optional(message, "protocol"),
+            pending_protocol=optional(message, "pending_protocol"),
+            pending_protocol_height=optional(message, "pending_protocol_height"),
         )
 
 

@@ -1,11 +1,13 @@
 """The consortium with its identities and models, as reads return them."""
 
-from dataclasses import dataclass, field
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
 
 from twinledger.arguments.checking import checked_methods
 from twinledger.client.records.twins import origin_from_message
-from twinledger.consortium.governance.changes import Change
+from twinledger.consortium.governance.changes import Change, ChangeProtocol
 from twinledger.consortium.governance.plan import Plan, plan
+from twinledger.consortium.governance.proposals import Proposal, Status
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL, Protocol
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium
@@ -75,6 +77,31 @@ class ConsortiumState:
         if self.protocol is None:
             raise LedgerError(Code.ACCESS_DENIED, "planning is for admins and auditors")
         return plan(self.consortium, self.protocol, change, self.height + 1)
+
+    def plan_of(self, proposal: Proposal) -> Plan:
+        """Plans an open proposal as `plan` does; the plan's hash is the one that a vote names."""
+        return replace(self.plan(proposal.change), ground=proposal.ground)
+
+    def status_of(self, proposal: Proposal, now_us: int) -> str:
+        """Returns a proposal's status, or why it cannot pass although it is open.
+
+        That is "expired", "ground moved" or "height passed". `now_us` is `Ledger.now_us`.
+        """
+        return proposal.status_in(self.consortium, self.protocol, self.height, now_us)
+
+    def voided_by(
+        self, planned: Plan, proposals: Sequence[Proposal], now_us: int
+    ) -> list[Proposal]:
+        """Returns those of the proposals that can pass now, but not after a planned change."""
+        protocol = self.protocol or GENESIS_PROTOCOL
+        if isinstance(planned.change, ChangeProtocol):
+            protocol = protocol.changed(planned.change, self.height + 1)
+        return [
+            each
+            for each in proposals
+            if self.status_of(each, now_us) == Status.OPEN
+            and not each.stands_on(planned.after, protocol)
+        ]
 
 
 def identity_from_message(message: consortium_service_pb2.IdentityRecord) -> IdentityRecord:

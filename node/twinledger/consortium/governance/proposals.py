@@ -25,6 +25,7 @@ from twinledger.ledger.state import StateDraft, StateView, decode_leaf
 
 PROPOSALS: Final = b"proposal/"
 COUNT_KEY: Final = b"proposals"
+HEIGHT_PASSED: Final = "height passed"
 
 
 class Status(StrEnum):
@@ -100,6 +101,19 @@ class Proposal:
         if self.status is Status.OPEN and ground not in (None, self.ground):
             return "ground moved"
         return str(self.status)
+
+    def status_in(
+        self, consortium: Consortium, protocol: Protocol | None, height: int, time_us: int
+    ) -> str:
+        """Returns `status_text` after the block of a height. `protocol` is None if unknown.
+
+        An upgrade whose first block would come before the next vote is "height passed".
+        """
+        is_open = self.status is Status.OPEN
+        ground = self.ground_in(consortium, protocol) if protocol and is_open else None
+        text, change = self.status_text(ground, time_us), self.change
+        is_late = isinstance(change, ChangeProtocol) and change.activation_height <= height + 1
+        return HEIGHT_PASSED if is_late and text == Status.OPEN else text
 
     def encode(self) -> bytes:
         """Returns the canonical leaf."""

@@ -46,6 +46,15 @@ class Protocol:
         """Returns the version under which the block of a height is executed."""
         return self.version if height >= self.activation_height else self.before
 
+    def require(self, version: int, height: int) -> None:
+        """Raises PROTOCOL_TOO_OLD if the block of a height is under an earlier version."""
+        if self.at(height) < version:
+            detail = f"it needs protocol {version}"
+            if self.version >= version:
+                begin = f"{self.activation_height:,}; the next is {height:,}"
+                detail += f", which is agreed and begins with block {begin}"
+            raise LedgerError(Code.PROTOCOL_TOO_OLD, detail)
+
     def changed(self, change: ChangeProtocol, height: int) -> Protocol:
         """Returns the leaf after a change that is decided in the block of this height.
 

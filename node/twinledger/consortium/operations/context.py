@@ -133,7 +133,8 @@ class Context:
             may_vote = author.role in VOTERS if or_delegate else author.role is Role.ADMIN
             if may_vote and member is not None:
                 return author, member
-        raise LedgerError(Code.NOT_A_VOTER, f"{self.authors[0].identity} is not an admin")
+        wanted = "not an admin or a delegate" if or_delegate else "not an admin"
+        raise LedgerError(Code.NOT_A_VOTER, f"{self.authors[0].identity} is {wanted}")
 
     def require_voter(self, member: MemberName) -> None:
         """Raises ACCESS_DENIED unless an author is an admin or a delegate of this member."""

@@ -12,12 +12,14 @@ class Entry:
         next_step: The advice to the reader, in a sentence.
         status: The name of the gRPC status with which it is returned.
         waiting_helps: True when the same request may succeed later, unchanged.
+        special_case: Words of a detail, and the advice that replaces `next_step` if it has them.
     """
 
     sentence: str
     next_step: str
     status: str
     waiting_helps: bool = False
+    special_case: tuple[str, str] | None = None
 
 
 INVALID = "INVALID_ARGUMENT"

@@ -6,8 +6,8 @@ from twinledger.ledger.catalogue.steps import Step
 
 GOVERNANCE: dict[Code, Entry] = {
     Code.NOT_A_VOTER: Entry(
-        "Only an admin of a member can propose, vote and withdraw",
-        f"Sign with the key of an admin of a member; {Step.LIST_IDENTITIES} names them.",
+        "Only an admin of a member can propose and withdraw, and only an admin or a delegate vote",
+        f"Sign with the key of such an identity; {Step.LIST_IDENTITIES} names them.",
         DENIED,
     ),
     Code.BAD_PROPOSAL: Entry(
@@ -40,6 +40,7 @@ GOVERNANCE: dict[Code, Entry] = {
         "Propose a higher version, starting at a block far enough ahead to leave time for the"
         " vote.",
         STATE,
+        special_case=("is reached", f"Propose it with a later height: {Step.PROPOSE_PROTOCOL}."),
     ),
     Code.PROPOSAL_NOT_FOUND: Entry(
         "There is no such proposal",

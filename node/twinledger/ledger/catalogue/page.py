@@ -31,6 +31,8 @@ def _render_section(title: str, entries: dict[Code, Entry]) -> str:
 
 def _render_entry(code: Code, entry: Entry) -> str:
     advice = re.sub(r"docs/([\w/-]+\.md)", r"[\1](\1)", entry.next_step)
+    if entry.special_case:
+        advice += ' If the message says "{}": {}'.format(*entry.special_case)
     retry = " The same request may succeed later." if entry.waiting_helps else ""
     return f"### {code}\n\n{entry.sentence}. {advice}{retry} gRPC status: `{entry.status}`.\n"
 

@@ -30,7 +30,7 @@ class Step(Enum):
     """A command with placeholders. Within an f-string it is the whole command in backticks."""
 
     START_DEVNET = "devnet up --dir DEVNET"
-    START_PREVIEW = "devnet up --preview --dir DEVNET"
+    START_PREVIEW = "devnet up --preview --detach --dir DEVNET"
     RESTART_DEVNET_NODE = "devnet restart NODE --dir DEVNET"
     ADD_TO_DEVNET = "devnet add NODE_FOLDER --dir DEVNET"
 
@@ -73,6 +73,7 @@ class Step(Enum):
     VOTE = "consortium vote NUMBER --approve --profile THEIR_PROFILE"
     GRANT_NAMESPACE = "consortium propose grant-namespace NAMESPACE MEMBER --profile PROFILE"
     PROPOSE_PROTOCOL = "consortium propose protocol 2 --profile PROFILE"
+    ACTIVATE_PROTOCOL = "consortium activate --profile PROFILE"
     LIST_EVIDENCE = "consortium evidence list --profile PROFILE"
     SUBMIT_EVIDENCE = "consortium evidence submit WITNESS --profile PROFILE"
 

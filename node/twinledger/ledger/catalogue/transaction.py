@@ -103,6 +103,10 @@ TRANSACTION: dict[Code, Entry] = {
         f"The members must first vote for it: {Step.PROPOSE_PROTOCOL}. Until release 1.1, protocol"
         f" 2 is a preview that only a devnet can use: {Step.START_PREVIEW}.",
         STATE,
+        special_case=(
+            "which is agreed",
+            f"Wait for that block, or make the blocks up to it with {Step.ACTIVATE_PROTOCOL}.",
+        ),
     ),
     Code.BAD_REASON: Entry(
         "The reason is missing or too long",

@@ -4,17 +4,24 @@ A refused caller learns nothing else: not the chain, the node, or whether an ide
 admitted caller is checked again for every message of a stream, so revocation ends open streams.
 """
 
+import re
 import time
 from collections import OrderedDict
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
+from twinledger.consortium.governance.protocol import KNOWN_VERSIONS, load_protocol
 from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
-from twinledger.ledger.read_token import METADATA_KEY, UNKNOWN_SIGNER, ReadToken
+from twinledger.ledger.read_token import (
+    METADATA_KEY,
+    PROTOCOL_METADATA_KEY,
+    UNKNOWN_SIGNER,
+    ReadToken,
+)
 from twinledger.ledger.roles import Role
 from twinledger.node.calls.admission_control import CallSender
 from twinledger.node.calls.methods import Audience, require_audience
@@ -26,6 +33,9 @@ from twinledger.twins.visibility import Visibility
 
 _TOKENS_KEPT: Final = 4096
 """The size of the cache of tokens with checked signatures. A client reuses a token for a while."""
+
+_NEWEST_PROTOCOL: Final = max(KNOWN_VERSIONS)
+_PROTOCOL_NUMBER: Final = re.compile("[1-9][0-9]{0,8}")
 
 _REFLECTION: Final = "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo"
 _OWN_METHODS: Final = "/twinledger.v1.", "/grpc.health.v1."
@@ -95,18 +105,18 @@ class Authenticator:
     _names_in: tuple[Consortium, frozenset[str]] | None = None
 
     def enter(
-        self, method: str, audience: Audience, metadata: Iterable[tuple[str, str | bytes]]
+        self, method: str, audience: Audience, metadata: Collection[tuple[str, str | bytes]]
     ) -> "Caller":
         """Returns the authenticated caller, and counts the call against its rate limit.
 
         Raises:
             LedgerError: TOKEN_MISSING, TOKEN_REFUSED, TOKEN_EXPIRED, TIME_UNCERTAIN,
-                IDENTITY_REVOKED, IDENTITY_NOT_VALID, ACCESS_DENIED, RATE_LIMITED or
-                HEIGHT_NOT_REACHED.
+                IDENTITY_REVOKED, IDENTITY_NOT_VALID, ACCESS_DENIED, RATE_LIMITED,
+                HEIGHT_NOT_REACHED or BAD_REQUEST.
         """
         record = self._authenticate(_token_in(metadata), method)
         require_audience(audience, record, self.member)
-        caller = Caller(self, record, audience)
+        caller = Caller(self, record, audience, _protocol_in(metadata))
         caller.take_one()
         return caller
 
@@ -186,11 +196,24 @@ class Caller:
     Attributes:
         record: Its identity record in the newest state.
         audience: The audience of the method that it calls.
+        protocol: The newest protocol version that it understands.
     """
 
     _authenticator: Authenticator
     record: IdentityRecord
     audience: Audience
+    protocol: int = _NEWEST_PROTOCOL
+
+    @property
+    def is_outdated(self) -> bool:
+        """Whether the ledger runs under a protocol that it does not understand.
+
+        Ask after reading: the answer can only change from False to True.
+        """
+        if self.protocol >= _NEWEST_PROTOCOL:
+            return False
+        chain = self._authenticator.chain
+        return load_protocol(chain.newest).at((chain.applied_height or 0) + 1) > self.protocol
 
     @property
     def sender(self) -> CallSender:
@@ -245,6 +268,15 @@ def visibility_of(caller: Caller, state: ChainReader) -> Visibility[ChainReader]
     caller.recheck()
     block_time_us = state.header(state.applied_height or 0).time_us
     return Visibility(state, caller.record, max(caller.now_us(), block_time_us))
+
+
+def _protocol_in(metadata: Iterable[tuple[str, str | bytes]]) -> int:
+    for key, value in metadata:
+        if key == PROTOCOL_METADATA_KEY:
+            if not isinstance(value, str) or not _PROTOCOL_NUMBER.fullmatch(value):
+                raise LedgerError(Code.BAD_REQUEST, f"{key} is a version's number, such as 2")
+            return int(value)
+    return 1
 
 
 def _token_in(metadata: Iterable[tuple[str, str | bytes]]) -> bytes:

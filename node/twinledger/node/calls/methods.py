@@ -40,7 +40,7 @@ class Audience(Enum):
 
     IDENTITIES = "every identity"
     PER_CALLER = "every identity, and the handler decides what the caller may see or do"
-    STAFF = "admins, operators and auditors"
+    STAFF = "admins, delegates, operators and auditors"
     LEDGER_READERS = "admins and auditors"
     OWN_OPERATORS = "admins and operators of the member whose node it is"
     NODES = "nodes of the consortium, by their certificates"

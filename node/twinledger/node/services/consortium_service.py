@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import ClassVar, Final
 
-from twinledger.consortium.governance.proposals import count, proposal_key
+from twinledger.consortium.governance.proposals import Proposal, count, proposal_key
 from twinledger.consortium.governance.protocol import PROTOCOL_KEY
 from twinledger.consortium.identities import (
     IdentityRecord,
@@ -16,12 +16,14 @@ from twinledger.consortium.identities import (
 from twinledger.consortium.members import CONSORTIUM_KEY, load_consortium
 from twinledger.ledger import names
 from twinledger.ledger.names import IdentityName
+from twinledger.node.calls.authentication import Caller
 from twinledger.node.calls.methods import (
     FIELDS,
     Audience,
     page_size,
     rpc,
 )
+from twinledger.node.services import older_clients
 from twinledger.node.services.rendering import identity_message, member_message, origin_message
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
@@ -59,8 +61,10 @@ class ConsortiumService:
                 protocol=state.get(PROTOCOL_KEY) or b"",
             )
 
-    @rpc(Audience.IDENTITIES, FIELDS)
-    def list_proposals(self, request: pb.ListProposalsRequest) -> pb.ListProposalsResponse:
+    @rpc(Audience.PER_CALLER, FIELDS)
+    def list_proposals(
+        self, request: pb.ListProposalsRequest, caller: Caller
+    ) -> pb.ListProposalsResponse:
         """Returns a page of proposals, the newest first."""
         size = page_size(request.page_size)
         with self.chain.snapshot() as state:
@@ -68,24 +72,30 @@ class ConsortiumService:
             first = min(newest, request.before_number - 1) if request.before_number else newest
             numbers = range(first, max(0, first - size), -1)
             height = state.applied_height or 0
+            records = {number: state.get(proposal_key(number)) or b"" for number in numbers}
+            for number, raw in records.items() if caller.is_outdated else ():
+                older_clients.check_proposal(state, Proposal.decode(number, raw), caller.now_us())
             return pb.ListProposalsResponse(
                 proposals=[
-                    pb.ProposalRecord(number=number, record=state.get(proposal_key(number)) or b"")
-                    for number in numbers
+                    pb.ProposalRecord(number=number, record=raw) for number, raw in records.items()
                 ],
                 next_before_number=numbers[-1] if numbers and numbers[-1] > 1 else 0,
                 height=height,
                 block_time_us=state.header(height).time_us,
             )
 
-    @rpc(Audience.IDENTITIES, FIELDS)
-    def list_identities(self, request: pb.ListIdentitiesRequest) -> pb.ListIdentitiesResponse:
+    @rpc(Audience.PER_CALLER, FIELDS)
+    def list_identities(
+        self, request: pb.ListIdentitiesRequest, caller: Caller
+    ) -> pb.ListIdentitiesResponse:
         """Returns a page of identities."""
         size = page_size(request.page_size)
         with self.chain.snapshot() as state:
             page = list(
                 islice(_identities(state, request.member, request.after_identity), size + 1)
             )
+            for record in page[:size] if caller.is_outdated else ():
+                older_clients.check_identity(record)
             return pb.ListIdentitiesResponse(
                 identities=[identity_message(record) for record in page[:size]],
                 next_after_identity=page[size - 1].identity if len(page) > size else "",

@@ -21,6 +21,7 @@ from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.fair_queue import Account
 from twinledger.node.ordering.reads import ReadHeights
 from twinledger.node.ordering.submission import Outcome, Submission, SubmissionStatus, settled
+from twinledger.node.services import older_clients
 from twinledger.node.services.outcomes import Outcomes, Result
 from twinledger.node.services.proving import Proving
 from twinledger.node.services.rendering import block_message, render_status
@@ -115,7 +116,10 @@ class LedgerService:
     def simulate(self, request: pb.SimulateRequest, caller: Caller) -> pb.SimulateResponse:
         """Returns what a transaction would do. It is a read, with the turns and limits of one."""
         with self.chain.snapshot() as state:
-            return simulate(request, visibility_of(caller, state), self.chain_id)
+            response = simulate(request, visibility_of(caller, state), self.chain_id)
+        for twin in (*response.before, *response.after) if caller.is_outdated else ():
+            older_clients.check_twin(twin)
+        return response
 
     @rpc(Audience.PER_CALLER, FIELDS)
     def get_transaction(
@@ -129,12 +133,15 @@ class LedgerService:
         status = settled(self.chain, [stored])[0] if isinstance(stored, Location) else stored
         if caller.record.role not in READ_ALL and not self._signed(transaction_id, caller):
             status = None  # its receipt names twins that the caller may not be allowed to see
-        return pb.GetTransactionResponse(status=self._status(caller, transaction_id, status))
+        message = self._status(caller, transaction_id, status)
+        if caller.is_outdated:
+            older_clients.check_events(message.receipt.events)
+        return pb.GetTransactionResponse(status=message)
 
     @rpc(Audience.LEDGER_READERS, FIELDS)
-    def get_block(self, request: pb.GetBlockRequest, _caller: Caller) -> pb.GetBlockResponse:
+    def get_block(self, request: pb.GetBlockRequest, caller: Caller) -> pb.GetBlockResponse:
         """Returns one block."""
-        return pb.GetBlockResponse(block=self._block(request.height))
+        return pb.GetBlockResponse(block=self._block(request.height, caller))
 
     @rpc(Audience.LEDGER_READERS, FIELDS)
     async def stream_blocks(
@@ -145,7 +152,7 @@ class LedgerService:
         last = optional(request, "to_height")
         while last is None or height <= last:
             await self.notifier.reached(height)
-            yield await self.readers.run(caller.sender, self._streamed, height)
+            yield await self.readers.run(caller.sender, self._streamed, height, caller)
             height += 1
 
     @rpc(Audience.IDENTITIES, FIELDS)
@@ -226,13 +233,16 @@ class LedgerService:
         authors = self.submission.authors(transaction_id)
         return any(names.member_of(author) == caller.record.member for author in authors)
 
-    def _streamed(self, height: int) -> bytes:
-        return serialized(pb.StreamBlocksResponse(block=self._block(height)))
+    def _streamed(self, height: int, caller: Caller) -> bytes:
+        return serialized(pb.StreamBlocksResponse(block=self._block(height, caller)))
 
-    def _block(self, height: int) -> block_pb2.Block:
+    def _block(self, height: int, caller: Caller) -> block_pb2.Block:
         if height > self.notifier.height:
             raise LedgerError(Code.BLOCK_NOT_FOUND, f"the newest height is {self.notifier.height}")
-        return block_message(self.chain.block(height))
+        message = block_message(self.chain.block(height))
+        if caller.is_outdated:
+            older_clients.check_transactions(message.transactions)
+        return message
 
     def _render(self, caller: Caller, results: list[Result]) -> pb.SubmitStreamResponse:
         """Returns the response with these results. A shared error is rendered once."""

@@ -24,6 +24,7 @@ from twinledger.node.calls.readers import ReaderThreads, serialized
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.submission import Outcome
+from twinledger.node.services import older_clients
 from twinledger.node.snapshots.archive import Archive
 from twinledger.storage.chain.changed_records import read_part
 from twinledger.storage.chain.reader import ChainReader
@@ -78,6 +79,7 @@ class MirrorService:
         position = _Position(request.from_height)
         while True:
             newest = min(self.notifier.certified_height, self.notifier.height)
+            _require_protocol(caller)
             message, position = await self.readers.run(
                 caller.sender, self._next_blocks, position, newest, self.heads.certificate
             )
@@ -125,6 +127,7 @@ class MirrorService:
         try:
             async with asyncio.timeout(STATE_STREAM_S):
                 with share, self._state_streams, self.chain.snapshot() as state:
+                    _require_protocol(caller)
                     state.release_past()
                     await self._certified(state.applied_height or 0)
                     after: bytes | None = b""
@@ -156,6 +159,12 @@ class MirrorService:
             raise LedgerError(Code.BAD_REQUEST, f"this node has another block {request.height}")
         awaited = self.archive.confirm(caller.record.identity, request.height)
         return pb.ConfirmArchivedResponse(awaited=awaited)
+
+
+def _require_protocol(caller: Caller) -> None:
+    """Refuses an outdated mirror everything: it derives its answers from all blocks and records."""
+    if caller.is_outdated:
+        raise older_clients.refusal("a mirror follows the whole ledger")
 
 
 def _add_blocks(

@@ -1,13 +1,14 @@
 """OperatorService: the node's status, and taking the node out of service."""
 
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Collection
 from dataclasses import dataclass
 from importlib.metadata import version
 from typing import ClassVar, Final
 
 from twinledger.consensus import NodeId, Role
 from twinledger.consortium.configuration import agreed_nodes
+from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.members import load_consortium
 from twinledger.node.calls.methods import FIELDS, Audience, rpc
 from twinledger.node.certifying import warnings as heads_warnings
@@ -54,6 +55,7 @@ class OperatorService:
     backups: BackupSender
     setup_warnings: Callable[[], list[str]]
     started_s: float
+    protocol_versions: Collection[int]
 
     @rpc(Audience.STAFF, FIELDS)
     async def get_status(self, _: pb.GetStatusRequest) -> pb.GetStatusResponse:
@@ -94,7 +96,21 @@ class OperatorService:
             ),
         )
         self._add_heads(response)
+        self._add_protocol(response)
         return response
+
+    def _add_protocol(self, response: pb.GetStatusResponse) -> None:
+        protocol = load_protocol(self.resources.stores.chain.newest)
+        response.protocol_versions.extend(sorted(self.protocol_versions))
+        response.protocol = protocol.at(response.applied_height + 1)
+        if response.protocol < protocol.version:
+            response.pending_protocol = protocol.version
+            response.pending_protocol_height = protocol.activation_height
+        if protocol.version not in self.protocol_versions:
+            response.warnings.append(
+                f"This node stops before block {protocol.activation_height:,}: it does not execute"
+                f" protocol {protocol.version}. Upgrade it."
+            )
 
     @rpc(Audience.OWN_OPERATORS, FIELDS)
     async def transfer_leadership(

@@ -10,11 +10,13 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.calls.authentication import Caller, visibility_of
 from twinledger.node.calls.readers import read_each
 from twinledger.node.certifying.heads import Heads
+from twinledger.node.services import older_clients
 from twinledger.node.services.permitted_claims import PermittedClaims
 from twinledger.node.services.updates import stored_updates
 from twinledger.proofs.building.builder import Builder, too_large
 from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.bundle import MAX_BYTES, encode_claim
+from twinledger.proofs.claims import Claim
 from twinledger.proofs.visibility import ProofVisibility
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.reader import ChainReader
@@ -90,7 +92,8 @@ class Proving:
         with self.chain.snapshot() as reader:
             permitted = self._permitted(request.under_size, certificate, reader, caller)
             claims = read_each(
-                request.twins[:allowed], lambda each: encode_claim(permitted.twin(each))
+                request.twins[:allowed],
+                lambda each: encode_claim(_claim(permitted, "twin", each, caller)),
             )
         return pb.ProveTwinsResponse(claims=claims + [b""] * (len(request.twins) - allowed))
 
@@ -120,13 +123,21 @@ class Proving:
     ) -> pb.ProveResponse:
         permitted = self._permitted(under_size, certificate, reader, caller)
         kind = request.WhichOneof("claim") or ""
-        claim = permitted.claim(kind, getattr(request, kind))
+        claim = _claim(permitted, kind, getattr(request, kind), caller)
         if not under_size:
             return pb.ProveResponse(bundle=permitted.builder.bundle(claim, request.trusted_size))
         raw = encode_claim(claim)
         if len(raw) > MAX_BYTES:
             raise too_large()
         return pb.ProveResponse(claim=raw)
+
+
+def _claim(permitted: PermittedClaims, kind: str, request: object, caller: Caller) -> Claim:
+    """Returns a claim that the caller may have, and understands."""
+    claim = permitted.claim(kind, request)
+    if caller.is_outdated:
+        older_clients.check_claim(claim, permitted.builder, caller.now_us())
+    return claim
 
 
 @contextmanager

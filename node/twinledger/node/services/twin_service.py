@@ -23,6 +23,7 @@ from twinledger.node.calls.methods import (
 )
 from twinledger.node.calls.readers import ReaderThreads, read_each, serialized
 from twinledger.node.ordering.commit_notifier import CommitNotifier
+from twinledger.node.services import older_clients
 from twinledger.node.services.rendering import summary_message, totals_message, twin_message
 from twinledger.node.services.updates import Sendable, Updates
 from twinledger.node.services.watchers import Watcher, Watchers
@@ -94,7 +95,7 @@ class TwinService:
 
     def _twin(self, request: pb.GetTwinRequest, caller: Caller) -> bytes:
         with self.chain.snapshot() as state:
-            return _read_twin(visibility_of(caller, state), request)
+            return _read_twin(visibility_of(caller, state), request, caller)
 
     @rpc(Audience.PER_CALLER, LISTS)
     async def get_twins(self, request: pb.GetTwinsRequest, caller: Caller) -> bytes:
@@ -107,7 +108,9 @@ class TwinService:
             visibility, height = visibility_of(caller, state), state.applied_height or 0
             answers = read_each(
                 request.requests[:allowed],
-                lambda each: _read_twin(visibility, each) if each.min_height <= height else b"",
+                lambda each: (
+                    _read_twin(visibility, each, caller) if each.min_height <= height else b""
+                ),
             )
         answers += [b""] * (len(request.requests) - allowed)
         responses = map(pb.GetTwinResponse.FromString, answers)
@@ -134,8 +137,11 @@ class TwinService:
             visibility = visibility_of(caller, state)
             twin = visibility.load(names.twin_id(request.twin_id))
             updates = self.updates.history(state, twin.twin_id, request.after_version, size)
+            readable = [visibility.update(update) for update in updates]
+            for update in readable if caller.is_outdated else ():
+                older_clients.check_update(update)
             return pb.GetHistoryResponse(
-                updates=[visibility.update(update) for update in updates],
+                updates=readable,
                 current_version=twin.version,
                 height=state.applied_height or 0,
             )
@@ -157,7 +163,9 @@ class TwinService:
                 detail = f"telemetry/{name} of {twin_id} is hidden from this identity"
                 raise LedgerError(Code.ACCESS_DENIED, detail)
             periods = of_periods(keys, state.get)
-            rows = map(totals_message, periods if request.hourly else [combined(periods)])
+            rows = [*map(totals_message, periods if request.hourly else [combined(periods)])]
+            if caller.is_outdated:
+                older_clients.check_totals(twin_id, rows)
             return serialized(pb.GetTotalsResponse(totals=rows, height=state.applied_height or 0))
 
     @rpc(Audience.PER_CALLER, LISTS)
@@ -215,11 +223,13 @@ class TwinService:
         """Returns the updates as far as the caller may read them under the current rules."""
         parts = list[bytes]()
         with self.chain.snapshot() as state:
-            visibility = visibility_of(caller, state)
+            visibility, is_outdated = visibility_of(caller, state), caller.is_outdated
             for update, raw in updates:
                 if not (visibility.whole or visibility.knows(TwinId(update.twin_id))):
                     continue
                 readable = visibility.update(update)
+                if is_outdated:
+                    older_clients.check_update(readable)
                 if readable is update:
                     parts.append(raw)
                 elif readable.HasField("operation"):
@@ -230,7 +240,7 @@ class TwinService:
     def get_access(self, request: pb.GetAccessRequest, caller: Caller) -> pb.GetAccessResponse:
         """Returns a twin's policy."""
         with self.chain.snapshot() as state:
-            return _policy(visibility_of(caller, state), request)
+            return _policy(_for_access(caller, state, request.twin_id), request)
 
     @rpc(Audience.PER_CALLER, FIELDS)
     def explain_access(
@@ -238,7 +248,7 @@ class TwinService:
     ) -> pb.ExplainAccessResponse:
         """Returns which rule decides what an identity may do."""
         with self.chain.snapshot() as state:
-            return _explain(visibility_of(caller, state), request)
+            return _explain(_for_access(caller, state, request.twin_id), request)
 
     def _start(self, request: pb.WatchRequest) -> _Position:
         if not request.HasField("after"):
@@ -256,13 +266,29 @@ def _cursor_after(height: int) -> pb.Cursor:
     return pb.Cursor(height=height, index=WHOLE_BLOCK)
 
 
-def _read_twin(visibility: Visibility[ChainReader], request: pb.GetTwinRequest) -> bytes:
+def _for_access(caller: Caller, state: ChainReader, twin_id: str) -> Visibility[ChainReader]:
+    """Returns the caller's visibility, unless it would misread the access to this twin."""
+    visibility = visibility_of(caller, state)
+    if caller.is_outdated:
+        twin = visibility.load(names.twin_id(twin_id))
+        rules, sign_offs, _ = visibility.policy(twin)
+        older_clients.check_access(state, twin, rules, sign_offs)
+    return visibility
+
+
+def _read_twin(
+    visibility: Visibility[ChainReader], request: pb.GetTwinRequest, caller: Caller
+) -> bytes:
     """Returns the serialized GetTwinResponse to a request."""
     twin, state = visibility.load(names.twin_id(request.twin_id)), visibility.state
     if request.HasField("height"):
-        return serialized(_past_twin(visibility, twin.twin_id, request.height))
-    message = _visible_twin(visibility, state, twin)
-    return serialized(pb.GetTwinResponse(twin=message, height=state.applied_height or 0))
+        response = _past_twin(visibility, twin.twin_id, request.height)
+    else:
+        message = _visible_twin(visibility, state, twin)
+        response = pb.GetTwinResponse(twin=message, height=state.applied_height or 0)
+    if caller.is_outdated:
+        older_clients.check_twin(response.twin)
+    return serialized(response)
 
 
 def _past_twin(

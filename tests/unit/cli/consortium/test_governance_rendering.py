@@ -11,6 +11,7 @@ from twinledger.cli.consortium.rendering import (
     quorum_warnings,
     replacement_warnings,
 )
+from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import (
     Change,
@@ -19,12 +20,14 @@ from twinledger.consortium.governance.changes import (
     GrantNamespaces,
     RemoveMember,
 )
-from twinledger.consortium.governance.plan import plan
+from twinledger.consortium.governance.plan import ground_of, plan
 from twinledger.consortium.governance.proposals import Proposal, Status
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.ledger.names import IdentityName, MemberName
+from twinledger.proofs.wording.proposals import meaning
 
-GROUND, MOVED = b"g" * 32, b"m" * 32
+NOW = ConsortiumState(World.of(3).consortium, GENESIS_PROTOCOL, 8)
+GROUND, MOVED = ground_of(NOW.consortium, GENESIS_PROTOCOL), b"m" * 32
 LIFETIME = ChangeRules((("proposal_lifetime_us", 86_400_000_000),), ())
 
 
@@ -40,17 +43,19 @@ def proposal(change: Change, ground: bytes = GROUND, status: Status = Status.OPE
         (proposal(RemoveMember(MemberName("x"))), 1_001, "expired"),
         (proposal(RemoveMember(MemberName("x")), MOVED), 1_000, "ground moved"),
         (proposal(RemoveMember(MemberName("x")), MOVED, Status.PASSED), 1_001, "passed"),
+        (proposal(ChangeProtocol(2, 10)), 1_000, "open"),
+        (proposal(ChangeProtocol(2, 9)), 1_000, "height passed"),
     ],
 )
 def test_an_open_proposal_on_which_no_vote_counts_any_more_is_reported_as_such(
     made: Proposal, time_us: int, expected: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    print_proposals([made], GROUND, time_us)
+    print_proposals([made], NOW, time_us)
     assert capsys.readouterr().out.splitlines()[1].startswith(f"7       {expected}  ")
 
 
 def test_changed_rules_are_displayed_as_they_are_typed(capsys: pytest.CaptureFixture[str]) -> None:
-    print_proposals([proposal(LIFETIME)], GROUND, 1)
+    print_proposals([proposal(LIFETIME)], NOW, 1)
     assert "change_rules proposal_lifetime_us=86400000000  maker/admin" in capsys.readouterr().out
 
 
@@ -61,7 +66,8 @@ def test_a_plan_shows_who_holds_namespaces_and_warns_of_what_is_taken_or_excepte
     world.pass_(GrantNamespaces(("dtmi:com:example",), "c"))
     answering = [node.node_id for _, node in world.consortium.nodes]
     for change in (GrantNamespaces(("dtmi:b:Pump", "dtmi:com"), "a"), admit("com")):
-        print_plan(plan(world.consortium, GENESIS_PROTOCOL, change, 9), answering)
+        planned = plan(world.consortium, GENESIS_PROTOCOL, change, 9)
+        print_plan(planned, answering, plan_warnings(planned, answering))
     lines = [" ".join(line.split()) for line in capsys.readouterr().out.splitlines()]
     assert {"dtmi:b:Pump b a", "dtmi:com nobody a"} <= set(lines)
     assert [line for line in lines if line.startswith("Warning")] == [
@@ -71,11 +77,17 @@ def test_a_plan_shows_who_holds_namespaces_and_warns_of_what_is_taken_or_excepte
     ]
 
 
-def test_a_plan_warns_of_risks_to_a_consortium_whose_quorums_are_intact() -> None:
-    assert not plan_warnings(LIFETIME)
-    assert "version 99" in plan_warnings(ChangeProtocol(99, 1_000))[0]
-    assert not plan_warnings(ChangeProtocol(1, 1_000))
-    assert not plan_warnings(RemoveMember(MemberName("maker")))
+def test_every_rule_and_limit_is_explained_with_its_old_and_new_value_in_readable_units() -> None:
+    rules = (("change_rules_percent", 99), ("proposal_lifetime_us", 90_000_000_000))
+    limits = (("max_block_bytes", 65_536), ("max_operations", 1_000))
+    assert meaning(ChangeRules(rules, limits), NOW.consortium) == [
+        "The share of the members who must approve a change of rules, limits or namespaces changes"
+        " from more than 66 % to all.",
+        "The time to vote on a proposal changes from 7 days to 25 hours.",
+        "The size limit of a block changes from 1 MiB to 64 KiB.",
+        "The limit of operations in a transaction stays 1,000.",
+    ]
+    assert meaning(LIFETIME) == ["The time to vote on a proposal becomes 1 day."]
 
 
 @pytest.mark.parametrize(("answering", "warned"), [("abcd", False), ("abc", False), ("abd", True)])
@@ -86,7 +98,7 @@ def test_a_plan_warns_when_too_few_could_certify_it(
     world = World.of(4)
     planned = plan(world.consortium, GENESIS_PROTOCOL, RemoveMember(MemberName("d")), 9)
     nodes = [NodeId(f"{member}-1") for member in answering]
-    print_plan(planned, nodes)
+    print_plan(planned, nodes, plan_warnings(planned, nodes))
     assert ("3 nodes must certify this change, and 2 could" in capsys.readouterr().out) == warned
     assert bool(plan_json(planned, nodes)["warnings"]) == warned
 

@@ -1,0 +1,136 @@
+"""`consortium activate`, and what the other commands show and check of a protocol upgrade."""
+
+from typing import Any, Final
+
+import click
+
+from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.connection import Connection, writing_options
+from twinledger.cli.shell.examples import exampled_command
+from twinledger.cli.shell.output import print_answer, spinner
+from twinledger.client import Ledger
+from twinledger.client.records.consortium import ConsortiumState
+from twinledger.consortium.governance.changes import ChangeProtocol
+from twinledger.consortium.governance.protocol import KNOWN_VERSIONS, RELEASED_VERSIONS, Protocol
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US
+from twinledger.maintenance.upgrades import (
+    FILLER_BLOCKS,
+    Readiness,
+    ask_readiness,
+    fill_blocks,
+    recent_blocks,
+)
+from twinledger.proofs.wording.phrases import plural
+
+force_option: Final = click.option(
+    "--force", is_flag=True, help="Go on although too few nodes are ready for the new protocol."
+)
+
+
+@exampled_command(example="twinledger consortium activate --devnet D")
+@click.option(
+    "--blocks",
+    type=click.IntRange(1),
+    default=FILLER_BLOCKS,
+    show_default=True,
+    help="The most blocks to make.",
+)
+@force_option
+@writing_options
+def activate(blocks: int, force: bool, connection: Connection) -> None:
+    """Makes blocks until the protocol that the members agreed on begins.
+
+    A ledger makes blocks only when somebody writes, so an idle one never reaches the agreed height.
+    Each of these blocks holds one transaction that is rejected and changes nothing.
+    """
+
+    async def work(ledger: Ledger) -> tuple[Protocol, int]:
+        now = await ledger.consortium(allow_uncertified=True)
+        protocol, height = now.protocol or Protocol(), max(now.height, await ledger.linearize())
+        if protocol.at(height + 1) < protocol.version:
+            if not force:
+                (await ask_readiness(ledger, now.consortium, protocol.version)).require_enough()
+            height = await fill_blocks(ledger, height, protocol.activation_height - 1, blocks)
+        elif protocol.version < max(KNOWN_VERSIONS):
+            raise LedgerError(Code.PROTOCOL_TOO_OLD, "no newer one is agreed on")
+        return protocol, height
+
+    with spinner("Making blocks ..."):
+        protocol, height = connection.run_up_to_date(work)
+    text = protocol_text(protocol, height)
+    print_answer({"height": height, **protocol_json(protocol, height)}, text)
+
+
+def protocol_json(protocol: Protocol | None, height: int) -> dict[str, Any]:
+    """Returns the protocol of the block after `height`, and a pending one; null if unknown."""
+    is_pending = protocol is not None and protocol.at(height + 1) < protocol.version
+    return {
+        "protocol": protocol and protocol.at(height + 1),
+        "pending_protocol": protocol.version if protocol and is_pending else None,
+        "pending_protocol_height": protocol.activation_height if protocol and is_pending else None,
+    }
+
+
+def protocol_text(protocol: Protocol, height: int) -> str:
+    """Says which protocol is in force after a block, and how to reach a pending one."""
+    version = protocol.at(height + 1)
+    text = f"Protocol {version}{_preview(version)} is in force."
+    if version < protocol.version:
+        text += f" {pending_text(ChangeProtocol(protocol.version, protocol.activation_height))}"
+    return text
+
+
+def pending_text(change: ChangeProtocol) -> str:
+    """Says when an agreed protocol begins, and how an idle ledger gets there."""
+    return (
+        f"Protocol {change.version}{_preview(change.version)} begins with block"
+        f" {change.activation_height:,}.\nTo get there without waiting for writes:"
+        f" {next_command(Step.ACTIVATE_PROTOCOL)}"
+    )
+
+
+def _preview(version: int) -> str:
+    return " (a preview)" if version in KNOWN_VERSIONS - RELEASED_VERSIONS else ""
+
+
+def readiness_json(readiness: Readiness) -> list[dict[str, Any]]:
+    """Returns for each node whether it is ready, and why not."""
+    return [
+        {"node": node, "ready": not obstacle, "obstacle": obstacle or None}
+        for node, obstacle in readiness.obstacles.items()
+    ]
+
+
+def readiness_text(readiness: Readiness) -> str:
+    """Returns a line for each node."""
+    return "\n".join(
+        f"{node} is {'not ' if obstacle else ''}ready for protocol {readiness.version}"
+        + (f": it {obstacle}." if obstacle else ".")
+        for node, obstacle in readiness.obstacles.items()
+    )
+
+
+async def upgrade_warnings(
+    ledger: Ledger, now: ConsortiumState, change: ChangeProtocol, readiness: Readiness, votes: int
+) -> list[str]:
+    """Returns warnings about nodes that would stop, and a height that is too near or too far.
+
+    `votes` is the number of approvals that are still needed after the caller's.
+    """
+    warnings, before = [], f"before block {change.activation_height:,}"
+    if readiness.not_ready:
+        stop = "the whole ledger stops" if readiness.stops_ledger else "the ledger goes on without"
+        nodes = ", ".join(readiness.not_ready)
+        outcome = stop if readiness.stops_ledger else f"{stop} them"
+        warnings.append(f"Unless these nodes are upgraded {before}, {outcome}: {nodes}.")
+    ahead = change.activation_height - now.height
+    a_day = await recent_blocks(ledger, now.height, DAY_US)
+    pace = f"It is {plural(ahead, 'block')} ahead, and the last day made {a_day:,}."
+    if votes > 0 and ahead <= max(votes + 1, a_day // 4):
+        warnings.append(f"The vote fails unless it is complete {before}. {pace}")
+    elif ahead > max(FILLER_BLOCKS, 30 * a_day):
+        far = f"Block {change.activation_height:,} is far away, and cannot be changed once agreed."
+        warnings.append(f"{far} {pace}")
+    return warnings

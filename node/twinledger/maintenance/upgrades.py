@@ -1,0 +1,115 @@
+"""The upgrade to a newer protocol: when it begins, which nodes are ready, and getting there."""
+
+import asyncio
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from twinledger.client import Ledger, Rejected, operations
+from twinledger.client.connection.failures import NotSigned
+from twinledger.client.records.consortium import ConsortiumState
+from twinledger.consensus import NodeId
+from twinledger.consortium.governance.changes import ChangeProtocol
+from twinledger.consortium.governance.plan import Quorums
+from twinledger.consortium.members import Consortium
+from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.limits import DAY_US, MINUTE_US
+
+FILLER_BLOCKS: Final = 10_000
+"""The most blocks that are made at once to reach a height, unless more are asked for."""
+
+_VOTING_US: Final = 3 * DAY_US
+_SPARE_BLOCKS: Final = 20
+"""Room for the votes themselves, and for some writes after an idle time."""
+_STATUS_SECONDS: Final = 5.0
+
+
+@dataclass(frozen=True, slots=True)
+class Readiness:
+    """Which nodes would go on under a protocol version, as each says of itself.
+
+    Attributes:
+        version: The protocol version.
+        obstacles: For each node, why it would not; empty if it is ready.
+        quorums: The consortium's quorums.
+    """
+
+    version: int
+    obstacles: Mapping[NodeId, str]
+    quorums: Quorums
+
+    @property
+    def not_ready(self) -> list[NodeId]:
+        """The nodes that would stop, or did not answer."""
+        return [node for node, obstacle in self.obstacles.items() if obstacle]
+
+    @property
+    def stops_ledger(self) -> bool:
+        """Whether too few nodes would be left to order blocks, or to certify them."""
+        ready, quorums = self.obstacles.keys() - self.not_ready, self.quorums
+        can_certify = len(ready.intersection(quorums.cosigning)) >= quorums.certifying
+        return len(ready) < quorums.ordering or not can_certify
+
+    def require_enough(self) -> None:
+        """Raises NODES_NOT_READY if the ledger would stop."""
+        if self.stops_ledger:
+            needed = max(self.quorums.ordering, self.quorums.certifying)
+            nodes = "; ".join(f"{node} {self.obstacles[node]}" for node in self.not_ready)
+            detail = f"{needed} of {len(self.obstacles)} must execute protocol {self.version}"
+            raise LedgerError(Code.NODES_NOT_READY, f"{detail}, but {nodes}")
+
+
+async def ask_readiness(ledger: Ledger, consortium: Consortium, version: int) -> Readiness:
+    """Asks every member's node whether it executes a protocol version."""
+
+    async def obstacle(node: NodeId) -> str:
+        try:
+            status = await ledger.node(node).status(timeout_seconds=_STATUS_SECONDS)
+        except NotSigned:
+            raise
+        except LedgerError as error:
+            return f"does not answer ({error.code})"
+        if not status.protocol_versions:
+            return "runs release 1.0.0"
+        newest = max(status.protocol_versions)
+        return "" if version in status.protocol_versions else f"executes up to protocol {newest}"
+
+    quorums = Quorums.of(consortium)
+    obstacles = await asyncio.gather(*map(obstacle, quorums.nodes))
+    return Readiness(version, dict(zip(quorums.nodes, obstacles, strict=True)), quorums)
+
+
+async def recent_blocks(ledger: Ledger, height: int, span_us: int) -> int:
+    """Returns how many blocks up to a height were made within the last `span_us`."""
+    with suppress_codes(Code.OUTSIDE_LEDGER):  # the ledger is younger
+        return max(0, height - await ledger.height_at(Timestamp(ledger.now_us - span_us)))
+    return height
+
+
+async def suggest_height(ledger: Ledger, now: ConsortiumState, version: int) -> int:
+    """Returns a first block for a protocol version that leaves the members time to vote.
+
+    It lies as many blocks ahead as were made in the last three days, or in the last minute if the
+    proposer decides alone. A rate is not extrapolated: after a short burst on a young ledger, that
+    height might never come.
+    """
+    votes = now.plan(ChangeProtocol(version, now.height + 2)).approvals_needed
+    span_us = min(_VOTING_US, now.consortium.rules.proposal_lifetime_us) if votes > 1 else MINUTE_US
+    return now.height + await recent_blocks(ledger, now.height, span_us) + votes * _SPARE_BLOCKS
+
+
+async def fill_blocks(ledger: Ledger, height: int, until: int, blocks_max: int) -> int:
+    """Makes blocks after `height` up to the height `until`, but at most `blocks_max` of them.
+
+    A ledger makes a block only for a transaction. Each of these withdraws proposal 0, which does
+    not exist, so it is rejected and changes nothing. Returns the height that was reached.
+    """
+    for _ in range(blocks_max):
+        if height >= until:
+            break
+        try:
+            await ledger.submit(operations.withdraw(0))
+        except Rejected as rejected:
+            height = rejected.receipt.height
+    return height

@@ -1,0 +1,123 @@
+"""The steps from a refused feature to protocol 2 work as printed, and so does governance there."""
+
+import json
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from tests.support.cli.user import User, printed
+from twinledger.devnet.creation import create
+from twinledger.devnet.preview import mark_preview
+from twinledger.ledger.catalogue.steps import Step
+
+ADD_DELEGATE = ("identity", "add", "maintenance/dana", "--role", "delegate")
+RULE = "rule hot on twin pump-7\nwhen reported.heat > 90\nraise overheated\n"
+
+
+@pytest.fixture
+def access(start_devnet: Callable[..., Path]) -> tuple[object, ...]:
+    """Two nodes that could execute protocol 2, on a ledger that is still under protocol 1."""
+    folder = Path("it's a net")
+    create(folder, 2)
+    mark_preview(folder)
+    return ("--devnet", start_devnet(2))
+
+
+def answer(user: User, *words: object):
+    done = user.attempt(*words, "--json")
+    assert done.exit_code == 0, done.output
+    return json.loads(done.stdout)
+
+
+def test_an_idle_ledger_is_upgraded_by_following_the_advice_and_a_delegate_then_votes(
+    user: User, access: tuple[object, ...]
+):
+    refused = user.fail("PROTOCOL_TOO_OLD", *ADD_DELEGATE, *access)
+    proposed = user.follow(Step.PROPOSE_PROTOCOL, refused)
+    assert "maintenance-1 is ready for protocol 2." in proposed
+    assert "From block 40 on, the ledger runs under protocol 2" in proposed
+    user.follow(Step.VOTE, proposed, member="maintenance")
+    assert answer(user, "consortium", "show", *access)["pending_protocol_height"] == 40
+    status = user.type("node", "status", "--node", "utility-1", *access)
+    assert "1; 2 from block 40 on" in status
+
+    refused = user.fail("PROTOCOL_TOO_OLD", *ADD_DELEGATE, *access)
+    assert "vote" not in refused
+    assert "Protocol 2 (a preview) is in force." in user.follow(Step.ACTIVATE_PROTOCOL, refused)
+    assert "in block 40" in user.type(*ADD_DELEGATE, *access)
+
+    dana, propose = (*access, "--as", "maintenance/dana"), ("consortium", "propose", "rules")
+    user.type(*propose, "max_authors=9", "--reason", 'audit\x1b[2J\n"Warning"', *access)
+    user.type(*propose, "max_authors=10", *access)
+    user.type(*propose, "max_operations=500", *access)
+    listed = user.type("consortium", "proposals", *dana)
+    assert "The limit of signers of a transaction changes from 8 to 9." in listed
+    assert "Reason: " in listed
+    assert "\x1b" not in listed
+    assert "voids the open proposal 3." in user.type("consortium", "vote", 2, "--approve", *dana)
+    proposals = answer(user, "consortium", "proposals", *dana)["proposals"]
+    assert [each["standing"] for each in proposals] == ["open", "ground moved", "passed", "passed"]
+    plan = answer(user, "consortium", "vote", 4, *dana)["effects"]["plan"]
+    assert "has passed" in user.type("consortium", "vote", 4, "--approve", "--plan", plan, *dana)
+    user.fail("NOT_A_VOTER", *propose, "max_authors=11", *dana)
+    user.fail("ACCESS_DENIED", "identity", "add", "maintenance/x", "--role", "device", *dana)
+
+
+@pytest.mark.full
+def test_a_delegate_accepts_and_disables_rules_but_manages_no_policy_and_no_node(
+    user: User, start_devnet: Callable[..., Path]
+):
+    devnet = start_devnet(1, "--preview")
+    access = ("--devnet", devnet)
+    dana = (*access, "--as", "utility/dana")
+    user.type("identity", "add", "utility/dana", "--role", "delegate", *access)
+    user.type("twin", "create", "pump-7", "heat=20", *dana)
+    Path("hot.rule").write_text(RULE)
+    user.type("rule", "add", "hot.rule", *dana)
+    user.type("rule", "accept", "utility/hot", "--yes", *dana)
+    assert "utility/hot" in user.type("twin", "update", "pump-7", "heat=95", *dana)
+    user.type("rule", "disable", "utility/hot", *dana)
+    user.fail("ACCESS_DENIED", "access", "grant", "pump-7", "everyone", "read", *dana)
+    key = ("--node", "utility-1", *access, "--key", devnet / "keys" / "utility.dana.key")
+    assert "utility-1" in user.type("node", "status", *key)
+    user.fail("ACCESS_DENIED", "node", "drain", *key)
+
+
+@pytest.mark.full
+def test_an_upgrade_whose_height_passes_during_the_vote_is_proposed_again(
+    user: User, access: tuple[object, ...]
+):
+    output = user.type("consortium", "propose", "protocol", 2, 4, *access)
+    height = answer(user, "consortium", "show", *access)["height"]
+    for number in range(height, 3):
+        user.type("twin", "create", f"pump-{number}", *access)
+    assert "height passed" in user.type("consortium", "proposals", *access)
+    refused = user.fail("PROTOCOL_NOT_LATER", *printed(Step.VOTE, output, member="maintenance"))
+    assert "Proposal 2 is made" in user.follow(Step.PROPOSE_PROTOCOL, refused)
+    far = user.type("consortium", "plan", "protocol", 2, 1_000_000, *access)
+    assert "Block 1,000,000 is far away" in far
+
+
+@pytest.mark.full
+def test_a_ledger_whose_nodes_are_not_ready_is_not_stopped_and_a_devnet_gets_the_preview(
+    user: User, start_devnet: Callable[..., Path]
+):
+    devnet = start_devnet(2)
+    access = ("--devnet", devnet)
+    refused = user.fail("PROTOCOL_TOO_OLD", *ADD_DELEGATE, *access)
+    output = user.fail("NODES_NOT_READY", *printed(Step.PROPOSE_PROTOCOL, refused))
+    assert "utility-1 executes up to protocol 1" in output
+    forced = user.type("consortium", "propose", "protocol", 2, 500, "--force", *access)
+    assert "the whole ledger stops" in forced
+    user.fail("NODES_NOT_READY", *printed(Step.VOTE, forced, member="maintenance"))
+    config = devnet / "nodes" / "utility-1" / "node.toml"
+    user.fail("only a devnet", "node", "run", "--config", config, "--preview")
+
+    output = user.follow(Step.START_PREVIEW, refused)
+    assert "Protocol 2 is a preview" in output
+    assert "has voided proposal 1" in output
+    user.type(*ADD_DELEGATE, *access)
+    user.type("devnet", "restart", "utility-1", "--dir", devnet)
+    status = answer(user, "node", "status", "--node", "utility-1", *access)
+    assert (status["protocol_versions"], status["protocol"]) == ([1, 2], 2)
