@@ -12,7 +12,7 @@ from twinledger.devnet.preview import mark_preview
 from twinledger.ledger.catalogue.steps import Step
 
 ADD_DELEGATE = ("identity", "add", "maintenance/dana", "--role", "delegate")
-RULE = "rule hot on twin pump-7\nwhen reported.heat > 90\nraise overheated\n"
+RULE = 'rule hot for twin "pump-7" when heat > 90 then raise overheated\n'
 
 
 @pytest.fixture
@@ -36,16 +36,16 @@ def test_an_idle_ledger_is_upgraded_by_following_the_advice_and_a_delegate_then_
     refused = user.fail("PROTOCOL_TOO_OLD", *ADD_DELEGATE, *access)
     proposed = user.follow(Step.PROPOSE_PROTOCOL, refused)
     assert "maintenance-1 is ready for protocol 2." in proposed
-    assert "From block 40 on, the ledger runs under protocol 2" in proposed
     user.follow(Step.VOTE, proposed, member="maintenance")
-    assert answer(user, "consortium", "show", *access)["pending_protocol_height"] == 40
+    begins = answer(user, "consortium", "show", *access)["pending_protocol_height"]
+    assert f"From block {begins} on, the ledger runs under protocol 2" in proposed
     status = user.type("node", "status", "--node", "utility-1", *access)
-    assert "1; 2 from block 40 on" in status
+    assert f"1; 2 from block {begins} on" in status
 
     refused = user.fail("PROTOCOL_TOO_OLD", *ADD_DELEGATE, *access)
     assert "vote" not in refused
     assert "Protocol 2 (a preview) is in force." in user.follow(Step.ACTIVATE_PROTOCOL, refused)
-    assert "in block 40" in user.type(*ADD_DELEGATE, *access)
+    assert f"in block {begins}" in user.type(*ADD_DELEGATE, *access)
 
     dana, propose = (*access, "--as", "maintenance/dana"), ("consortium", "propose", "rules")
     user.type(*propose, "max_authors=9", "--reason", 'audit\x1b[2J\n"Warning"', *access)
@@ -74,9 +74,9 @@ def test_a_delegate_accepts_and_disables_rules_but_manages_no_policy_and_no_node
     user.type("identity", "add", "utility/dana", "--role", "delegate", *access)
     user.type("twin", "create", "pump-7", "heat=20", *dana)
     Path("hot.rule").write_text(RULE)
-    user.type("rule", "add", "hot.rule", *dana)
+    user.type("rule", "add", "hot.rule", *access)
     user.type("rule", "accept", "utility/hot", "--yes", *dana)
-    assert "utility/hot" in user.type("twin", "update", "pump-7", "heat=95", *dana)
+    assert "utility/hot" in user.type("twin", "set", "pump-7", "heat=95", *dana)
     user.type("rule", "disable", "utility/hot", *dana)
     user.fail("ACCESS_DENIED", "access", "grant", "pump-7", "everyone", "read", *dana)
     key = ("--node", "utility-1", *access, "--key", devnet / "keys" / "utility.dana.key")

@@ -13,6 +13,7 @@ from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_answer, print_json, print_table, time_text, wants_json
 from twinledger.client import IdentityRecord, Ledger, TransactionReceipt
+from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.credentials.external.key import ExternalKey
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.keys import PUBLIC_KEY_SIZE, SIGNATURE_SIZE
@@ -55,7 +56,8 @@ twinledger identity add utility/gateway-1 --role device --public-key 64HEX --pro
     type=click.Choice(_ROLES),
     required=True,
     help="An admin acts for the member, an operator creates and changes its twins, a device"
-    " updates them, and an auditor only reads.",
+    " updates them, and an auditor only reads. A delegate (protocol 2) is an operator who also"
+    " votes, approves and accepts rules, but manages no keys, nodes or policies.",
 )
 @click.option("--public-key", metavar="HEX", help="Its public key, as keygen shows it.")
 @click.option("--key-proof", metavar="HEX", help="Required for an admin, as keygen shows it.")
@@ -103,6 +105,9 @@ def add(
     proof = hex_bytes(key_proof, SIGNATURE_SIZE, "--key-proof") if key_proof else b""
     key = hex_bytes(public_key, PUBLIC_KEY_SIZE, "--public-key") if public_key else None
     if key is None and out is not None:
+        if Role[role.upper()] is Role.DELEGATE:  # a key that is left over would block the retry
+            now = connection.run_up_to_date(lambda it: it.consortium(allow_uncertified=True))
+            (now.protocol or GENESIS_PROTOCOL).require(2, now.height + 1)
         created = source.write(name, out, connection.signers)
         key, proof = created.public_key, created.key_proof
 

@@ -78,14 +78,13 @@ def test_a_plan_shows_who_holds_namespaces_and_warns_of_what_is_taken_or_excepte
 
 
 def test_every_rule_and_limit_is_explained_with_its_old_and_new_value_in_readable_units() -> None:
-    rules = (("change_rules_percent", 99), ("proposal_lifetime_us", 90_000_000_000))
-    limits = (("max_block_bytes", 65_536), ("max_operations", 1_000))
+    rules = (("admit_member_percent", 50), ("proposal_lifetime_us", 90_000_000_000))
+    limits = (("max_block_bytes", 65_536), ("max_operations", 2_000))
     assert meaning(ChangeRules(rules, limits), NOW.consortium) == [
-        "The share of the members who must approve a change of rules, limits or namespaces changes"
-        " from more than 66 % to all.",
+        "The share of the members who must approve a new member stays more than 50 %.",
         "The time to vote on a proposal changes from 7 days to 25 hours.",
         "The size limit of a block changes from 1 MiB to 64 KiB.",
-        "The limit of operations in a transaction stays 1,000.",
+        "The limit of operations in a transaction changes from 1,000 to 2,000.",
     ]
     assert meaning(LIFETIME) == ["The time to vote on a proposal becomes 1 day."]
 
