@@ -5,7 +5,7 @@
 Each interpreter comes to the same digest, compiled or not, whatever its hash seed and locale. The
 digest covers headers, and so roots and receipts, and the refusals with their details. An exception
 names its seed. Few hostile operations on twins are committed, so the first seeds also make ordinary
-traffic, with and without rules.
+traffic, with and without rules, and under protocol 2.
 """
 
 import hashlib
@@ -17,8 +17,15 @@ from typing import Final
 
 import nacl.bindings
 
+from tests.support.execution.approval_traffic import ApprovalTraffic, founded_later
 from tests.support.execution.chain import Chain, judged
 from tests.support.execution.hostile import Hostile, copied, founded
+from tests.support.execution.protocol_2_traffic import (
+    CRAMPED,
+    ROOMY,
+    Protocol2Traffic,
+    about_to_upgrade,
+)
 from tests.support.execution.rule_traffic import RuleTraffic
 from tests.support.execution.twin_traffic import MIXED_LIMITS, mixed_blocks, populated
 from twinledger.compiled import FORM
@@ -66,8 +73,10 @@ def main(first_seed: int, transactions: int) -> None:
     print(FORM)
     first, seed, executed = founded(), first_seed, 0
     peopled, events = populated(Chain(MIXED_LIMITS)), set[str]()
+    later, upgrading = founded_later(), [about_to_upgrade(Chain(each)) for each in (ROOMY, CRAMPED)]
     while executed < transactions:
-        chain, hostile = copied(first), Hostile(seed)
+        chain = copied(later if seed % 2 else first)
+        hostile = ApprovalTraffic(seed) if seed % 2 else Hostile(seed)
         try:
             for number in range(BLOCKS):
                 done = execute(chain, block(chain, hostile), EntryKind.BLOCK)
@@ -79,6 +88,8 @@ def main(first_seed: int, transactions: int) -> None:
                 events |= kinds_of_events(chain, mixed_blocks(chain, seed, ROUNDS))
                 chain = Chain()
                 events |= kinds_of_events(chain, RuleTraffic(seed).blocks(chain, ROUNDS))
+                chain = copied(upgrading[seed % 2])
+                events |= kinds_of_events(chain, Protocol2Traffic(seed).blocks(chain, 6 * ROUNDS))
         except Exception as error:
             error.add_note(f"seed {seed}")
             raise

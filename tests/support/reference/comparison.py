@@ -4,9 +4,12 @@ import copy
 import random
 from collections import Counter
 from dataclasses import replace
+from functools import reduce
+from operator import add
 from typing import Any, Final
 
 from tests.support.consortium.governed import join_of
+from tests.support.execution.approval_traffic import ApprovalTraffic, record_at
 from tests.support.execution.chain import SECOND_US, Chain, identities, judged, signer
 from tests.support.execution.hostile import (
     Hostile,
@@ -17,6 +20,7 @@ from tests.support.execution.hostile import (
     ruling,
     voting,
 )
+from tests.support.execution.protocol_2_traffic import Protocol2Traffic
 from tests.support.execution.twin_traffic import (
     LIMITS,
     VERSIONS,
@@ -26,8 +30,9 @@ from tests.support.execution.twin_traffic import (
     TwinTraffic,
     lower_limits,
 )
+from tests.support.reference.second_corrections import hour_of
 from tests.support.reference.second_implementation import Ledger, configuration_of
-from tests.support.reference.second_rules import LedgerWithRules
+from tests.support.reference.second_protocol_2 import LedgerOfBothVersions
 from twinledger.client.operations import register_model
 from twinledger.consensus import EntryKind
 from twinledger.consortium.governance.proposals import count as proposal_count
@@ -55,7 +60,7 @@ class Both(Chain):
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        self.second: Ledger = LedgerWithRules(self.genesis.raw)
+        self.second: Ledger = LedgerOfBothVersions(self.genesis.raw)
         assert self.second.header == self.newest.header.encode()
 
     def execute(
@@ -79,7 +84,8 @@ class Both(Chain):
         """Executes a payload twice, without keeping anything, and describes the difference."""
         execution, second = super().execute(payload, term, kind), copy.copy(self.second)
         if second.execute(term, kind.value, payload) == execution.header.encode():
-            return execution, second, ""
+            more = sum(each.own + each.rules for each in execution.work) - second.consumed_work
+            return execution, second, f"the ledger counts {more} more work" if more else ""
         leaves = {**self.state.leaves, **execution.writes}
         first = {(key.decode(), raw) for key, raw in leaves.items() if raw is not None}
         keys = sorted({key for key, _ in first ^ set(second.state.items())})
@@ -92,6 +98,7 @@ def append(chain: Chain, payload: bytes, kind: EntryKind = EntryKind.BLOCK) -> C
     chain.state.take(chain.newest)
     results = judged(chain.newest) if kind is EntryKind.BLOCK else []
     events = [str(event.kind) for result in results for event in result.events]
+    assert chain.newest.faults == ()
     return Counter([*[result.outcome for result in results], *events])
 
 
@@ -136,6 +143,36 @@ def run_content(chain: Chain, seed: int) -> Counter[str]:
     traffic, counted = ContentTraffic(seed), Counter[str]()
     for _ in range(20):
         counted += append(chain, traffic.block(chain, 4))
+    return counted
+
+
+def run_protocol_2(chain: Chain, seed: int) -> Counter[str]:
+    """Blocks of all that is new. Then each hour's totals are those of the samples that remain."""
+    traffic, counted = Protocol2Traffic(seed), Counter[str]()
+    for payload in traffic.blocks(chain, 40):
+        counted += append(chain, payload)
+    for (twin_id, series, hour_us), samples in traffic.hours.items():
+        numbers = [value for _, value in samples if type(value) in (int, float)]
+        figures = [
+            len(samples),
+            len(numbers),
+            min(numbers, default=None),
+            max(numbers, default=None),
+        ]
+        totals = record_at(chain, f"totals/{twin_id}/{series}/{hour_of(hour_us)}")
+        assert totals[1:6] == [*figures, reduce(add, map(float, numbers), 0.0)]
+    return counted
+
+
+def run_approvals(chain: Chain, seed: int) -> Counter[str]:
+    """Blocks in which the operations of the consortium are put up for approval too."""
+    traffic, counted = ApprovalTraffic(seed), Counter[str]()
+    for number in range(12):
+        made = [traffic.transaction(chain) for _ in range(8)]
+        made += [traffic.spoilt(chain, made) for _ in range(2)]
+        counted += append(chain, chain.payload(*made, time_us=chain.now_us + number % 2))
+        if number % 6 == 5:
+            append(chain, traffic.configuration(chain), EntryKind.CONFIGURATION)
     return counted
 
 

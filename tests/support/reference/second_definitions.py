@@ -126,9 +126,9 @@ def read_definition(m: Any) -> tuple[str, Map]:
 class RuleOperations(Transaction):
     """Adds, accepts and disables rules."""
 
-    def administered(self) -> str:
+    def administered(self, *, or_delegate: bool = False) -> str:
         """Returns the first author's member; refuses unless one of its admins signs."""
-        need(self.speaks(self.authors[0].member, 1))
+        need(self.speaks(self.authors[0].member, *((1, 5) if or_delegate else (1,))))
         return self.authors[0].member
 
     def add_rule(self, m: Any) -> Event:
@@ -148,7 +148,7 @@ class RuleOperations(Transaction):
         return ["RULE_ADDED", f"{rule}@{m.version}", 0]
 
     def accept_rule(self, m: Any) -> Event:
-        member, version = self.administered(), f"{m.rule}@{m.version}"
+        member, version = self.administered(or_delegate=True), f"{m.rule}@{m.version}"
         record = get(self.state, f"rule-version/{version}")
         need(record and m.version > get(self.state, f"rule/{m.rule}")["withdrawn"])
         need(not record["creates"] or member in (m.rule.split("/")[0], *record["offered_to"]))
@@ -162,7 +162,8 @@ class RuleOperations(Transaction):
         return ["RULE_ACCEPTED", version, 0]
 
     def disable_rule(self, m: Any) -> Event:
-        member, head = self.administered(), get(self.state, f"rule/{m.rule}")
+        member = self.administered(or_delegate=not m.everywhere)
+        head = get(self.state, f"rule/{m.rule}")
         need(head and (self.remove_acceptance(m.rule, member) or m.everywhere))
         if m.everywhere:
             need(m.rule.split("/")[0] == member and head["withdrawn"] < head["latest"])

@@ -3,7 +3,8 @@
 On nothing but hashes, PyNaCl and the generated stubs. `Ledger` takes a genesis file and the entries
 of the log, and derives the header of each block. It believes the genesis file, and executes every
 block by version 1 of the protocol. Names in quotes are sections of the page. "Rules" is added by
-rules/second_rules.py.
+second_rules.py, and version 2 by second_protocol_2.py. Its role and its permission are known here,
+but no operation of version 1 may name them.
 """
 
 import json
@@ -180,7 +181,9 @@ TWIN: Final = "[A-Za-z0-9][A-Za-z0-9._:-]{0,127}"
 RELATIONSHIP: Final = r"[A-Za-z][A-Za-z0-9_]{0,63}(\.[A-Za-z][A-Za-z0-9_]{0,63})?"
 RULE_NAME: Final = "[a-z][a-z0-9-]{0,47}"
 SEGMENT: Final = "[A-Za-z0-9_.-]{1,64}"
-ROLE: Final = "(admin|operator|device|auditor)"
+ROLE: Final = "(admin|operator|device|auditor|delegate)"
+STAFF: Final = (1, 2, 5)
+"""The roles that meet "an admin or operator"."""
 PARTY: Final = f"member:{NAME}(:{ROLE})?|identity:{IDENTITY}"
 SUBJECT: Final = f"everyone(:{ROLE})?|{PARTY}"
 LABEL: Final = "[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?"
@@ -422,7 +425,9 @@ def verify_author(public_key: bytes, body: bytes, signature: bytes) -> None:
     verify(public_key, b"twinledger/v1/sign-group\0" + node, signature[1:65])
 
 
-def read_transaction(raw: bytes, limits: dict[str, int]) -> tuple[Any, Any, int]:
+def read_transaction(
+    raw: bytes, limits: dict[str, int], work_of: Callable[..., int] | None = None
+) -> tuple[Any, Any, int]:
     """Returns a well-formed transaction, its body and its work."""
     need(len(raw) <= limits["max_transaction_bytes"])
     signed = parse(SignedTransaction, raw)
@@ -436,16 +441,38 @@ def read_transaction(raw: bytes, limits: dict[str, int]) -> tuple[Any, Any, int]
     for author in body.authors:
         need(matches(IDENTITY, author.identity))
         need(len(author.public_key) == 32 and author.suite == 1)
-    work = 40 + 10 * n + sum(operation_work(each, n, limits) for each in body.operations)
+    work_of = work_of or operation_work
+    work = 40 + 10 * n + sum(work_of(each, n, limits) for each in body.operations)
     need(work <= limits["max_block_work"])
     return signed, body, work
 
 
 def operation_work(operation: Any, n: int, limits: dict[str, int]) -> int:
-    """Returns the work of a well-formed operation with n authors."""
-    work = 0
+    """Returns the work of an operation with n authors that is well-formed under version 1."""
     kind = operation.WhichOneof("kind")
-    need(kind)
+    need(kind in WORK and not is_of_version_2(getattr(operation, kind)))
+    return first_work(operation, n, limits)
+
+
+def is_of_version_2(m: Any) -> bool:
+    """Whether a message of version 1 has a later field, role or permission."""
+    fields = {field.name: value for field, value in m.ListFields()}
+    inner = [fields[name] for name in ("rule", "sign_off") if name in fields]
+    lists = [fields.get(name, ()) for name in ("parties", "readers", "add", "remove")]
+    subjects = [fields.get("subject", ""), *[subject for each in lists for subject in each]]
+    return (
+        bool(fields.keys() & {"unless_late", "reason"})
+        or (isinstance(m, Relate) and "properties" in fields)
+        or fields.get("role") == 5
+        or 7 in fields.get("permissions", ())
+        or any(matches(f"(everyone|member:{NAME}):delegate", each) for each in subjects)
+        or any(is_of_version_2(each) for each in inner if isinstance(each, Message))
+    )
+
+
+def first_work(operation: Any, n: int, limits: dict[str, int]) -> int:
+    """Returns the work of a well-formed operation of a kind that version 1 has."""
+    work, kind = 0, operation.WhichOneof("kind")
     m = getattr(operation, kind)
     texts = () if kind == "register_model" else TEXTS  # its `model` is a message
     need(all(matches(form, getattr(m, name)) for name, form in texts if hasattr(m, name)))
@@ -467,14 +494,18 @@ def operation_work(operation: Any, n: int, limits: dict[str, int]) -> int:
         work += 10 + n * (5 * len(change.path.split("/")) + 10) + 4 * items_in(change.set)
     for batch in m.batches if kind == "record" else ():
         work += 500 + n * (10 + 5 * len(batch.series.split("/")))
-        work += 2 * len(batch.doubles) + 6 * len(batch.ints)
-        work += sum(8 + len(encode(value_of(each))) for each in batch.values)
+        work += samples_work(batch)
     if (kind == "admit_identity" and m.role == 1) or (
         kind == "rotate_key" and m.HasField("endorsement")
     ):
         work += 3000
     work += 4 * m.definition.ByteSize() + 10 * len(m.offered_to) if kind == "add_rule" else 0
     return int(work)
+
+
+def samples_work(batch: Any) -> int:
+    others = sum(8 + len(encode(value_of(each))) for each in batch.values)
+    return 2 * len(batch.doubles) + 6 * len(batch.ints) + others
 
 
 def check_key_proofs(operation: Any) -> None:
@@ -491,6 +522,8 @@ def check_key_proofs(operation: Any) -> None:
             for name in KEYS
             if m.HasField(name)
         ]
+    for inner in operation.ask_approval.operations:
+        check_key_proofs(inner)
     for owner, public_key, signature in given:
         need(len(signature) == 64)
         verify(public_key, b"twinledger/v1/sign-key\0" + owner.encode(), signature)
@@ -621,7 +654,7 @@ def is_policy_path(path: str, depth: int = 16) -> bool:
 
 def are_permissions(m: Any) -> bool:
     """Whether the permissions of a rule or a sign-off are well-formed at its path."""
-    others = {"": {2, 3, 4, 6}, "relationship": {3}, "command": {2, 6}}
+    others = {"": {2, 3, 4, 6, 7}, "relationship": {3}, "command": {2, 6}, "telemetry": {2, 7}}
     given, possible = list(m.permissions), {1, 5} | others.get(m.path.split("/")[0], {2})
     return 1 <= len(set(given)) == len(given) and set(given) <= possible
 
@@ -726,7 +759,7 @@ WELL_FORMED: Final[dict[str, Callable[[Any, dict[str, int]], object]]] = {
     "accept_rule": lambda m, _: matches(f"{NAME}/{RULE_NAME}", m.rule),
     "disable_rule": lambda m, _: matches(f"{NAME}/{RULE_NAME}", m.rule),
     "admit_identity": lambda m, _: (
-        is_key(m.public_key) and 1 <= m.role <= 4 and are_valid_times(m) and is_endorsed(m)
+        is_key(m.public_key) and 1 <= m.role <= 5 and are_valid_times(m) and is_endorsed(m)
     ),
     "rotate_key": lambda m, _: is_key(m.public_key) and is_endorsed(m),
     "propose": lambda m, _: len(m.ground) == 32 and is_proposal(m),
@@ -1189,7 +1222,7 @@ def both_roots(
 # "Policy"
 
 READ, WRITE, RELATE, TRANSFER, ADMINISTER, COMMAND = 1, 2, 4, 8, 16, 32
-DEFAULT_RULES: Final = {"admin": 63, "operator": 47, "device": 3}
+DEFAULT_RULES: Final = {"admin": 63, "operator": 47, "delegate": 47, "device": 3}
 
 
 class Author(NamedTuple):
@@ -1200,7 +1233,7 @@ class Author(NamedTuple):
     @property
     def subjects(self) -> set[str]:
         """The subjects that mean this identity."""
-        role = ("admin", "operator", "device", "auditor")[self.role - 1]
+        role = ("admin", "operator", "device", "auditor", "delegate")[self.role - 1]
         everyone = {"everyone", f"everyone:{role}", f"identity:{self.identity}"}
         return everyone | {f"member:{self.member}", f"member:{self.member}:{role}"}
 
@@ -1254,6 +1287,7 @@ class Ledger:
         self.chain_id, self.height, self.time_us = domain("genesis", body), 0, content["time_us"]
         self.used: frozenset[bytes] = frozenset()
         self.work = 0  # of the newest block with transactions
+        self.consumed_work = 0  # of the transactions that counted in the newest block
         self.state: State = {}
         members = {row["name"]: member_of(row) for row in content["members"]}
         consortium = {"name": content["name"], "epoch": 0, "set_number": 0, "leaving": {}}
@@ -1271,7 +1305,7 @@ class Ledger:
     def execute(self, term: int, kind: int, payload: bytes) -> bytes:
         """Executes a log entry, of kind 1 or 2, and returns the header of its block."""
         before, transactions, receipts = self.state, list[bytes](), list[bytes]()
-        self.height += 1
+        self.height, self.consumed_work = self.height + 1, 0
         try:
             if kind == 1:
                 need(len(payload) <= 3_145_728)
@@ -1302,7 +1336,7 @@ class Ledger:
         receipts, size, all_work, full, new_set = [], 0, 0, False, False
         for index, raw in enumerate(transactions):
             try:
-                signed, body, work = read_transaction(raw, limits)
+                signed, body, work = self.read(raw, limits)
             except RefusedError:
                 signed, body, work = None, None, 0
             size += len(raw) if len(raw) <= limits["max_transaction_bytes"] else 0
@@ -1319,12 +1353,16 @@ class Ledger:
                 except (RefusedError, RejectedError, struct.error):
                     outcome = [transaction.id, "REJECTED", []]
                 all_work += transaction.rule_work
+                self.consumed_work += work + transaction.rule_work
             receipts.append(encode([1, *outcome]))
         self.work = all_work
         if new_set:
             consortium = load_consortium(self.state)
             store_consortium(self.state, consortium | {"set_number": consortium["set_number"] + 1})
         return receipts
+
+    def read(self, raw: bytes, limits: dict[str, int]) -> tuple[Any, Any, int]:
+        return read_transaction(raw, limits)
 
     def begin(self, limits: dict[str, int], raw: bytes, body: Any, index: int) -> "Transaction":
         return Transaction(self, limits, raw, body, index)
@@ -1402,13 +1440,19 @@ def authors_of(state: State, body: Any, time_us: int) -> list[Author]:
     """The authors of a transaction; refuses when one of them may not sign."""
     authors = []
     for author in body.authors:
-        record, member = get(state, f"identity/{author.identity}"), author.identity.split("/")[0]
-        need(record and record["public_key"] == author.public_key and not record["revoked"])
-        need(record["suite"] == author.suite and f"dead-member/{member}" not in state)
-        need(record["valid_from_us"] <= time_us)
-        need(record["valid_until_us"] == 0 or time_us < record["valid_until_us"])
-        authors.append(Author(author.identity, member, record["role"]))
+        need(author.suite == 1)
+        authors.append(signing(state, author.identity, author.public_key, time_us))
     return authors
+
+
+def signing(state: State, identity: str, public_key: bytes, time_us: int) -> Author:
+    """Refuses an identity that may not sign with this key."""
+    record, member = get(state, f"identity/{identity}"), identity.split("/", maxsplit=1)[0]
+    need(record and record["public_key"] == public_key and not record["revoked"])
+    need(record["suite"] == 1 and f"dead-member/{member}" not in state)
+    need(record["valid_from_us"] <= time_us)
+    need(record["valid_until_us"] == 0 or time_us < record["valid_until_us"])
+    return Author(identity, member, record["role"])
 
 
 Event = list[Any]
@@ -1435,16 +1479,20 @@ class Transaction:
         for index, operation in enumerate(self.body.operations):
             self.operation = index
             self.authors = authors_of(self.state, self.body, self.time_us)
-            kind, before = operation.WhichOneof("kind"), self.state["consortium"]
-            handler: Callable[[Any], Event] = getattr(self, kind)
-            events.append(handler(getattr(operation, kind)))
-            if self.state["consortium"] != before:
-                old, new = load_consortium({"consortium": before}), load_consortium(self.state)
-                self.new_set |= certifiers(old) != certifiers(new)
-                for name, member in new["members"].items() if kind in OWN_CHANGES else ():
-                    if member != old["members"][name]:
-                        self.count_own_change(name)
+            events.append(self.perform(operation))
         return events
+
+    def perform(self, operation: Any) -> Event:
+        """Executes one operation, which is signed or an effect."""
+        kind, before = operation.WhichOneof("kind"), self.state["consortium"]
+        event: Event = getattr(self, kind)(getattr(operation, kind))
+        if self.state["consortium"] != before:
+            old, new = load_consortium({"consortium": before}), load_consortium(self.state)
+            self.new_set |= certifiers(old) != certifiers(new)
+            for name, member in new["members"].items() if kind in OWN_CHANGES else ():
+                if member != old["members"][name]:
+                    self.count_own_change(name)
+        return event
 
     def pay(self, work: int) -> None:
         self.rule_work += work
@@ -1499,9 +1547,9 @@ class Transaction:
 
     def create_twin(self, m: Any) -> Event:
         owner = self.authors[0].member
-        need(f"twin/{m.twin_id}" not in self.state and self.speaks(owner, 1, 2))
+        need(f"twin/{m.twin_id}" not in self.state and self.speaks(owner, *STAFF))
         need(m.model.startswith("dtmi:") or not self.agreed["rules"]["require_models"])
-        need(not m.model.startswith("dtmi:") or f"model/{m.model}" in self.state)
+        self.begin_twin(m, owner)
         record = {
             "model": m.model,
             "owner": owner,
@@ -1515,6 +1563,9 @@ class Transaction:
         }
         self.change(m, record)
         return self.update(m.twin_id, record, "TWIN_CREATED")
+
+    def begin_twin(self, m: Any, _owner: str) -> None:
+        need(not m.model.startswith("dtmi:") or f"model/{m.model}" in self.state)
 
     def update_twin(self, m: Any) -> Event:
         record = self.twin(m, m.twin_id)
@@ -1553,7 +1604,7 @@ class Transaction:
         need(record["properties"] <= max(before, self.limits["max_properties"]))
 
     def is_guarded_below(self, twin_id: str, path: str) -> bool:
-        rules, sign_offs = self.policy(twin_id)
+        rules, sign_offs = self.rules(twin_id), self.policy(twin_id)[1]
         guards = [*(each for each in rules if each.endswith(" REVOKE")), *sign_offs]
         return any(guard.startswith(f"{path}/") for guard in guards)
 
@@ -1602,7 +1653,7 @@ class Transaction:
         self.need_right(ADMINISTER, m.twin_id, record, "")
         for change in m.changes:
             self.need_right(WRITE, m.twin_id, record, f"{section_of(change)}/{change.path}")
-        rules, sign_offs = self.policy(m.twin_id)
+        rules, sign_offs = self.rules(m.twin_id), self.policy(m.twin_id)[1]
         for path in ("", *[key.split(" ")[0] for key in rules]):
             need(first.role in (1, 4) or self.may(first, READ, m.twin_id, record, path))
         for words in sign_offs.values():
@@ -1642,7 +1693,7 @@ class Transaction:
         record = self.twin(m, m.twin_id)
         self.need_right(TRANSFER, m.twin_id, record, "")
         need(m.new_owner in load_consortium(self.state)["members"])
-        need(m.new_owner != record["owner"] and self.speaks(m.new_owner, 1, 2))
+        need(m.new_owner != record["owner"] and self.speaks(m.new_owner, *STAFF))
         for key in self.requests(m.twin_id):
             self.pay_for_replacing(key)
             del self.state[key]
@@ -1686,7 +1737,7 @@ class Transaction:
         rows = self.requests(m.twin_id)
         senders = [row["sender"] for row in rows.values() if self.time_us < row["closes"]]
         need(senders.count(sender) < 8)
-        need(len(senders) < (32 if self.speaks(record["owner"], 1, 2) else 16))
+        need(len(senders) < (32 if self.speaks(record["owner"], *STAFF) else 16))
         if len(rows) == 48:
             del self.state[min(rows, key=lambda key: rows[key]["closes"])]
         request = {"value": carried(m, "value"), "deadline_us": m.deadline_us, "device": m.device}
@@ -1726,7 +1777,7 @@ class Transaction:
             if table := table_of(self.state, record["model"]):
                 property_type(table, top, rest)
         if (content := get(self.state, key)) is None:
-            is_owner = first.member == record["owner"] and first.role in (1, 2)
+            is_owner = first.member == record["owner"] and first.role in STAFF
             need(len(self.below(f"content/{m.twin_id}/")) < (1024 if is_owner else 512))
             content = {"erased_through": 0, "erasure": None, "holders": [], "readers": []}
         need(m.erased_through == content["erased_through"] and first.subjects & set(m.readers))
@@ -1766,7 +1817,7 @@ class Transaction:
         record = self.twin(m, m.twin_id, retired=True)
         content = get(self.state, f"content/{m.twin_id}/{m.path}")
         need(content and content["readers"])
-        keepers = [a for a in self.authors if a.member == content["provider"] and a.role in (1, 2)]
+        keepers = [a for a in self.authors if a.member == content["provider"] and a.role in STAFF]
         if not any(self.may(each, WRITE, m.twin_id, record, m.path) for each in keepers):
             self.need_right(ADMINISTER, m.twin_id, record, m.path)
         self.need_sign_offs(WRITE, m.twin_id, m.path)
@@ -1831,13 +1882,15 @@ class Transaction:
         """Adds to the totals of one period; to its digest too if `sample` has any bytes."""
         version = get(self.state, f"twin/{m.twin_id}")["version"] + 1
         empty = [b"", 0, 0, None, None, 0.0, version, version, bytes(32)]
-        _, samples, numbers, least, most, total, first, _, digest = get(self.state, key) or empty
+        totals = get(self.state, key) or empty
+        _, samples, numbers, least, most, total, first, _, digest, *later = totals
         if type(stored) in (int, float):
             least = stored if not numbers or stored < least else least
             most = stored if not numbers or stored > most else most
             numbers, total = numbers + 1, total + float(stored)
         digest = domain("sample", digest + sample) if sample else b""
-        self.put(key, [salt, samples + 1, numbers, least, most, total, first, version, digest])
+        figures = [samples + 1, numbers, least, most, total]
+        self.put(key, [salt, *figures, first, version, digest, *later])
 
     # "Policy"
 
@@ -1851,12 +1904,16 @@ class Transaction:
             policy.append({key: words for key, words in entries.items() if self.lasts(words[1])})
         return policy
 
+    def rules(self, twin_id: str) -> dict[str, int]:
+        """The permissions of the rules that decide, by `PATH SUBJECT EFFECT`."""
+        return {key: int(words[0]) for key, words in self.policy(twin_id)[0].items()}
+
     def lasts(self, expiry: str) -> bool:
         return expiry == "never" or int(expiry) > self.time_us
 
     def may(self, author: Author, permission: int, twin_id: str, record: Map, at: str) -> bool:
-        (rules, _), owner = self.policy(twin_id), record["owner"]
-        lines = [(key.split(" "), int(words[0])) for key, words in rules.items()]
+        owner = record["owner"]
+        lines = [(key.split(" "), bits) for key, bits in self.rules(twin_id).items()]
         lines += [(["", f"member:{owner}:{r}", "GRANT"], p) for r, p in DEFAULT_RULES.items()]
         decisive = [
             (len(path.split("/")) if path else 0, effect == "REVOKE")
@@ -1957,7 +2014,7 @@ class Transaction:
     def register_model(self, m: Any) -> Event:
         model, member = m.model, self.authors[0].member
         need(own_lines(model))
-        need(self.speaks(member, 1, 2) and f"model/{model.id}" not in self.state)
+        need(self.speaks(member, *STAFF) and f"model/{model.id}" not in self.state)
         parts = model.id.split(";")[0].split(":")
         grants = self.agreed.get("namespaces", {})
         granted = [grants.get(":".join(parts[:end])) for end in range(len(parts), 1, -1)]
@@ -2073,7 +2130,7 @@ class Transaction:
 
     def submit_evidence(self, m: Any) -> Event:
         evidence, consortium = decode(m.evidence), load_consortium(self.state)
-        need(any(author.role in (1, 2) for author in self.authors))
+        need(any(author.role in STAFF for author in self.authors))
         check_evidence(evidence)
         need(evidence["origin"] == origin_of(self.chain_id, consortium["epoch"]))
         key = evidence["key"]
@@ -2095,8 +2152,8 @@ class Transaction:
 
     # "Proposals"
 
-    def voter(self, consortium: Map) -> Author:
-        voters = [a for a in self.authors if a.role == 1 and a.member in consortium["members"]]
+    def voter(self, consortium: Map, roles: Sequence[int] = (1,)) -> Author:
+        voters = [a for a in self.authors if a.role in roles and a.member in consortium["members"]]
         need(voters)
         return voters[0]
 
@@ -2135,15 +2192,22 @@ class Transaction:
             "status": "open",
             "decided_height": 0,
         }
-        passed = self.decide(number, proposal) == "passed"
+        passed = self.decide(number, self.completed(m, proposal)) == "passed"
         return ["PROPOSAL_PASSED" if passed else "PROPOSED", str(number), 0]
+
+    def completed(self, _m: Any, proposal: Map) -> Map:
+        """A new proposal with the entries that later versions add."""
+        return proposal
+
+    def is_current(self, proposal: Map, consortium: Map) -> bool:
+        return bool(proposal["ground"] == self.ground(consortium))
 
     def vote(self, m: Any) -> Event:
         consortium, proposal = load_consortium(self.state), self.open_proposal(m)
-        voter = self.voter(consortium)
+        voter = self.voter(consortium, (1, 5))
         need(proposal["expires_at"] >= self.time_us and voter.member not in proposal["votes"])
         need(m.plan == domain("plan", encode([proposal["ground"], proposal["change"]])))
-        need(proposal["ground"] == self.ground(consortium))
+        need(self.is_current(proposal, consortium))
         proposal["votes"][voter.member] = m.approve
         status = self.decide(m.proposal, proposal)
         return ["VOTED" if status == "open" else f"PROPOSAL_{status.upper()}", str(m.proposal), 0]

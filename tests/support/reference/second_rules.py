@@ -36,7 +36,13 @@ from twinledger.ledger.canonical import Timestamp as EvaluatorTimestamp
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.value_pb2 import Value
 
-CHANGES: Final = ("TWIN_CREATED", "TWIN_UPDATED", "TWIN_MIGRATED", "SAMPLES_RECORDED")
+CHANGES: Final = (
+    "TWIN_CREATED",
+    "TWIN_UPDATED",
+    "TWIN_MIGRATED",
+    "SAMPLES_RECORDED",
+    "SAMPLES_CORRECTED",
+)
 MISSING: Final = object()
 FAILED: Final = object()
 """The two results of an evaluation that are no value."""
@@ -170,11 +176,18 @@ class WithRules(RuleOperations):
                     self.paid.add(version)
                     self.pay(len(raw) // 8 + 5 * sum(map(len, expressions_of(tree))) // 2)
                 rules.append(Rule(version, tree, twin_id))
-        self.pay(100 * (any(lists) and f"policy/{twin_id}" in self.state))
+        if any(lists):
+            self.pay_for_policy(twin_id)
         return rules
 
+    def pay_for_policy(self, twin_id: str) -> None:
+        self.pay(100 * self.has_policy(twin_id))
+
+    def has_policy(self, twin_id: str) -> bool:
+        return f"policy/{twin_id}" in self.state
+
     def may_read(self, rule: Rule, path: str) -> bool:
-        if f"policy/{rule.twin_id}" in self.state:
+        if self.has_policy(rule.twin_id):
             self.pay(10 + 5 * len(path.split("/")))
         return self.may(rule.author, READ, rule.twin_id, self.record_of(rule.twin_id), path)
 
@@ -395,7 +408,7 @@ class WithRules(RuleOperations):
             self.pay(apart)
 
     def apply(self, rule: Rule, seed: bytes, operation: Any) -> None:
-        work, kind = 50 + operation_work(operation, 1, self.limits), operation.WhichOneof("kind")
+        work = 50 + operation_work(operation, 1, self.limits)
         self.operation, self.authors = len(self.events), [rule.author]
         self.salt = salted(seed, self.operation, "effect")
         raw = encode([self.id, self.operation, rule.version, self.salt, canonical(operation)])
@@ -403,7 +416,7 @@ class WithRules(RuleOperations):
         self.pay(len(raw) + work)
         if rule.tree["kind"] == "derive" and self.record_of(rule.twin_id)["retired"]:
             raise RejectedError
-        self.events.append([*getattr(self, kind)(getattr(operation, kind)), self.history_id])
+        self.events.append([*self.perform(operation), self.history_id])
 
 
 class LedgerWithRules(Ledger):

@@ -103,7 +103,8 @@ def test_blocks_have_the_same_results_in_both_forms_under_any_hash_seed_and_loca
     forms, digests = zip(*[output.split("\n", 1) for output, _ in results], strict=True)
     assert (digests[0], results[0][1]) == (digests[1], results[1][1])
     of_twins = list(takewhile(lambda kind: kind is not EventKind.IDENTITY_ADMITTED, EventKind))
-    assert not {*of_twins, EventKind.PROPOSAL_PASSED} - set(digests[0].split())
+    others = {"PROPOSAL_PASSED", "SAMPLES_CORRECTED", "FLEET_RULES_CHANGED", "APPROVAL_EXECUTED"}
+    assert not {*of_twins, *others} - set(digests[0].split())
     assert forms[0].startswith("interpreted")
     require_compiled(forms[1])
 

@@ -7,11 +7,14 @@ import json
 from collections import Counter
 from collections.abc import Callable
 from functools import partial
+from itertools import dropwhile
 from typing import Final
 
 import pytest
 
+from tests.support.execution.approval_traffic import founded_later
 from tests.support.execution.chain import (
+    MAKER,
     START_US,
     Chain,
     member,
@@ -24,30 +27,46 @@ from tests.support.execution.hostile import (
     ruling,
     voting,
 )
+from tests.support.execution.protocol_2 import approving, asked, correcting, upgraded
+from tests.support.execution.protocol_2_traffic import CRAMPED, ROOMY, about_to_upgrade
 from tests.support.execution.twin_traffic import (
     LIMITS,
     populated,
 )
-from tests.support.ledger.wire import create
+from tests.support.ledger.wire import batch, create, put_rule, record, set_, update
 from tests.support.lengths import endurance
 from tests.support.reference.comparison import (
     NARROW,
     Both,
     run_a_busy_day,
+    run_approvals,
     run_content,
     run_decisions,
     run_everything,
     run_migrations,
     run_models,
+    run_protocol_2,
     run_twins,
 )
 from tests.support.reference.second_implementation import Ledger
+from twinledger.client import Samples, operations
 from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.execution.step import genesis_block
+from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.receipt import EventKind
+from twinledger.twins.access_rules import Permission
+from twinledger.twins.series.corrections import SampleChange
 from twinledger.v1.governance_pb2 import GrantNamespaces, Propose
 from twinledger.v1.operation_pb2 import Operation
 
 MANY_SEEDS: Final = range(2, endurance(full=16, soak=200))
+NEW_REFUSALS: Final = (
+    *("PROTOCOL_TOO_OLD", "BAD_REASON", "VALUE_IS_LATE", "BAD_CORRECTION", "SAMPLE_NOT_FOUND"),
+    *("HOUR_CHANGED", "RECOUNT_MISSING", "BAD_APPROVAL", "NOT_APPROVABLE", "APPROVAL_TOO_LARGE"),
+    *("APPROVAL_NOT_FOUND", "APPROVAL_DIFFERS", "APPROVAL_CLOSED", "APPROVAL_EXPIRED"),
+    *("APPROVAL_OUTDATED", "NOT_AN_APPROVER"),
+)
+"""Those of protocol 2, but for TOO_MANY_APPROVALS, which has a test of its own."""
 
 
 def test_numbers_that_a_genesis_file_leaves_out_have_their_defaults():
@@ -75,6 +94,8 @@ def test_numbers_that_a_genesis_file_leaves_out_have_their_defaults():
         pytest.param(partial(founded, Both), run_everything, id="everything"),
         pytest.param(partial(founded, Both), run_decisions, id="decisions"),
         pytest.param(partial(founded, Both), run_a_busy_day, id="a busy day"),
+        pytest.param(partial(founded_later, Both), run_approvals, id="approvals of everything"),
+        pytest.param(partial(founded_later, Both), run_decisions, id="decisions with a basis"),
     ],
 )
 def test_both_implementations_derive_the_same_headers(
@@ -98,3 +119,65 @@ def test_both_grant_move_and_take_back_namespaces_and_require_models_alike():
         judgements = chain.append(deciding, chain.sign(create(f"twin-{number}")))
         assert all(each.committed for each in judgements)
     assert chain.outcome(create("late")) == "MODEL_REQUIRED"
+
+
+@pytest.mark.parametrize(
+    "seeds",
+    [range(3), pytest.param(MANY_SEEDS, marks=[pytest.mark.full, pytest.mark.timeout(3_600)])],
+    ids=["some", "many"],
+)
+def test_both_agree_on_every_event_and_refusal_of_protocol_2(seeds: range):
+    counted = Counter[str]()
+    for limits in (ROOMY, CRAMPED):
+        first = about_to_upgrade(Both(limits))
+        for seed in seeds:
+            print(f"seed {seed}, {limits.max_block_work} work")
+            counted += run_protocol_2(copied(first), seed)
+    events = dropwhile(lambda kind: kind is not EventKind.SAMPLES_RECOUNTED, EventKind)
+    assert {*events, *NEW_REFUSALS, "BLOCK_FULL", "RULE_FIRED"} - set(counted) == set()
+
+
+@pytest.mark.parametrize(("size", "most"), [(1, 256), (32_000, 32)], ids=["number", "bytes"])
+def test_both_bound_the_open_approvals_of_a_member_until_they_expire(size: int, most: int):
+    chain = upgraded(Both())
+    inner = create("pump", set_("x", bytes(size)))
+    ask = operations.ask_approval([inner], ["member:maker"], "why", lifetime_us=DAY_US)
+    first, batch_size = asked(chain, inner), 51 if size == 1 else 5
+    for start in range(1, most, batch_size):
+        assert chain.outcome(*[ask] * min(batch_size, most - start)) == "COMMITTED"
+    chain.append(time_us=chain.now_us + DAY_US)
+    assert chain.outcome(ask) == "TOO_MANY_APPROVALS"
+    chain.append(time_us=chain.now_us + 1)
+    assert chain.outcome(ask) == "COMMITTED"
+    assert approving(chain, first, MAKER).events[1].kind == "APPROVAL_EXECUTED"
+
+
+@pytest.mark.parametrize(
+    ("models", "path", "most"),
+    [(65, "", 64), (1, "", 256), (1, "reported" + f"/{'p' * 64}" * 8, 88)],
+    ids=["models", "rules", "bytes"],
+)
+def test_both_bound_the_fleet_rules_of_a_member(models: int, path: str, most: int):
+    chain = upgraded(Both())
+    rules = [
+        put_rule("any", f"member:m{n:03}", Permission.READ, path=path) for n in range(most + 1)
+    ]
+    *fitting, last = [
+        operations.put_fleet_rule(f"M{number % models}", each.put_access_rule.rule)
+        for number, each in enumerate(rules)
+    ]
+    assert chain.outcome(*fitting, create("pump", model="M0")) == "COMMITTED"
+    assert chain.outcome(last) == "POLICY_TOO_LARGE"
+    assert chain.outcome(update("pump", set_("x", 1))) == "COMMITTED"
+
+
+@pytest.mark.parametrize("emptied", [0, 1], ids=["first", "last"])
+def test_both_look_for_a_neighbouring_hour_that_is_decades_away(emptied: int):
+    chain, samples = upgraded(Both()), [(5, 1), (START_US, 2.0)]
+    batches = [batch("s", [time_us], [value]) for time_us, value in samples]
+    assert chain.outcome(create("pump"), record("pump", *batches)) == "COMMITTED"
+    sample, other = samples[emptied], samples[1 - emptied]
+    withdrawal = correcting("pump", "s", [sample], SampleChange(*sample, None, withdrawn=True))
+    assert chain.outcome(*withdrawal) == "RECOUNT_MISSING"
+    neighbour = operations.recount_samples("pump", "s", Samples([other[0]], [other[1]]))
+    assert chain.outcome(neighbour, *withdrawal) == "COMMITTED"
