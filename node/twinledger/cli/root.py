@@ -53,6 +53,9 @@ COMMANDS = {
     "access": LazyCommand(
         f"{_HERE}.twins.access", "access", "client", "Decide who may read or change a twin.", _USING
     ),
+    "approval": LazyCommand(
+        f"{_HERE}.approvals", "approval", "client", "Answer changes that wait for approval.", _USING
+    ),
     "content": LazyCommand(
         f"{_HERE}.content.status",
         "content",

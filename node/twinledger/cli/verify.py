@@ -28,7 +28,7 @@ from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import path_name
 from twinledger.ledger.transaction import CHAIN_ID_SIZE
 from twinledger.ledger.untrusted import legible
-from twinledger.proofs import traces
+from twinledger.proofs import approvals, traces
 from twinledger.proofs.bundle import MAX_BYTES, Bundle
 from twinledger.proofs.checking.openings import with_file
 from twinledger.proofs.checking.recovery import check_not_truncated
@@ -193,6 +193,8 @@ def _check(inputs: Inputs) -> Proven:
     trusted = trusted_head(as_written(inputs.head.raw, _decode)) if inputs.head else None
     if raw.startswith(traces.FIRST_LINE):
         proven = traces.verify_trace(raw, chain_id, trusted)
+    elif raw.startswith(approvals.FIRST_LINE):
+        proven = approvals.verify_approval(raw, chain_id, trusted)
     else:
         if recovery is not None and chain_id is not None and trusted is None:
             check_head_not_truncated(raw, recovery, chain_id)
@@ -204,6 +206,8 @@ def _check(inputs: Inputs) -> Proven:
 
 
 def _decode(raw: bytes) -> object:
+    if raw.startswith(approvals.FIRST_LINE):
+        return approvals.decode_approval(raw)
     return traces.decode_trace(raw) if raw.startswith(traces.FIRST_LINE) else Bundle.decode(raw)
 
 

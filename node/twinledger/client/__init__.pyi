@@ -36,6 +36,11 @@ from twinledger.client.proofs import TrustedHead as TrustedHead
 from twinledger.client.records.access import AccessDecision as AccessDecision
 from twinledger.client.records.access import Explanation as Explanation
 from twinledger.client.records.access import TwinPolicy as TwinPolicy
+from twinledger.client.records.approvals import AnsweredApproval as AnsweredApproval
+from twinledger.client.records.approvals import Approval as Approval
+from twinledger.client.records.approvals import ApprovalPreview as ApprovalPreview
+from twinledger.client.records.approvals import AskedApproval as AskedApproval
+from twinledger.client.records.approvals import BindingChange as BindingChange
 from twinledger.client.records.chain import Block as Block
 from twinledger.client.records.chain import Head as Head
 from twinledger.client.records.chain import NodeRole as NodeRole
@@ -54,6 +59,7 @@ from twinledger.client.records.differences import DifferenceKind as DifferenceKi
 from twinledger.client.records.differences import TwinDiff as TwinDiff
 from twinledger.client.records.evidence import ListedEvidence as ListedEvidence
 from twinledger.client.records.frames import to_frame as to_frame
+from twinledger.client.records.receipts import ApprovalRun as ApprovalRun
 from twinledger.client.records.receipts import Cursor as Cursor
 from twinledger.client.records.receipts import Stage as Stage
 from twinledger.client.records.receipts import TransactionReceipt as TransactionReceipt
@@ -111,6 +117,7 @@ from twinledger.twins.access_rules import Permission as Permission
 from twinledger.twins.access_rules import Rule as Rule
 from twinledger.twins.access_rules import SignOff as SignOff
 from twinledger.twins.access_rules import Subject as Subject
+from twinledger.twins.approvals import ApprovalStatus as ApprovalStatus
 from twinledger.twins.commands import Command as Command
 from twinledger.twins.content.records import Content as Content
 from twinledger.twins.content.records import Holder as Holder

@@ -86,7 +86,7 @@ async def send(
             transaction, Wait.CERTIFIED, timeout_seconds, prove_receipt=reads.prove_receipt
         )
 
-    status = await sender.write([request], attempt, timeout_seconds)
+    status = await sender.write([request], attempt, timeout_seconds, authors=authors)
     return receipt_of(status).events[0].version
 
 

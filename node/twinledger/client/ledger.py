@@ -10,6 +10,8 @@ from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Count, FiniteSeconds, Seconds
 from twinledger.arguments.names import TwinPrefix
 from twinledger.client.access import AccessControl
+from twinledger.client.approvals.approvals import Approvals
+from twinledger.client.approvals.asker import Asker
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.content.contents import Contents
@@ -22,7 +24,14 @@ from twinledger.client.models import Models
 from twinledger.client.operated_node import OperatedNode
 from twinledger.client.operations import Operation
 from twinledger.client.predictions import Predictions
-from twinledger.client.proofs import Proof, Question, TrustedHead, prove_trace, verified
+from twinledger.client.proofs import (
+    Proof,
+    Question,
+    TrustedHead,
+    prove_approval,
+    prove_trace,
+    verified,
+)
 from twinledger.client.reading.agreement import executed_height
 from twinledger.client.reading.past import Moment, Past
 from twinledger.client.reading.plain_reads import get_transaction
@@ -74,6 +83,7 @@ class Ledger:
         identities: Admits, revokes and lists identities.
         imports: Brings files and DataFrames in.
         access: Changes, reads and explains the policies of twins.
+        approvals: Asks other identities to agree to a change, and answers them.
     """
 
     def __init__(self, session: Session, reads: Reads) -> None:
@@ -94,6 +104,8 @@ class Ledger:
         self.identities: Identities = Identities(session, sender, reads)
         self.imports: Imports = Imports(session, sender, reads)
         self.access: AccessControl = AccessControl(sender, reads)
+        sender.asker = asker = Asker(session, sender, self.content)
+        self.approvals: Approvals = Approvals(session, sender, reads, asker)
 
     @property
     def chain_id(self) -> bytes:
@@ -177,7 +189,7 @@ class Ledger:
             return await self._send(transaction, wait, timeout_seconds)
 
         wait = Wait.CERTIFIED if certified else Wait.COMMITTED
-        status = await self._sender.write(operations, attempt, timeout_seconds)
+        status = await self._sender.write(operations, attempt, timeout_seconds, authors=authors)
         return self._sender.warn_after(receipt_of(status))
 
     async def send(
@@ -262,11 +274,13 @@ class Ledger:
                 head; PROOF_INVALID if the proof answers another question. For `proofs.content`,
                 the errors of `Contents.get`.
         """
+        prove_part = partial(self.prove, trusted=trusted, timeout_seconds=timeout_seconds)
         if question.kind == "trace":
-            return await prove_trace(
-                question,
-                lambda part: self.prove(part, trusted=trusted, timeout_seconds=timeout_seconds),
-            )
+            return await prove_trace(question, prove_part)
+        if question.kind == "approval":
+            # This waits until its newest answer is certified, or raises APPROVAL_NOT_FOUND.
+            await self.approvals.get(question.fields["number"], timeout_seconds=timeout_seconds)
+            return await prove_approval(question, prove_part)
         message = question.to_message(trusted.size if trusted else 0)
 
         async def attempt(node: RemoteNode, seconds: float) -> Proof:

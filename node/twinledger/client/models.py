@@ -16,6 +16,7 @@ from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Operation, register_model
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import PAGE_SIZE
@@ -109,7 +110,10 @@ class Models:
         receipts: list[TransactionReceipt] = []
         for repeats_left in reversed(range(len(models) + 1)):
             try:
-                for transaction in await self._plan(models, timeout_seconds):
+                plan = await self._plan(models, timeout_seconds)
+                if len(plan) > 1:
+                    refuse_if_asking(f"the models need {len(plan)} transactions")
+                for transaction in plan:
                     receipt = await self._sender.commit_all(transaction, timeout_seconds)
                     receipts.append(receipt)
                 break

@@ -848,6 +848,8 @@ def from_json(content: Any, path: str = "") -> Operation:
         LedgerError: as `json_form.message_from_json`; BAD_REQUEST for a time in seconds.
     """
     shorthands = {}
+    if isinstance(content, dict) and content.get("operation") == "ask":
+        return _ask_from_json(content, path)
     if isinstance(content, dict):
         shorthands = {name: content[name] for name in _SHORTHANDS if name in content}
         content = {name: item for name, item in content.items() if name not in shorthands}
@@ -867,6 +869,19 @@ def from_json(content: Any, path: str = "") -> Operation:
         message.ClearField("changes")
         message.changes.extend(changes)
     _escape_names(message)
+    return operation
+
+
+def _ask_from_json(content: dict[str, Any], path: str) -> Operation:
+    """Reads an approval, whose operations accept all that others do."""
+    waiting, position = content.get("operations"), json_form.join(path, "operations")
+    if not isinstance(waiting, list):
+        json_form.refuse(position, "expected a list of operations")
+    operation = json_form.message_from_json(Operation, {**content, "operations": []}, path)
+    for index, each in enumerate(waiting):
+        if isinstance(each, dict) and each.get("operation") == "ask":
+            json_form.refuse(f"{position}[{index}]", "an approval cannot ask for another")
+        operation.ask_approval.operations.append(from_json(each, f"{position}[{index}]"))
     return operation
 
 

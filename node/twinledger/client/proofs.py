@@ -22,7 +22,7 @@ from twinledger.ledger.content.reference import content_path
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.transaction import transaction_id
-from twinledger.proofs import signed_transactions
+from twinledger.proofs import approvals, signed_transactions
 from twinledger.proofs.bundle import MAX_BYTES, Bundle
 from twinledger.proofs.checking.openings import with_file
 from twinledger.proofs.checking.result import Proven
@@ -30,6 +30,7 @@ from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.claims import PropertyClaim
 from twinledger.proofs.traces import TWINS_MAX, check_trace, encode_trace, targets
 from twinledger.proofs.verify import check_claim, trusted_head, verify
+from twinledger.twins.approvals import approval_key
 from twinledger.twins.content.records import content_leaf_key
 from twinledger.twins.models import model_key
 from twinledger.twins.series.range_totals import covering_keys
@@ -144,6 +145,12 @@ def silence(twin_id: TwinName, after: int, until: int | None = None) -> Question
 def transaction(transaction_id: bytes) -> Question:
     """Asks for proof that a transaction is in a block, with its receipt."""
     return Question("transaction", {"transaction_id": transaction_id})
+
+
+@checked
+def approval(number: Count) -> Question:
+    """Asks for an approval with its outcome, and the signed transactions of asking and answers."""
+    return Question("approval", {"number": number})
 
 
 @checked
@@ -381,6 +388,22 @@ _MATCHES: dict[tuple[str, str], Callable[[Any, Any], bool]] = {
 
 
 _CALLS_AT_ONCE: Final = 4
+
+
+async def prove_approval(
+    question: Question, prove: Callable[[Question], Awaitable[Proof]]
+) -> Proof:
+    """Returns the proof of an approval, for which `prove` is asked for its record and transactions.
+
+    Raises:
+        LedgerError: as `prove`; PROOF_TOO_LARGE.
+    """
+    proven = [await prove(state([approval_key(question.fields["number"])]))]
+    ids = approvals.transaction_ids(approvals.record_of(proven[0].proven))
+    proven += [await prove(transaction(each)) for each in ids]
+    if len(raw := approvals.encode_approval([each.raw for each in proven])) > MAX_BYTES:
+        raise LedgerError(Code.PROOF_TOO_LARGE, f"it would have more than {MAX_BYTES} bytes")
+    return Proof(raw, approvals.check_approval([each.proven for each in proven]))
 
 
 async def prove_trace(question: Question, prove: Callable[[Question], Awaitable[Proof]]) -> Proof:

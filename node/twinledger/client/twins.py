@@ -29,6 +29,7 @@ from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
 from twinledger.client.samples import Pairs, Samples, sample_of, samples_by_series
+from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.batcher import Batcher
 from twinledger.client.sending.recording import Recorder
 from twinledger.client.sending.sender import Sender
@@ -91,6 +92,7 @@ class Twins:
         if readers is None:
             self._opener.private.check(twin_id, operation.create_twin.changes)
             return await self._sender.commit(operation, timeout_seconds)
+        refuse_if_asking("it would hold a private value")
         sources = value_sources(operation.create_twin.changes, self._session.limits)
         subjects = await self._stager.readers(readers)
         terms = Terms(subjects, copies, None, observed_at, timeout_seconds)

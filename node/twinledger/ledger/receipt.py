@@ -91,6 +91,8 @@ RULE_KINDS: Final = (EventKind.RULE_FIRED, EventKind.RULE_FAILED)
 """The kinds of the events that begin a firing. They have no operation."""
 APPROVAL_KINDS: Final = (EventKind.APPROVAL_EXECUTED, EventKind.APPROVAL_DEFERRED)
 """The kinds of the events that begin the execution of an approval. They have none either."""
+FAILURE_KINDS: Final = (EventKind.RULE_FAILED, EventKind.APPROVAL_DEFERRED)
+"""The kinds of the events for which a committed transaction has a `Refusal`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,7 @@ It never does I/O, reads a clock, or trusts a part of a file that it has not che
 bytes, ``verify`` either raises a LedgerError or returns the proven result.
 
 Read in this order: ``claims`` (the kinds of claims and their fields), ``bundle`` (the file format),
-``verify`` (the entry point), ``traces`` (files of many bundles),
+``verify`` (the entry point), ``traces`` and ``approvals`` (files of many bundles),
 ``checking/`` (the individual checks), ``wording/`` (the result in
 plain sentences), ``light_client`` (following the ledger from head to head), ``building/`` (making
 bundles from a node's chain), ``visibility`` (what may be proven to whom). They share

@@ -9,17 +9,21 @@ the twins that rules changed after its transaction, with their versions, even if
 A node asks before it builds a claim, and a mirror before it passes on a proof from its node.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Final
+from itertools import groupby
+from operator import attrgetter
+from typing import Final, NamedTuple
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
+from twinledger.ledger.receipt import EventKind, Receipt
 from twinledger.ledger.state import StateView
+from twinledger.ledger.transaction import operation_messages
 from twinledger.ledger.trees.state_proof import End, StateProof
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.claims import AbsentClaim, PropertyClaim, StateClaim
-from twinledger.twins.approvals import ApprovalRecord
+from twinledger.twins.approvals import ApprovalRecord, find_approval
 from twinledger.twins.state_kinds import (
     Readers,
     StateLeafKind,
@@ -32,6 +36,17 @@ from twinledger.v1 import twin_service_pb2 as pb
 MAX_ASKED: Final = 1_000
 """The most keys or transactions that one question may name."""
 
+_OF_APPROVALS: Final = ("ask_approval", "decline")
+"""The operations that hold what only an approval's readers may read."""
+
+
+class BlockContent(NamedTuple):
+    """A block's executed transactions, their receipts, and the updates of twins that they made."""
+
+    transactions: Sequence[bytes]
+    receipts: Sequence[bytes]
+    updates: Iterable[pb.TwinUpdate]
+
 
 @dataclass(slots=True)
 class ProofVisibility:
@@ -39,12 +54,13 @@ class ProofVisibility:
 
     Attributes:
         visibility: The caller's view of the newest state.
-        updates_in: Returns the updates of the block at a height, or raises PRUNED.
+        block_at: Returns the block at a height, or raises PRUNED.
     """
 
     visibility: Visibility[StateView]
-    updates_in: Callable[[int], Iterable[pb.TwinUpdate]]
+    block_at: Callable[[int], BlockContent]
     _blocks: dict[int, dict[int | bytes, bool]] = field(default_factory=dict)
+    _approvals: dict[str, bool] = field(default_factory=dict)
 
     def require_twin(self, twin_id: TwinId) -> None:
         """Raises TWIN_NOT_FOUND for a hidden twin and a missing one alike."""
@@ -100,9 +116,9 @@ class ProofVisibility:
                 raise _denied("the proof of absence would disclose another entry")
 
     def shows_transaction(self, height: int, index: int) -> bool:
-        """Returns whether the caller may read all of a transaction of twins, as it was signed.
+        """Returns whether the caller may read all of a transaction of twins or approvals.
 
-        The effects of rules do not count: the receipt's leaf has only their twins and ids.
+        Its effects do not count: the receipt's leaf has only their twins and ids.
 
         Raises:
             LedgerError: PRUNED when its body is not kept any more.
@@ -123,15 +139,47 @@ class ProofVisibility:
     def _judge_block(self, height: int) -> dict[int | bytes, bool]:
         """Returns whether the caller may see each transaction, by index, and each effect, by id."""
         judged: dict[int | bytes, bool] = {}
-        for update in self.updates_in(height):
-            if update.effect_id:
-                judged[update.effect_id] = self._sees(update)
+        transactions, receipts, updates = self.block_at(height)
+        by_index = {it: [*own] for it, own in groupby(updates, attrgetter("origin.cursor.index"))}
+        for index, (raw, stored) in enumerate(zip(transactions, receipts, strict=True)):
+            receipt = Receipt.decode(stored)
+            if not receipt.committed:
                 continue
-            index = update.origin.cursor.index
-            own = self.visibility.reader.identity in update.origin.authors
-            seen = own or self._sees(update)
-            judged[index] = judged.get(index, True) and seen
+            seen = list(self._sees_others(raw, receipt))
+            approved = [False]
+            for update in by_index.get(index, ()):
+                if update.effect_id:
+                    judged[update.effect_id] = self._sees(update)
+                    approved.append(bool(update.approval) and judged[update.effect_id])
+                else:
+                    seen.append(self._sees(update))
+            if seen and not all(seen):
+                judged[index] = self.visibility.reader.identity in _authors(raw)
+            else:
+                # Approving discloses a number and a hash, and is needed to prove the effects.
+                numbers = [it.subject for it in receipt.events if it.kind is EventKind.APPROVED]
+                judged[index] = any((*seen, *approved)) or any(map(self._reads_approval, numbers))
         return judged
+
+    def _sees_others(self, raw: bytes, receipt: Receipt) -> Iterator[bool]:
+        """Yields whether the caller may read each operation with secrets that updates no twin."""
+        if all(event.version for event in receipt.events):
+            return
+        operations = operation_messages(signed_transactions.split(raw).body)
+        for operation, event in zip(operations, receipt.events, strict=False):
+            if operation.WhichOneof("kind") in _OF_APPROVALS:
+                yield self._reads_approval(event.subject)
+            elif operation.HasField("recount_samples"):
+                recount = operation.recount_samples
+                yield self.visibility.reads_series(TwinId(recount.twin_id), recount.series)
+
+    def _reads_approval(self, number: str) -> bool:
+        if number not in self._approvals:
+            approval = find_approval(self.visibility.state, int(number))
+            self._approvals[number] = approval is not None and self.visibility.reads_approval(
+                approval
+            )
+        return self._approvals[number]
 
     def _sees(self, update: pb.TwinUpdate) -> bool:
         return self.knows(TwinId(update.twin_id)) and self.visibility.update(update) == update

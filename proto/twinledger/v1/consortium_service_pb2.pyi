@@ -9,6 +9,7 @@ import google.protobuf.descriptor
 import google.protobuf.internal.containers
 import google.protobuf.message
 import twinledger.v1.governance_pb2
+import twinledger.v1.ledger_service_pb2
 import twinledger.v1.model_pb2
 import twinledger.v1.operation_pb2
 import twinledger.v1.twin_service_pb2
@@ -515,3 +516,206 @@ class ListRulesResponse(google.protobuf.message.Message):
     def ClearField(self, field_name: typing.Literal["height", b"height", "more", b"more", "records", b"records"]) -> None: ...
 
 global___ListRulesResponse = ListRulesResponse
+
+@typing.final
+class ListApprovalsRequest(google.protobuf.message.Message):
+    """Asks for a page of approvals."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    OPEN_ONLY_FIELD_NUMBER: builtins.int
+    PAGE_SIZE_FIELD_NUMBER: builtins.int
+    BEFORE_NUMBER_FIELD_NUMBER: builtins.int
+    open_only: builtins.bool
+    """Only those that can still be approved."""
+    page_size: builtins.int
+    """At most this many are looked at, 1 to 1,000. 0 means 100."""
+    before_number: builtins.int
+    """Continue below this number. 0: from the newest."""
+    def __init__(
+        self,
+        *,
+        open_only: builtins.bool = ...,
+        page_size: builtins.int = ...,
+        before_number: builtins.int = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["before_number", b"before_number", "open_only", b"open_only", "page_size", b"page_size"]) -> None: ...
+
+global___ListApprovalsRequest = ListApprovalsRequest
+
+@typing.final
+class ListedApproval(google.protobuf.message.Message):
+    """An approval."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    NUMBER_FIELD_NUMBER: builtins.int
+    RECORD_FIELD_NUMBER: builtins.int
+    WAITS_FOR_CALLER_FIELD_NUMBER: builtins.int
+    number: builtins.int
+    """Its number."""
+    record: builtins.bytes
+    """Its canonical record: docs/formats, "Approvals"."""
+    waits_for_caller: builtins.bool
+    """Whether it is open, and the caller's answer could bring it closer to its execution."""
+    def __init__(
+        self,
+        *,
+        number: builtins.int = ...,
+        record: builtins.bytes = ...,
+        waits_for_caller: builtins.bool = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["number", b"number", "record", b"record", "waits_for_caller", b"waits_for_caller"]) -> None: ...
+
+global___ListedApproval = ListedApproval
+
+@typing.final
+class ListApprovalsResponse(google.protobuf.message.Message):
+    """A page of approvals. It may be empty although more follow."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    APPROVALS_FIELD_NUMBER: builtins.int
+    NEXT_BEFORE_NUMBER_FIELD_NUMBER: builtins.int
+    HEIGHT_FIELD_NUMBER: builtins.int
+    next_before_number: builtins.int
+    """The next request's before_number; 0 after the last page."""
+    height: builtins.int
+    """The height they were read at."""
+    @property
+    def approvals(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___ListedApproval]:
+        """Those that the caller may read, the newest first. Fewer once they have more than 1 MiB."""
+
+    def __init__(
+        self,
+        *,
+        approvals: collections.abc.Iterable[global___ListedApproval] | None = ...,
+        next_before_number: builtins.int = ...,
+        height: builtins.int = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["approvals", b"approvals", "height", b"height", "next_before_number", b"next_before_number"]) -> None: ...
+
+global___ListApprovalsResponse = ListApprovalsResponse
+
+@typing.final
+class PreviewApprovalRequest(google.protobuf.message.Message):
+    """Names an approval, or describes one that the caller is about to ask for."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    NUMBER_FIELD_NUMBER: builtins.int
+    OPERATIONS_FIELD_NUMBER: builtins.int
+    PARTIES_FIELD_NUMBER: builtins.int
+    RECORD_ONLY_FIELD_NUMBER: builtins.int
+    number: builtins.int
+    """The approval's number; 0 for a new one."""
+    record_only: builtins.bool
+    """Only the record is wanted."""
+    @property
+    def operations(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
+        """The serialized operations of a new one, after any RecountSamples that go before it."""
+
+    @property
+    def parties(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        """The parties of a new one, all required. Empty: those whose signatures the operations need."""
+
+    def __init__(
+        self,
+        *,
+        number: builtins.int = ...,
+        operations: collections.abc.Iterable[builtins.bytes] | None = ...,
+        parties: collections.abc.Iterable[builtins.str] | None = ...,
+        record_only: builtins.bool = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["number", b"number", "operations", b"operations", "parties", b"parties", "record_only", b"record_only"]) -> None: ...
+
+global___PreviewApprovalRequest = PreviewApprovalRequest
+
+@typing.final
+class BindingChange(google.protobuf.message.Message):
+    """A version of a rule that would begin or cease to bind a twin."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TWIN_ID_FIELD_NUMBER: builtins.int
+    RULE_FIELD_NUMBER: builtins.int
+    ENDS_FIELD_NUMBER: builtins.int
+    twin_id: builtins.str
+    """The twin."""
+    rule: builtins.str
+    """The rule's version, such as maker/service@2."""
+    ends: builtins.bool
+    """True if it would end, false if it would begin."""
+    def __init__(
+        self,
+        *,
+        twin_id: builtins.str = ...,
+        rule: builtins.str = ...,
+        ends: builtins.bool = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["ends", b"ends", "rule", b"rule", "twin_id", b"twin_id"]) -> None: ...
+
+global___BindingChange = BindingChange
+
+@typing.final
+class PreviewApprovalResponse(google.protobuf.message.Message):
+    """An approval, and what executing it would do now. Only the record can be proven."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    APPROVAL_FIELD_NUMBER: builtins.int
+    HEIGHT_FIELD_NUMBER: builtins.int
+    OUTDATED_FIELD_NUMBER: builtins.int
+    SIMULATION_FIELD_NUMBER: builtins.int
+    BINDING_CHANGES_FIELD_NUMBER: builtins.int
+    PARTIES_FIELD_NUMBER: builtins.int
+    REQUIRED_FIELD_NUMBER: builtins.int
+    UNREADABLE_FOR_FIELD_NUMBER: builtins.int
+    SIMULATED_ALONE_FIELD_NUMBER: builtins.int
+    height: builtins.int
+    """The height it was read at."""
+    outdated: builtins.str
+    """Why it cannot be executed any more although it is open; else empty."""
+    required: builtins.int
+    """For a new one: how many of them must approve."""
+    simulated_alone: builtins.bool
+    """For a new one: whether the caller's signature stands alone in the simulation."""
+    @property
+    def approval(self) -> global___ListedApproval:
+        """The approval; absent for a new one."""
+
+    @property
+    def simulation(self) -> twinledger.v1.ledger_service_pb2.SimulateResponse:
+        """Its operations, as if the asker and somebody of each party had signed them. A new one's are
+        signed by the caller alone unless that is an admin. Absent if the caller may not read enough.
+        """
+
+    @property
+    def binding_changes(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___BindingChange]:
+        """The rules that its transfers and migrations would end or begin."""
+
+    @property
+    def parties(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        """For a new one: the parties to ask. Empty if the caller needs nobody."""
+
+    @property
+    def unreadable_for(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        """For a new one: the parties with identities that could not read it, as far as the caller may know."""
+
+    def __init__(
+        self,
+        *,
+        approval: global___ListedApproval | None = ...,
+        height: builtins.int = ...,
+        outdated: builtins.str = ...,
+        simulation: twinledger.v1.ledger_service_pb2.SimulateResponse | None = ...,
+        binding_changes: collections.abc.Iterable[global___BindingChange] | None = ...,
+        parties: collections.abc.Iterable[builtins.str] | None = ...,
+        required: builtins.int = ...,
+        unreadable_for: collections.abc.Iterable[builtins.str] | None = ...,
+        simulated_alone: builtins.bool = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["approval", b"approval", "simulation", b"simulation"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["approval", b"approval", "binding_changes", b"binding_changes", "height", b"height", "outdated", b"outdated", "parties", b"parties", "required", b"required", "simulated_alone", b"simulated_alone", "simulation", b"simulation", "unreadable_for", b"unreadable_for"]) -> None: ...
+
+global___PreviewApprovalResponse = PreviewApprovalResponse

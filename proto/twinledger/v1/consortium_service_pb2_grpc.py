@@ -65,6 +65,16 @@ class ConsortiumServiceStub(object):
                 request_serializer=twinledger_dot_v1_dot_consortium__service__pb2.ListRulesRequest.SerializeToString,
                 response_deserializer=twinledger_dot_v1_dot_consortium__service__pb2.ListRulesResponse.FromString,
                 _registered_method=True)
+        self.ListApprovals = channel.unary_unary(
+                '/twinledger.v1.ConsortiumService/ListApprovals',
+                request_serializer=twinledger_dot_v1_dot_consortium__service__pb2.ListApprovalsRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_consortium__service__pb2.ListApprovalsResponse.FromString,
+                _registered_method=True)
+        self.PreviewApproval = channel.unary_unary(
+                '/twinledger.v1.ConsortiumService/PreviewApproval',
+                request_serializer=twinledger_dot_v1_dot_consortium__service__pb2.PreviewApprovalRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_consortium__service__pb2.PreviewApprovalResponse.FromString,
+                _registered_method=True)
 
 
 class ConsortiumServiceServicer(object):
@@ -113,6 +123,20 @@ class ConsortiumServiceServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ListApprovals(self, request, context):
+        """The approvals that the caller may read, the newest first, a page at a time.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def PreviewApproval(self, request, context):
+        """One approval, or one that the caller is about to ask for, with what executing it would do.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_ConsortiumServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -145,6 +169,16 @@ def add_ConsortiumServiceServicer_to_server(servicer, server):
                     servicer.ListRules,
                     request_deserializer=twinledger_dot_v1_dot_consortium__service__pb2.ListRulesRequest.FromString,
                     response_serializer=twinledger_dot_v1_dot_consortium__service__pb2.ListRulesResponse.SerializeToString,
+            ),
+            'ListApprovals': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListApprovals,
+                    request_deserializer=twinledger_dot_v1_dot_consortium__service__pb2.ListApprovalsRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_consortium__service__pb2.ListApprovalsResponse.SerializeToString,
+            ),
+            'PreviewApproval': grpc.unary_unary_rpc_method_handler(
+                    servicer.PreviewApproval,
+                    request_deserializer=twinledger_dot_v1_dot_consortium__service__pb2.PreviewApprovalRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_consortium__service__pb2.PreviewApprovalResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -310,6 +344,60 @@ class ConsortiumService(object):
             '/twinledger.v1.ConsortiumService/ListRules',
             twinledger_dot_v1_dot_consortium__service__pb2.ListRulesRequest.SerializeToString,
             twinledger_dot_v1_dot_consortium__service__pb2.ListRulesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListApprovals(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.ConsortiumService/ListApprovals',
+            twinledger_dot_v1_dot_consortium__service__pb2.ListApprovalsRequest.SerializeToString,
+            twinledger_dot_v1_dot_consortium__service__pb2.ListApprovalsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def PreviewApproval(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.ConsortiumService/PreviewApproval',
+            twinledger_dot_v1_dot_consortium__service__pb2.PreviewApprovalRequest.SerializeToString,
+            twinledger_dot_v1_dot_consortium__service__pb2.PreviewApprovalResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -57,6 +57,18 @@ class ConsortiumServiceStub:
     ]
     """The rules that act by themselves, in the order of their names, a page at a time."""
 
+    ListApprovals: grpc.UnaryUnaryMultiCallable[
+        twinledger.v1.consortium_service_pb2.ListApprovalsRequest,
+        twinledger.v1.consortium_service_pb2.ListApprovalsResponse,
+    ]
+    """The approvals that the caller may read, the newest first, a page at a time."""
+
+    PreviewApproval: grpc.UnaryUnaryMultiCallable[
+        twinledger.v1.consortium_service_pb2.PreviewApprovalRequest,
+        twinledger.v1.consortium_service_pb2.PreviewApprovalResponse,
+    ]
+    """One approval, or one that the caller is about to ask for, with what executing it would do."""
+
 class ConsortiumServiceAsyncStub:
     """Reads members, nodes, identities, models and rules as this node has executed them."""
 
@@ -95,6 +107,18 @@ class ConsortiumServiceAsyncStub:
         twinledger.v1.consortium_service_pb2.ListRulesResponse,
     ]
     """The rules that act by themselves, in the order of their names, a page at a time."""
+
+    ListApprovals: grpc.aio.UnaryUnaryMultiCallable[
+        twinledger.v1.consortium_service_pb2.ListApprovalsRequest,
+        twinledger.v1.consortium_service_pb2.ListApprovalsResponse,
+    ]
+    """The approvals that the caller may read, the newest first, a page at a time."""
+
+    PreviewApproval: grpc.aio.UnaryUnaryMultiCallable[
+        twinledger.v1.consortium_service_pb2.PreviewApprovalRequest,
+        twinledger.v1.consortium_service_pb2.PreviewApprovalResponse,
+    ]
+    """One approval, or one that the caller is about to ask for, with what executing it would do."""
 
 class ConsortiumServiceServicer(metaclass=abc.ABCMeta):
     """Reads members, nodes, identities, models and rules as this node has executed them."""
@@ -146,5 +170,21 @@ class ConsortiumServiceServicer(metaclass=abc.ABCMeta):
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.consortium_service_pb2.ListRulesResponse, collections.abc.Awaitable[twinledger.v1.consortium_service_pb2.ListRulesResponse]]:
         """The rules that act by themselves, in the order of their names, a page at a time."""
+
+    @abc.abstractmethod
+    def ListApprovals(
+        self,
+        request: twinledger.v1.consortium_service_pb2.ListApprovalsRequest,
+        context: _ServicerContext,
+    ) -> typing.Union[twinledger.v1.consortium_service_pb2.ListApprovalsResponse, collections.abc.Awaitable[twinledger.v1.consortium_service_pb2.ListApprovalsResponse]]:
+        """The approvals that the caller may read, the newest first, a page at a time."""
+
+    @abc.abstractmethod
+    def PreviewApproval(
+        self,
+        request: twinledger.v1.consortium_service_pb2.PreviewApprovalRequest,
+        context: _ServicerContext,
+    ) -> typing.Union[twinledger.v1.consortium_service_pb2.PreviewApprovalResponse, collections.abc.Awaitable[twinledger.v1.consortium_service_pb2.PreviewApprovalResponse]]:
+        """One approval, or one that the caller is about to ask for, with what executing it would do."""
 
 def add_ConsortiumServiceServicer_to_server(servicer: ConsortiumServiceServicer, server: typing.Union[grpc.Server, grpc.aio.Server]) -> None: ...

@@ -530,6 +530,12 @@ class FakeNode(
     def ListRules(self, request: Any, context: Any) -> Any:
         return consortium_service_pb2.ListRulesResponse()
 
+    def ListApprovals(self, request: Any, context: Any) -> Any:
+        raise NotImplementedError
+
+    def PreviewApproval(self, request: Any, context: Any) -> Any:
+        raise NotImplementedError
+
     def GetStatus(self, request: Any, context: Any) -> Any:
         self._meet(self.read_steps, None, context)
         return operator_service_pb2.GetStatusResponse(

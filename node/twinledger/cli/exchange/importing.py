@@ -14,6 +14,7 @@ from twinledger.cli.shell.output import print_json, wants_json, warnings_json
 from twinledger.cli.shell.table_options import table_options
 from twinledger.client import ImportPlan, ImportResult, LedgerError
 from twinledger.client.importing.plan import OnConflict
+from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
@@ -71,6 +72,7 @@ def import_files(
     It reads everything first, shows a plan, and asks. What the ledger already has is skipped, so
     the same command completes an import that was interrupted.
     """
+    refuse_if_asking("an import is many transactions")
     if not (yes or dry_run) and (wants_json() or "-" in files):
         raise click.UsageError("it cannot ask with --json or with -; add --yes or --dry-run")
     sources = [sys.stdin.buffer if each == "-" else each for each in files]

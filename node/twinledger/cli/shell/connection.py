@@ -19,10 +19,12 @@ from twinledger.cli.shell.advice import (
     next_command,
     remember_identity,
 )
+from twinledger.cli.shell.asking import ask_options, pointing_to_ask
 from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS, Command
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.cli.shell.sending import Sending
 from twinledger.client import (
+    AnsweredApproval,
     Identity,
     Ledger,
     Operation,
@@ -164,15 +166,9 @@ class Connection:
                         raise OutcomeUnknown(error.transaction, leaderless) from error
                     raise
                 except LedgerError as error:
-                    is_absent = error.code in _ABSENT and not isinstance(error, Rejected)
-                    if is_absent and ledger.uncertified_height:
-                        raise _AbsentFromOldState(error.code, error.detail) from error
-                    if error.code is not Code.NOT_AGREED:
+                    if (advised := await self._advised(ledger, error)) is error:
                         raise
-                    own = ["--node", node] if (node := self._own_node()) else []
-                    words = [PROGRAM, *sys.argv[1:], "--unverified", *own]
-                    detail = f"{error.detail}. To trust a single node: `{shlex.join(words)}`"
-                    raise LedgerError(error.code, detail) from error
+                    raise advised from error
                 finally:
                     # Warn after an error too: a missing record may just not be certified yet.
                     if ledger.uncertified_height:
@@ -192,6 +188,18 @@ class Connection:
             _, views = asyncio.run(Devnet.open(self.target.devnet.path).look())
             update_folder(self.target.devnet.path, views)
         return result
+
+    async def _advised(self, ledger: Ledger, error: LedgerError) -> LedgerError:
+        """Returns an error with the advice that only the command line can give; else itself."""
+        is_absent = error.code in _ABSENT and not isinstance(error, Rejected)
+        if is_absent and ledger.uncertified_height:
+            return _AbsentFromOldState(error.code, error.detail)
+        if error.code is not Code.NOT_AGREED:
+            return await pointing_to_ask(ledger, error)
+        own = ["--node", node] if (node := self._own_node()) else []
+        words = [PROGRAM, *sys.argv[1:], "--unverified", *own]
+        detail = f"{error.detail}. To trust a single node: `{shlex.join(words)}`"
+        return LedgerError(error.code, detail)
 
     def submit(self, operation: Operation) -> TransactionReceipt:
         """Submits a transaction of one operation, and returns its receipt."""
@@ -254,6 +262,7 @@ class Connection:
 
 def _may_change_nodes(result: object) -> bool:
     """Returns whether a result is the receipt of a decided proposal or of a node's replacement."""
+    result = result.receipt if isinstance(result, AnsweredApproval) else result
     events = result.events if isinstance(result, TransactionReceipt) else ()
     return any(each.kind in (EventKind.PROPOSAL_PASSED, EventKind.NODE_REPLACED) for each in events)
 
@@ -425,11 +434,13 @@ def also_sign_option(command: Command) -> Callable[..., Any]:
 def writing_options(command: Command) -> Callable[..., Any]:
     """Adds the options of a command that sends transactions; the command gets `connection`.
 
-    The keys of `--also-sign` sign every transaction that is sent over that connection.
+    The keys of `--also-sign` sign every transaction that is sent over that connection. With
+    `--ask` the first is put up for approval instead, which ends the command.
     """
 
     @connection_options
     @also_sign_option
+    @ask_options
     @functools.wraps(command)
     def with_signers(
         *args: Any, connection: Connection, co_signers: tuple[Identity, ...], **kwargs: Any

@@ -13,6 +13,10 @@ _SIMILARITY_MIN: Final = 0.75
 """Enough for a slip of the finger, but too much to answer `delete` with `relate`."""
 
 
+class SharedOption(click.Option):
+    """An option that many commands get, and that yields to a command's own of the same name."""
+
+
 class ExampledCommand(click.Command):
     """A command with an example."""
 
@@ -20,6 +24,10 @@ class ExampledCommand(click.Command):
         """`example` is shown line by line, never wrapped. Without `json` it has no `--json`."""
         super().__init__(*args, **kwargs)
         self.example = example
+        own = {it for each in self.params if not isinstance(each, SharedOption) for it in each.opts}
+        self.params = [
+            it for it in self.params if not isinstance(it, SharedOption) or own.isdisjoint(it.opts)
+        ]
         if json and not isinstance(self, click.Group):
             text = "Print JSON; errors too, as one object on standard error."
             self.params.append(click.Option(["--json"], is_flag=True, help=text))

@@ -38,13 +38,13 @@ def outcome_text(outcome: str, code: str | None) -> str:
 
 
 def event_lines(receipt: TransactionReceipt) -> list[str]:
-    """Returns a line for each event; the effects of a rule are indented below its firing."""
+    """Returns a line for each event; effects are indented below their rule or approval."""
     texts = (f"  {each}" if each.effect else str(each) for each in receipt.events)
     lines = [with_own_names(printable(each), legible_quote) for each in texts]
-    for firing in receipt.firings:
-        if firing.code:
-            reason = f"{firing.code}: {firing.detail}" if firing.detail else firing.code
-            lines[firing.position] += f" ({reason})"
+    for cause in (*receipt.approvals, *receipt.firings):
+        if cause.code:
+            reason = f"{cause.code}: {cause.detail}" if cause.detail else cause.code
+            lines[cause.position] += f" ({reason})"
     return lines
 
 

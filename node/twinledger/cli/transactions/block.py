@@ -64,7 +64,9 @@ def get(height: str, full: bool, connection: Connection) -> None:
     )
     if transactions:
         click.echo()
-        rows = [row for each in transactions for row in (_row(each, full), *_rule_rows(each, full))]
+        rows = [
+            row for each in transactions for row in (_row(each, full), *_effect_rows(each, full))
+        ]
         print_table(("INDEX", "TRANSACTION", "OUTCOME", "OPERATIONS"), rows)
 
 
@@ -87,7 +89,23 @@ def _transaction(block: Block, index: int) -> dict[str, Any]:
         "code": refusal.code if refusal else None,
         "failed_operation": refusal.failed_operation if refusal else None,
         "firings": _firings(block, index),
+        **({"approvals": approvals} if (approvals := _approvals(block, index)) else {}),
     }
+
+
+def _approvals(block: Block, index: int) -> list[dict[str, Any]]:
+    """Returns the approvals that a transaction executed or tried to, with their operations."""
+    effects = [*map(EffectRecord.decode, block.receipts[index].effects)]
+    return [
+        {
+            "number": run.number,
+            "executed": run.executed,
+            "code": run.code or None,
+            "authors": next((it.authors for it in effects if it.approval == run.number), ()),
+            "operations": [it.operation() for it in effects if it.approval == run.number],
+        }
+        for run in block.approvals(index)
+    ]
 
 
 def _firings(block: Block, index: int) -> list[dict[str, Any]]:
@@ -107,7 +125,12 @@ def _firings(block: Block, index: int) -> list[dict[str, Any]]:
     ]
 
 
-def _rule_rows(transaction: dict[str, Any], full: bool) -> Iterator[tuple[object, ...]]:
+def _effect_rows(transaction: dict[str, Any], full: bool) -> Iterator[tuple[object, ...]]:
+    for run in transaction.get("approvals", ()):
+        kind = "APPROVAL_EXECUTED" if run["executed"] else "APPROVAL_DEFERRED"
+        cause = f"  approval {run['number']} {','.join(run['authors'])}".rstrip()
+        summary = operations_text(run["operations"], full=full)
+        yield "", cause, outcome_text(kind, run["code"]), summary
     for firing in transaction["firings"]:
         outcome = outcome_text("RULE_FAILED" if firing["failed"] else "RULE_FIRED", firing["code"])
         cause = printable(f"  {firing['rule']} on {firing['twin']}")

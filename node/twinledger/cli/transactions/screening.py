@@ -136,4 +136,6 @@ def _check_form(transaction: Sequence[Operation], limits: Limits) -> None:
 
 
 def _updates(transaction: Sequence[Operation]) -> list[UpdateTwin]:
-    return [each.update_twin for each in transaction if each.update_twin.changes]
+    """Returns a transaction's updates, with those that it puts up for approval."""
+    operations = [it for each in transaction for it in (each, *each.ask_approval.operations)]
+    return [each.update_twin for each in operations if each.update_twin.changes]

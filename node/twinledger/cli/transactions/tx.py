@@ -22,6 +22,7 @@ from twinledger.cli.shell.output import print_fields, print_json, wants_json
 from twinledger.cli.shell.proving import proof_options, write_proof
 from twinledger.cli.shell.rendering import event_lines, outcome_text
 from twinledger.cli.transactions.dry_run import simulate_lines
+from twinledger.cli.transactions.lines import only_transaction
 from twinledger.cli.transactions.report import Report
 from twinledger.cli.transactions.submitting import (
     sign_line,
@@ -30,6 +31,7 @@ from twinledger.cli.transactions.submitting import (
 )
 from twinledger.client import Identity, Wait, proofs
 from twinledger.client.ledger import WINDOW
+from twinledger.client.sending.asking import asking_terms
 from twinledger.v1 import transaction_pb2
 
 _ID_BYTES = 32
@@ -96,6 +98,11 @@ def submit(
     A file is checked whole before anything is sent; standard input is sent as it comes. Ctrl-C
     waits for the lines in flight, and names the last one that was sent.
     """
+    if asking_terms():
+        if receipt is not None:
+            raise click.UsageError("an approval has its own proof: leave out --receipt")
+        content = only_transaction(file, "--ask")
+        connection.run(lambda ledger: ledger.submit(*content))
     check_first = file.seekable() and file is not getattr(sys.stdin, "buffer", None)
     if dry_run:
         if receipt is not None:

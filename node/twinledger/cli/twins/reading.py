@@ -298,9 +298,16 @@ def _row(update: TwinUpdate, full: bool) -> tuple[Any, ...]:
         Cursor(origin.height, origin.index),
         time_text(origin.block_time_us or None),  # a proven read has none for a withheld update
         time_text(origin.observed_at_us),
-        ",".join(origin.authors),
+        _authors(update),
         _summary(update, full),
     )
+
+
+def _authors(update: TwinUpdate) -> str:
+    if update.approval is None or not update.origin.authors:
+        return ",".join(update.origin.authors)
+    asker, *approvers = update.origin.authors
+    return f"{asker}, with {','.join(approvers)} by approval {update.approval}"
 
 
 def _summary(update: TwinUpdate, full: bool) -> str:
@@ -403,7 +410,7 @@ def _print_update(update: TwinUpdate, full: bool) -> None:
     if wants_json():
         print_json_line(update)
         return
-    authors = ",".join(update.origin.authors)
+    authors = _authors(update)
     summary = _summary(update, full)
     name = printable(update.twin_name)
     click.echo(f"{update.cursor}  {name}  v{update.version}  {authors}  {summary}")

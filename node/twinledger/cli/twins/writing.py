@@ -43,6 +43,7 @@ from twinledger.client import (
     TransactionReceipt,
     operations,
 )
+from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.ledger.escapes import escape_path, escape_twin_id, twin_name
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.names import Section, member_of
@@ -193,6 +194,7 @@ def _creation(typed: Mapping[str, Any]) -> Operation:
 
 async def _create_private(ledger: Ledger, typed: Mapping[str, Any], dry_run: bool) -> None:
     """Creates an empty twin and then puts its values, since content is staged for a twin."""
+    refuse_if_asking("it would hold a private value")
     twin_id, empty = typed["twin_id"], _creation({**typed, **dict.fromkeys(_VALUED, ())})
     await warn_of_digits(ledger, typed)
     if typed["model"].startswith(CHECKED_PREFIX):

@@ -23,6 +23,7 @@ from twinledger.arguments.checking import checked
 from twinledger.arguments.forms import Between, Count, FiniteSeconds, Microseconds, Seconds, Time
 from twinledger.arguments.names import KeyName, LinkName, PathName, TwinName, TwinPrefix
 from twinledger.client.access import AccessControl
+from twinledger.client.approvals.approvals import Approvals
 from twinledger.client.blocking.loop_thread import BlockingConnector, LoopThread
 from twinledger.client.commands import CommandOutcome
 from twinledger.client.connecting import connect
@@ -41,6 +42,12 @@ from twinledger.client.predictions import InputSamples, Predictions
 from twinledger.client.proofs import Proof, Question, TrustedHead
 from twinledger.client.reading.past import Moment
 from twinledger.client.records.access import Explanation, TwinPolicy
+from twinledger.client.records.approvals import (
+    AnsweredApproval,
+    Approval,
+    ApprovalPreview,
+    AskedApproval,
+)
 from twinledger.client.records.chain import Block, Head, NodeStatus
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.content import ContentStatus, HeldPath, OpenedContent, Progress
@@ -53,6 +60,7 @@ from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
 from twinledger.client.rule_rights import RuleRights
 from twinledger.client.rules import AddedRule, RuleRegistry, RuleSource
 from twinledger.client.samples import Pairs, Samples
+from twinledger.client.sending.asking import EXPIRES_SECONDS, AskingTerms, asked_by
 from twinledger.client.sending.batcher import Batcher
 from twinledger.client.sending.pipeline import Source
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
@@ -1614,6 +1622,114 @@ class SyncAccessControl:
         )
 
 
+class SyncApprovals:
+    """`Approvals`, blocking."""
+
+    def __init__(self, wrapped: Approvals, thread: LoopThread) -> None:
+        self._async = wrapped
+        self._thread = thread
+
+    def ask(
+        self,
+        *operations: Operation,
+        reason: str,
+        approvers: Sequence[str] = (),
+        expires_seconds: FiniteSeconds = EXPIRES_SECONDS,
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> AskedApproval:
+        """Puts operations up for approval, if they could succeed. It never executes them.
+
+        See `Approvals.ask`.
+        """
+        return self._thread.run(
+            self._async.ask(
+                *operations,
+                reason=reason,
+                approvers=approvers,
+                expires_seconds=expires_seconds,
+                dry_run=dry_run,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    @checked
+    def ask_for(
+        self,
+        call: Callable[[], object],
+        *,
+        reason: str,
+        approvers: Sequence[str] = (),
+        expires_seconds: FiniteSeconds = EXPIRES_SECONDS,
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> AskedApproval:
+        """As `Approvals.ask_for`, for a blocking call."""
+        terms = AskingTerms(reason, tuple(approvers), expires_seconds, dry_run, timeout_seconds)
+        return asked_by(call, terms)
+
+    def get(self, number: Count, *, timeout_seconds: Seconds | None = None) -> Approval:
+        """Returns an approval that this identity asked for or answered, or may read all of.
+
+        See `Approvals.get`.
+        """
+        return self._thread.run(self._async.get(number, timeout_seconds=timeout_seconds))
+
+    def preview(self, number: Count, *, timeout_seconds: Seconds | None = None) -> ApprovalPreview:
+        """Returns what executing an approval would do now. It is not proven.
+
+        See `Approvals.preview`.
+        """
+        return self._thread.run(self._async.preview(number, timeout_seconds=timeout_seconds))
+
+    def list(self, *, closed: bool = False, before: int = 0) -> Iterator[Approval]:
+        """Yields the open approvals that this identity may read, or all, the newest first.
+
+        See `Approvals.list`.
+        """
+        return self._thread.iterate(self._async.list(closed=closed, before=before))
+
+    def approve(
+        self,
+        number: Count,
+        approval_hash: bytes,
+        *,
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> AnsweredApproval:
+        """Approves what `get` returned; `approval_hash` is its `hash`. The last one executes it.
+
+        See `Approvals.approve`.
+        """
+        return self._thread.run(
+            self._async.approve(
+                number, approval_hash, dry_run=dry_run, timeout_seconds=timeout_seconds
+            )
+        )
+
+    def decline(
+        self, number: Count, reason: str = "", *, timeout_seconds: Seconds | None = None
+    ) -> AnsweredApproval:
+        """Declines for this identity's party, for good. It ends once too few parties are left.
+
+        See `Approvals.decline`.
+        """
+        return self._thread.run(
+            self._async.decline(number, reason, timeout_seconds=timeout_seconds)
+        )
+
+    def withdraw(
+        self, number: Count, reason: str = "", *, timeout_seconds: Seconds | None = None
+    ) -> AnsweredApproval:
+        """Ends an approval as its asker, or as an admin of the asker's member who is not asked.
+
+        See `Approvals.withdraw`.
+        """
+        return self._thread.run(
+            self._async.withdraw(number, reason, timeout_seconds=timeout_seconds)
+        )
+
+
 class SyncOperatedNode:
     """`OperatedNode`, blocking."""
 
@@ -1691,6 +1807,7 @@ class SyncLedger:
         self.identities: SyncIdentities = SyncIdentities(wrapped.identities, thread)
         self.imports: SyncImports = SyncImports(wrapped.imports, thread)
         self.access: SyncAccessControl = SyncAccessControl(wrapped.access, thread)
+        self.approvals: SyncApprovals = SyncApprovals(wrapped.approvals, thread)
 
     @property
     def chain_id(self) -> bytes:

@@ -32,6 +32,7 @@ from twinledger.client.operations import Change, Operation
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import Phase, Progress
 from twinledger.client.records.twins import Twin
+from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.guards import check_positions
 from twinledger.client.sending.sender import Sender
 from twinledger.consortium.identities import IdentityRecord, identity_key
@@ -239,6 +240,7 @@ class Stager:
 
     async def stage(self, twin_id: str, sources: Sequence[Source], terms: Terms) -> list[Operation]:
         """Stages each source, and returns their operations. The first has the expected version."""
+        refuse_if_asking("it would hold a private value or a file")
         author, chain_id = self._author(), self._session.chain_id
         named = await self.readers(terms.readers)
         twin = await self._twin(names.twin_id(twin_id), terms.timeout_seconds)

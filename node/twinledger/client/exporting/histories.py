@@ -55,6 +55,7 @@ def _update_json(update: TwinUpdate) -> dict[str, Any]:
         "block_time_us": origin.block_time_us,
         "observed_at_us": origin.observed_at_us,
         "authors": origin.authors,
+        **({"approval": update.approval} if update.approval else {}),
         "transaction_id": origin.transaction_id.hex(),
         "operation": _record_json(update) if update.kind == "record" else to_json(update.operation),
     }

@@ -15,6 +15,7 @@ from twinledger.client.importing.plan import (
     ProgressCallback,
 )
 from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.sender import Sender
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -85,6 +86,7 @@ class Imports:
         """
         from twinledger.client.importing.importer import Importer  # noqa: PLC0415
 
+        refuse_if_asking("an import is many transactions")
         importer = Importer(self._session, self._sender, self._reads, progress, timeout_seconds)
         return await importer.run(plan)
 

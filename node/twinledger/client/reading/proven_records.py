@@ -118,6 +118,7 @@ def check_receipt(claim: TransactionClaim, reported: TransactionReceipt) -> None
         failed_operation=None if receipt.committed else reported.failed_operation,
         detail=None if receipt.committed else reported.detail,
         firings=reported.firings,  # they follow from the events, apart from their reasons
+        approvals=reported.approvals,
     )
     if proven != reported:
         raise LedgerError(Code.ANSWER_UNPROVEN, "the receipt does not match its proof")

@@ -62,7 +62,7 @@ from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.header import header_hash
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.names import twin_id as check_twin_id
-from twinledger.ledger.receipt import EventKind
+from twinledger.ledger.receipt import FAILURE_KINDS
 from twinledger.proofs.claims import TwinClaim
 from twinledger.twins.models import ModelRecord
 from twinledger.twins.series.range_totals import Totals, combined, covering_keys, of_periods
@@ -82,6 +82,11 @@ class VerifiedReads:
         self._session = session
         self._light = light
         self._plain = PlainReads(session)
+
+    @property
+    def light(self) -> LightClient:
+        """The light client, for reads that stand above this folder."""
+        return self._light
 
     @property
     def uncertified_height(self) -> int:
@@ -278,7 +283,7 @@ class VerifiedReads:
             (await self._light.ask(proofs.block(height), timeout_seconds, at_head=False)).claim
         )
         kinds = {event.kind for receipt in proven.receipts for event in receipt.events}
-        if EventKind.RULE_FAILED not in kinds and all(each.committed for each in proven.receipts):
+        if kinds.isdisjoint(FAILURE_KINDS) and all(each.committed for each in proven.receipts):
             return proven
 
         async def attempt(node: RemoteNode, seconds: float) -> Block:

@@ -6,9 +6,10 @@ from enum import StrEnum
 from typing import Final
 
 from twinledger.arguments.checking import checked_methods
+from twinledger.client.records.receipts import ApprovalRun, approval_runs
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
-from twinledger.ledger.receipt import EventKind, Firing, Receipt, Refusal, firings
+from twinledger.ledger.receipt import FAILURE_KINDS, EventKind, Firing, Receipt, Refusal, firings
 from twinledger.ledger.transaction import TransactionId, transaction_id
 from twinledger.ledger.untrusted import from_node
 from twinledger.ledger.wire import optional, read_message
@@ -58,6 +59,11 @@ class Block:
             return firings(events)
         return firings(events, [each for each in self.refusals if each.index == index])
 
+    def approvals(self, index: int) -> tuple[ApprovalRun, ...]:
+        """Returns the approvals that a transaction executed or tried to, with the node's codes."""
+        own = [each for each in self.refusals if each.index == index]
+        return approval_runs(self.receipts[index].events, own)
+
     @classmethod
     def from_message(cls, message: block_pb2.Block, *, proven: bool = False) -> "Block":
         """Converts the protobuf message; with `proven` it omits the kind, which no proof covers.
@@ -92,7 +98,7 @@ def refusals_of(message: block_pb2.Block, receipts: Sequence[Receipt]) -> tuple[
 
 def _failed(receipt: Receipt, position: int) -> bool:
     events = receipt.events[position : position + 1]
-    return not receipt.committed or any(each.kind is EventKind.RULE_FAILED for each in events)
+    return not receipt.committed or any(each.kind in FAILURE_KINDS for each in events)
 
 
 def _kind_of(message: block_pb2.Block) -> str:

@@ -1,9 +1,11 @@
 """The result of a transaction: its receipt, its stage and its position in the chain."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from functools import cache
+from itertools import islice, takewhile
+from operator import attrgetter
 from typing import Any, Final
 
 from twinledger.arguments.checking import checked_fields, checked_methods
@@ -11,6 +13,7 @@ from twinledger.arguments.forms import Count
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json
 from twinledger.ledger.receipt import (
+    APPROVAL_KINDS,
     DETAIL_LENGTH_MAX,
     RULE_KINDS,
     Event,
@@ -24,6 +27,8 @@ from twinledger.ledger.untrusted import from_node
 from twinledger.v1 import block_pb2, ledger_service_pb2, twin_service_pb2
 
 _RULE_KINDS: Final = frozenset(RULE_KINDS)
+_APPROVAL_KINDS: Final = frozenset(APPROVAL_KINDS)
+_DIGITS_MAX: Final = 20
 # Calling an enum is slow. An unknown name raises, so no node can make these caches grow.
 _outcome: Final = cache(Outcome)
 _event_kind: Final = cache(EventKind)
@@ -68,6 +73,27 @@ class Cursor:
 
 
 @dataclass(frozen=True, slots=True)
+class ApprovalRun:
+    """The attempt to execute an approval after a transaction that approved it.
+
+    Attributes:
+        position: The position of its APPROVAL_EXECUTED or APPROVAL_DEFERRED among the events.
+        number: The approval's number.
+        executed: Whether its operations took effect. If not, it stays open.
+        events: The events of those operations, which follow `position`.
+        code: The code of the error, if it was not executed and a node gave the reason; unproven.
+        detail: The particulars of that error, only for those who may read everything; unproven.
+    """
+
+    position: int
+    number: int
+    executed: bool
+    events: tuple[Event, ...]
+    code: str = ""
+    detail: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class TransactionReceipt:
     """A transaction's hashed `Receipt`, with its position in the chain and any reason for failure.
 
@@ -76,7 +102,7 @@ class TransactionReceipt:
         height: The block that contains it.
         index: Its position in that block, from 0.
         outcome: COMMITTED, or REJECTED if it had no effect. Its id is used up in both cases.
-        events: One for each operation, in order; then those of the rules that it fired.
+        events: One for each operation, in order; then those of its approvals and rules.
         block_time_us: The block's time, microseconds since 1970.
         code: The node's reason for the rejection, which no proof covers; None if not rejected.
         failed_operation: The index of the failed operation, according to the node; None if none
@@ -84,6 +110,7 @@ class TransactionReceipt:
         detail: The particulars of the rejection, according to the node. None unless this client is
             the transaction's first author or may read everything.
         firings: The rules that fired or failed after it. One that failed does not undo it.
+        approvals: The approvals that it executed, or tried to.
     """
 
     transaction_id: bytes
@@ -96,6 +123,7 @@ class TransactionReceipt:
     failed_operation: int | None = None
     detail: str | None = None
     firings: tuple[Firing, ...] = ()
+    approvals: tuple[ApprovalRun, ...] = ()
 
     @property
     def cursor(self) -> Cursor:
@@ -108,8 +136,11 @@ class TransactionReceipt:
         return self.outcome is Outcome.COMMITTED
 
     def to_json(self) -> Any:
-        """Returns its JSON form, which includes the cursor."""
-        return record_to_json(self, cursor=self.cursor)
+        """Returns its JSON form, which includes the cursor, and `approvals` only if it has any."""
+        content = record_to_json(self, cursor=self.cursor)
+        if not self.approvals:
+            del content["approvals"]
+        return content
 
     @classmethod
     def from_message(cls, message: block_pb2.Receipt) -> "TransactionReceipt":
@@ -121,7 +152,7 @@ class TransactionReceipt:
         except ValueError as error:
             raise LedgerError(Code.ANSWER_UNPROVEN, f"its receipt is unreadable: {error}") from None
         code, detail = message.code, message.detail
-        has_firings = len(events) > 1 and not _RULE_KINDS.isdisjoint([e.kind for e in events])
+        kinds = [e.kind for e in events] if len(events) > 1 else []
         return cls(
             message.transaction_id,
             message.height,
@@ -132,11 +163,31 @@ class TransactionReceipt:
             (code and from_node(code, DETAIL_LENGTH_MAX)) or None,
             message.failed_operation if message.HasField("failed_operation") else None,
             (detail and from_node(detail, DETAIL_LENGTH_MAX)) or None,
-            tuple(firings(events, _rule_refusals(message))) if has_firings else (),
+            tuple(firings(events, _event_refusals(message)))
+            if not _RULE_KINDS.isdisjoint(kinds)
+            else (),
+            approval_runs(events, _event_refusals(message))
+            if not _APPROVAL_KINDS.isdisjoint(kinds)
+            else (),
         )
 
 
-def _rule_refusals(message: block_pb2.Receipt) -> list[Refusal]:
+def approval_runs(events: Sequence[Event], refusals: Iterable[Refusal]) -> tuple[ApprovalRun, ...]:
+    """Returns the approvals among a receipt's events, with reasons from its refusals."""
+    reasons = {each.failed_operation: (each.code, each.detail) for each in refusals}
+    runs = []
+    for position, event in enumerate(events):
+        if event.kind in _APPROVAL_KINDS:
+            if not (event.subject.isdecimal() and len(event.subject) < _DIGITS_MAX):
+                raise LedgerError(Code.ANSWER_UNPROVEN, "its receipt names no approval")
+            executed = event.kind is EventKind.APPROVAL_EXECUTED
+            effects = tuple(takewhile(attrgetter("effect"), islice(events, position + 1, None)))
+            reason = ("", "") if executed else reasons.get(position, ("", ""))
+            runs.append(ApprovalRun(position, int(event.subject), executed, effects, *reason))
+    return tuple(runs)
+
+
+def _event_refusals(message: block_pb2.Receipt) -> list[Refusal]:
     return [
         Refusal(
             message.index,

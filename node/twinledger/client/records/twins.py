@@ -326,7 +326,7 @@ class TwinUpdate:
     Attributes:
         twin_id: The twin.
         version: Its version after the update.
-        operation: The protobuf message, as signed or as a rule generated it; `kind`, `changes`
+        operation: The protobuf message, as signed or as an effect has it; `kind`, `changes`
             and `samples` are easier to read.
         operation_index: The operation's position in its transaction, from 0.
         origin: The authors, the time and the position in the chain.
@@ -336,10 +336,12 @@ class TwinUpdate:
         withheld: Whether this identity may not read the whole operation, which is then partly or
             entirely omitted. Proven reads omit it entirely, and the update's version and position
             are not proven.
-        effect_id: The id of the effect if a rule made the update, unless it is withheld. The origin
-            then names the rule's version as the only author, and the transaction that caused it.
+        effect_id: The id of the effect if a rule or an approval made the update, unless it is
+            withheld. The origin then names the transaction that caused it. Its authors are the
+            rule's version, or the asker and the approvers.
         opened: The private value or the file's header that a `put_content` put, or the reason why
             it cannot be read; None for other operations.
+        approval: The number of the approval that made the update, unless it is withheld.
     """
 
     twin_id: str
@@ -351,6 +353,7 @@ class TwinUpdate:
     withheld: bool = False
     effect_id: bytes | None = None
     opened: OpenedContent | None = None
+    approval: int | None = None
 
     @property
     def twin_name(self) -> str:
@@ -359,7 +362,10 @@ class TwinUpdate:
 
     def to_json(self) -> Any:
         """Returns its JSON form, with `twin_name` if that is not the twin's id."""
-        return record_to_json(self, **name_entry(self.twin_id, "twin_name"))
+        content = record_to_json(self, **name_entry(self.twin_id, "twin_name"))
+        if self.approval is None:
+            del content["approval"]
+        return content
 
     @property
     def kind(self) -> str | None:
@@ -428,6 +434,7 @@ class TwinUpdate:
             resume_at or Cursor.from_message(message.origin.cursor),
             message.withheld,
             message.effect_id or None,
+            approval=message.approval or None,
         )
 
 

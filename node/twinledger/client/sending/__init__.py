@@ -12,4 +12,5 @@ Read in this order: ``transactions`` (a signed transaction and its deliveries), 
 never signed), ``signing`` (alone or in groups), ``disclosure`` (which node may get it), ``sender``
 (one for each call), ``window`` and ``pipeline`` (many for one call), ``packing`` (many operations
 into few transactions), ``recording`` (samples, in order) and ``batcher`` (in the background).
+``asking`` turns a call's transaction into an approval.
 """

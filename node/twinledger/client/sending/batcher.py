@@ -19,6 +19,7 @@ from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import LedgerWarning
 from twinledger.client.samples import Pairs, Samples, sample_of, samples_by_series
+from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.recording import Recorder, Unrecorded
 from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import Value
@@ -117,6 +118,7 @@ class Batcher:
         await self._wait_until(lambda: self._settled >= added)
 
     def _require_open(self) -> None:
+        refuse_if_asking("a batcher sends many transactions")
         if not self._is_open:
             detail = "a batcher takes samples only within its `with` or `async with` block"
             raise LedgerError(Code.BAD_REQUEST, detail)

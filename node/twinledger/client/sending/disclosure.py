@@ -88,6 +88,9 @@ class PlainValues:
                         self.deleted.append(message.twin_id)
                     elif (path := (message.twin_id, path_of(change))) not in erased:
                         self.paths.setdefault(path, index)
+            elif kind == "ask_approval":  # no erasure frees a path for it
+                waiting = [PlainValues([each]) for each in operation.ask_approval.operations]
+                self.paths = {it: index for each in waiting for it in each.paths} | self.paths
             elif kind == "put_content":
                 puts.append((operation.put_content.twin_id, operation.put_content.path))
             elif kind == "erase_content":

@@ -31,6 +31,8 @@ def check_operations(operations: Iterable[Operation], now_us: int) -> None:
         LedgerError: BAD_SAMPLE_TIME for an observation in the far future; as `check_positions`.
     """
     for operation in operations:
+        if operation.HasField("ask_approval"):
+            check_operations(operation.ask_approval.operations, now_us)
         if (lead_us := observed_us(operation) - now_us) > LEAD_US_MAX:
             detail = f"the time of observation is {lead_us // UNITS_US['d']:,} days in the future"
             raise LedgerError(Code.BAD_SAMPLE_TIME, detail)

@@ -30,6 +30,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.connection.shared_streams import status_in
 from twinledger.client.operations import Operation
 from twinledger.client.records.receipts import ProveReceipt, Stage, TransactionStatus, Wait
+from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.sender import RuleWarnings, Sender, Writing, receipt_of, status_of
 from twinledger.client.sending.signing import Draft, sign_together
 from twinledger.client.sending.transactions import (
@@ -81,6 +82,7 @@ class Pipeline:
         writer: Writing | None = None,
     ) -> None:
         """The timeout applies to each transaction; `prove_receipt` is used only with CERTIFIED."""
+        refuse_if_asking("it sends many transactions")
         self._session = session
         self._sender = Sender(session)
         self._sender.rule_warnings = rule_warnings

@@ -18,6 +18,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Samples, batch_message, check_not_ahead, cut_into_batches
+from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.guards import check_positions
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.sender import Sender, receipt_of
@@ -164,6 +165,10 @@ class Recorder:
             self.enqueue_readings(twin_id, samples)
         else:
             self.enqueue({twin_id: samples})
+        if len(self._queue) > 1:
+            refuse_if_asking(f"the samples need {len(self._queue):,} transactions")
+        elif self._queue:
+            await self._sender.ask_instead(operations_of(self._queue[0]))
         await self._warn()
         try:
             return await self.send()

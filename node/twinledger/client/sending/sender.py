@@ -14,6 +14,7 @@ from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.shared_streams import CHECK_SECONDS, SLOW_SECONDS, Streamed
 from twinledger.client.operations import Operation
+from twinledger.client.records.approvals import AskedApproval
 from twinledger.client.records.receipts import (
     ProveReceipt,
     Stage,
@@ -23,6 +24,7 @@ from twinledger.client.records.receipts import (
 )
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Twin
+from twinledger.client.sending.asking import Asked, AskingTerms, asking_terms, refuse_if_asking
 from twinledger.client.sending.disclosure import Disclosure
 from twinledger.client.sending.guards import check_operations
 from twinledger.client.sending.signing import Draft, SigningQueue
@@ -41,6 +43,7 @@ Attempt: TypeAlias = Callable[[Sequence[Operation]], Awaitable[Result]]
 
 _UNTIMED_SECONDS_MAX: Final = SLOW_SECONDS + 2 * CHECK_SECONDS
 """The longest that a call waits on a stream before it is woken."""
+_SIGNS_ITSELF: Final = "it signs or sends transactions of its own"
 _LACKING_RIGHT: Final = re.compile(
     rf"([\w.-]+/[\w-]+@\d+) on (\w[\w.:-]*), {UNREADABLE} (\w[\w./-]*)", re.ASCII
 )
@@ -101,6 +104,13 @@ class Writing(Protocol):
         """Continues `send` after a first attempt that the caller has made."""
 
 
+class Asking(Protocol):
+    """The part of `approvals.asker` that a sender calls."""
+
+    async def ask(self, operations: Sequence[Operation], terms: AskingTerms, /) -> AskedApproval:
+        """Puts operations up for approval."""
+
+
 class Sender:
     """Signs and submits the transactions of one session.
 
@@ -110,6 +120,7 @@ class Sender:
         around_submit: Entered for each single submission, so that a program can account for them.
         rule_warnings: Sees the transactions of `sign` and `simulate`; None if nobody is warned.
         writer: Sees those of `write`; None if they are sent only as they are.
+        asker: Gets those of `write` instead, while a call asks for approval.
     """
 
     def __init__(self, session: Session) -> None:
@@ -121,6 +132,7 @@ class Sender:
         self.around_submit = nullcontext
         self.rule_warnings: RuleWarnings | None = None
         self.writer: Writing | None = None
+        self.asker: Asking | None = None
 
     def draft(
         self,
@@ -129,6 +141,7 @@ class Sender:
         lifetime_seconds: float | None = None,
     ) -> Draft:
         """Builds a transaction of `authors`, or of this client's identity when none is named."""
+        refuse_if_asking(_SIGNS_ITSELF)
         if not authors and self._session.identity:
             authors = (self._session.identity,)
         if self.co_signers:
@@ -219,6 +232,7 @@ class Sender:
             OutcomeUnknown: no node reports its status, and some node may have it.
             LedgerError: every node that it was sent to refused it.
         """
+        refuse_if_asking(_SIGNS_ITSELF)
         with self.around_submit(transaction):
             return await self._submit(transaction, wait, timeout_seconds, prove_receipt, refused)
 
@@ -344,12 +358,24 @@ class Sender:
         timeout_seconds: float | None,
         *,
         dry_run: bool = False,
+        authors: Sequence[Identity] = (),
     ) -> Result:
         """Warns of a transaction's traps, and attempts it in the form that the ledger needs."""
+        if not dry_run and asking_terms():
+            await self.ask_instead(operations, authors)
         if self.writer is None:
             return await attempt(operations)
         await self.writer.warn_of(operations, timeout_seconds, dry_run=dry_run)
         return await self.writer.send(operations, attempt, timeout_seconds, dry_run=dry_run)
+
+    async def ask_instead(
+        self, operations: Sequence[Operation], authors: Sequence[Identity] = ()
+    ) -> None:
+        """If the current call asks for approval, does so for a transaction and raises `Asked`."""
+        if (terms := asking_terms()) and self.asker:
+            if any(each.name != self.signer().identity for each in authors):
+                refuse_if_asking("only the asker signs it, so it takes no other authors")
+            raise Asked(await self.asker.ask(operations, terms))
 
     async def commit(
         self, operation: Operation, timeout_seconds: float | None, authors: Sequence[Identity] = ()
@@ -369,7 +395,8 @@ class Sender:
             transaction = await self.sign(sent, authors, timeout_seconds)
             return await self.submit(transaction, timeout_seconds=timeout_seconds)
 
-        return self.warn_after(receipt_of(await self.write(operations, attempt, timeout_seconds)))
+        status = await self.write(operations, attempt, timeout_seconds, authors=authors)
+        return self.warn_after(receipt_of(status))
 
     async def simulate(
         self,

@@ -13,6 +13,11 @@ from twinledger.ledger.catalogue.entry import (
 from twinledger.ledger.catalogue.steps import Step
 
 CLIENT: dict[Code, Entry] = {
+    Code.APPROVAL_NOT_NEEDED: Entry(
+        "No approval was asked for, because none is needed",
+        "Nothing was sent. Do it without --ask, or name who is to approve it with --approver.",
+        INVALID,
+    ),
     Code.NO_LEDGER_NAMED: Entry(
         "The command does not say which ledger to use",
         "Add --profile with the profile file that your admin gave you, or --devnet with the folder"

@@ -140,7 +140,8 @@ APPROVALS: dict[Code, Entry] = {
     ),
     Code.NOT_APPROVABLE: Entry(
         "This cannot be put up for approval",
-        "Send it directly, with the signatures that it needs.",
+        "An approval is one transaction without private values. Ask for it in such parts, or send "
+        "it directly, with the signatures that it needs.",
         INVALID,
     ),
     Code.APPROVAL_TOO_LARGE: Entry(

@@ -12,7 +12,7 @@ PROOF_DIFFERS, or another code that begins with PROOF_, if the proof or the tabl
 """
 
 import asyncio
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar, cast
@@ -39,11 +39,10 @@ from twinledger.proofs.claims import (
     TwinClaim,
 )
 from twinledger.proofs.verify import verify
-from twinledger.proofs.visibility import MAX_ASKED, ProofVisibility
+from twinledger.proofs.visibility import MAX_ASKED, BlockContent, ProofVisibility
 from twinledger.queries.updates import updates_of
 from twinledger.twins import state_kinds
 from twinledger.twins.series.range_totals import covering_keys
-from twinledger.v1.twin_service_pb2 import TwinUpdate
 
 Answer = TypeVar("Answer")
 Arguments = ParamSpec("Arguments")
@@ -195,12 +194,13 @@ async def _fetch(mirror: Mirror, identity: str, question: Question) -> Proof:
 
 
 def _rights(view: View) -> ProofVisibility:
-    def updates_in(height: int) -> Iterator[TwinUpdate]:
+    def block_at(height: int) -> BlockContent:
         rows = comparing.transactions_of(view, height)
         header = comparing.header_at(view, height)
-        return updates_of(header, [row.signed for row in rows], [row.receipt for row in rows])
+        transactions, receipts = [row.signed for row in rows], [row.receipt for row in rows]
+        return BlockContent(transactions, receipts, updates_of(header, transactions, receipts))
 
-    return ProofVisibility(view.visibility, updates_in)
+    return ProofVisibility(view.visibility, block_at)
 
 
 def _value(

@@ -14,7 +14,7 @@ from twinledger.consortium.witnesses import Certificate
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
-from twinledger.ledger.receipt import RULE_KINDS, Event, Receipt, receipts_match
+from twinledger.ledger.receipt import APPROVAL_KINDS, RULE_KINDS, Event, Receipt, receipts_match
 from twinledger.ledger.trees.history_proof import decode_path, verify_consistency, verify_inclusion
 from twinledger.node.certifying.queries import HeadQueries
 from twinledger.node.certifying.state_difference import changed_keys, state_difference
@@ -134,7 +134,7 @@ def _describe(receipt: Receipt) -> str:
 
 def _describe_event(event: Event) -> str:
     """Names an effect only by its id: the report goes to the log."""
-    if event.kind in RULE_KINDS:
+    if event.kind in (*RULE_KINDS, *APPROVAL_KINDS):
         return f"{event.kind} {event.subject}"
     effect = f" by effect {event.effect.hex()[:12]}" if event.effect else ""
     return f"{event.subject} version {event.version}{effect}"

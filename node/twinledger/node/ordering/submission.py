@@ -102,7 +102,7 @@ class Settled:
         block_time_us: The block's time.
         receipt: The transaction's receipt.
         refusal: This node's explanation of why it had no effect; None if it was committed.
-        rule_refusals: Its explanations of the RULE_FAILED events of a committed one.
+        rule_refusals: Its explanations of a committed one's RULE_FAILED and APPROVAL_DEFERRED.
     """
 
     height: int

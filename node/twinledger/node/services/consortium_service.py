@@ -16,14 +16,15 @@ from twinledger.consortium.identities import (
 from twinledger.consortium.members import CONSORTIUM_KEY, load_consortium
 from twinledger.ledger import names
 from twinledger.ledger.names import IdentityName
-from twinledger.node.calls.authentication import Caller
+from twinledger.node.calls.authentication import Caller, visibility_of
 from twinledger.node.calls.methods import (
     FIELDS,
+    TRANSACTIONS,
     Audience,
     page_size,
     rpc,
 )
-from twinledger.node.services import older_clients
+from twinledger.node.services import approvals, older_clients
 from twinledger.node.services.rendering import identity_message, member_message, origin_message
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
@@ -141,6 +142,22 @@ class ConsortiumService:
                         page.records.add(key=key, value=raw)
                         room -= len(raw)
             return page
+
+    @rpc(Audience.PER_CALLER, FIELDS)
+    def list_approvals(
+        self, request: pb.ListApprovalsRequest, caller: Caller
+    ) -> pb.ListApprovalsResponse:
+        """Returns a page of the approvals that the caller may read."""
+        with self.chain.snapshot() as state:
+            return approvals.list_approvals(request, visibility_of(caller, state))
+
+    @rpc(Audience.PER_CALLER, TRANSACTIONS)
+    def preview_approval(
+        self, request: pb.PreviewApprovalRequest, caller: Caller
+    ) -> pb.PreviewApprovalResponse:
+        """Returns an approval, or the parties of a new one, and what executing it would do."""
+        with self.chain.snapshot() as state:
+            return approvals.preview_approval(request, visibility_of(caller, state), self.chain_id)
 
 
 def _rule_names(state: ChainReader, request: pb.ListRulesRequest) -> Iterator[str]:

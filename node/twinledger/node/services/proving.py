@@ -17,9 +17,9 @@ from twinledger.proofs.building.builder import Builder, too_large
 from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.bundle import MAX_BYTES, encode_claim
 from twinledger.proofs.claims import Claim
-from twinledger.proofs.visibility import ProofVisibility
+from twinledger.proofs.visibility import BlockContent, ProofVisibility
 from twinledger.storage.chain.proofs import ChainProofs
-from twinledger.storage.chain.reader import ChainReader
+from twinledger.storage.chain.reader import ChainReader, StoredBlock
 from twinledger.storage.chain.records import Location, UpdateLocation
 from twinledger.storage.chain.store import ChainStore
 from twinledger.v1 import ledger_service_pb2 as pb
@@ -109,7 +109,7 @@ class Proving:
     ) -> PermittedClaims:
         builder = Builder(ProvenSnapshot(reader), self.paths, certificate.raw, under_size)
         visibility = ProofVisibility(
-            visibility_of(caller, reader), lambda height: stored_updates(reader.block(height))
+            visibility_of(caller, reader), lambda height: _content(reader.block(height))
         )
         return PermittedClaims(builder, visibility)
 
@@ -138,6 +138,11 @@ def _claim(permitted: PermittedClaims, kind: str, request: object, caller: Calle
     if caller.is_outdated:
         older_clients.check_claim(claim, permitted.builder, caller.now_us())
     return claim
+
+
+def _content(block: StoredBlock) -> BlockContent:
+    transactions = executed_transactions(block.payload, len(block.receipts))
+    return BlockContent(transactions, block.receipts, stored_updates(block))
 
 
 @contextmanager

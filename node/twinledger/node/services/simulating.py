@@ -58,10 +58,21 @@ def simulate(
         LedgerError: ACCESS_DENIED if the outcome would depend on something that the caller may not
             read; any refusal that a node gives such a transaction before it is in a block.
     """
+    authors = [visibility.reader, *_co_authors(request.co_authors, visibility)]
+    return simulate_signed(request.operations, authors, visibility, chain_id)[0]
+
+
+def simulate_signed(
+    operations: Sequence[bytes],
+    authors: Sequence[IdentityRecord],
+    visibility: Visibility[ChainReader],
+    chain_id: bytes,
+) -> tuple[pb.SimulateResponse, bool]:
+    """Simulates for any authors. Also returns whether no twin that it met can have been hidden."""
     state, agreed = _ReadableState(visibility), load_consortium(visibility.state)
     height, time_us = (visibility.state.applied_height or 0) + 1, visibility.time_us
     judge = BlockJudge(OwnState(state), height, time_us, chain_id, agreed)
-    transaction = _transaction(request, visibility, chain_id, agreed.limits)
+    transaction = _transaction(operations, authors, visibility, chain_id, agreed.limits)
     judge.execute(Prepared(transaction.raw, transaction, None, agreed.limits))
     for fault in judge.faults:
         logger.error("unexpected error in a simulation, please report it", exc_info=fault.error)
@@ -73,11 +84,12 @@ def simulate(
     receipt = block_pb2.Receipt()
     render_receipt(receipt, settled, visibility.reader)
     twin_ids = sorted({update.twin_id for update in judge.updates})
-    return pb.SimulateResponse(
+    response = pb.SimulateResponse(
         receipt=receipt,
         before=_twins(state, twin_ids),
         after=_twins(_StateAfter(state, judge.draft), twin_ids),
     )
+    return response, state.saw_all
 
 
 def _private_null(
@@ -100,20 +112,18 @@ def _private_null(
 
 
 def _transaction(
-    request: pb.SimulateRequest,
+    serialized: Sequence[bytes],
+    signers: Sequence[IdentityRecord],
     visibility: Visibility[ChainReader],
     chain_id: bytes,
     limits: Limits,
 ) -> Transaction:
     """Returns the transaction that the authors would sign, or raises the refusal of it."""
-    size = sum(map(len, request.operations))
+    size = sum(map(len, serialized))
     if size > limits.max_transaction_bytes:  # before anything is parsed
         raise LedgerError(Code.TOO_LARGE, f"{size} of {limits.max_transaction_bytes} bytes")
-    authors = [
-        Author(record.identity, record.public_key, record.suite)
-        for record in (visibility.reader, *_co_authors(request.co_authors, visibility))
-    ]
-    operations = [read_message(operation_pb2.Operation, raw) for raw in request.operations]
+    authors = [Author(record.identity, record.public_key, record.suite) for record in signers]
+    operations = [read_message(operation_pb2.Operation, raw) for raw in serialized]
     body = build_body(chain_id, authors, operations, visibility.time_us, os.urandom(SALT_SIZE))
     raw = assemble(body, [bytes(SIGNATURE_SIZE)] * len(authors))
     transaction = read_transaction(raw, limits)
@@ -147,6 +157,10 @@ class _ReadableState:
 
     visibility: Visibility[ChainReader]
     _readable: dict[tuple[Readers, TwinId], bool] = field(default_factory=dict)
+
+    @property
+    def saw_all(self) -> bool:
+        return all(self._readable.values())
 
     def get(self, key: bytes) -> bytes | None:
         return self.visibility.state.get(key) if self._shows(key) else None

@@ -104,6 +104,7 @@ def _update_facts(
                 "origin": origin,
                 "pruned": update.transaction not in authors and effect is None,
                 **({} if effect is None else {"effect_id": update.transaction.hex()}),
+                **({"approval": effect.approval} if effect and effect.approval else {}),
             }
         )
     return facts

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
-from twinledger.ledger.receipt import Event, Receipt, effect_id
+from twinledger.ledger.receipt import Event, EventKind, Receipt, effect_id, firings
 from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.ledger.trees.history_proof import decode_path
 from twinledger.proofs import signed_transactions
@@ -21,6 +21,7 @@ from twinledger.twins.effects import EffectRecord
 
 _REASON_NOT_PROVEN = "Why it was rejected: the companies sign the outcome, not the reason."
 _EFFECTS_NOT_PROVEN = "What the rules wrote: that is in the histories of the twins."
+_APPROVAL_NOT_PROVEN = "What was approved, and by whom else: that is in the proof of the approval."
 _TOTAL_NOT_PROVEN = "The total after an addition: this file shows only the amount that was added."
 
 
@@ -48,7 +49,9 @@ def check_transaction(claim: TransactionClaim, head: Checkpoint) -> CheckedClaim
         not_proven.append(_REASON_NOT_PROVEN)
     elif any(c.HasField("increment") for each in operations for c in each.update_twin.changes):
         not_proven.append(_TOTAL_NOT_PROVEN)
-    if any(event.effect for event in receipt.events):
+    if any(event.kind is EventKind.APPROVAL_EXECUTED for event in receipt.events):
+        not_proven.append(_APPROVAL_NOT_PROVEN)
+    if any(firing.events for firing in firings(receipt.events)):
         not_proven.append(_EFFECTS_NOT_PROVEN)
     return CheckedClaim(header, statements, tuple(not_proven), facts)
 

@@ -15,6 +15,7 @@ from twinledger.ledger.json_form import value_from_json
 from twinledger.ledger.receipt import Event, EventKind, Receipt, firings
 from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.proofs import claims, signed_transactions
+from twinledger.proofs.wording.approvals import approval_in, approval_sentences, execution_sentences
 from twinledger.proofs.wording.leaves import LEAF_WORDS, LeafWords, count_leaves, words_at
 from twinledger.proofs.wording.operations import describe
 from twinledger.proofs.wording.phrases import (
@@ -43,6 +44,10 @@ _RESULTS: Final = {
     EventKind.PROPOSAL_PASSED: "With that, proposal {} passed.",
     EventKind.PROPOSAL_REJECTED: "With that, proposal {} failed.",
     EventKind.WITNESS_DISQUALIFIED: "With that, the key of {} was disqualified.",
+    EventKind.APPROVAL_ASKED: "That opened approval {}, and did not yet change anything.",
+    EventKind.DECLINED: "That did not yet end approval {}.",
+    EventKind.APPROVAL_DECLINED: "With that, approval {} ended unexecuted.",
+    EventKind.APPROVAL_WITHDRAWN: "With that, approval {} was withdrawn by its asker's side.",
 }
 """The sentence that a receipt's event adds to the words of its operation."""
 
@@ -92,7 +97,9 @@ def _outcome(
         count = len(changes)
         yield f"On {date} {authors} made {count} changes in one transaction; all took effect."
         yield from (f"Change {number}: {each}" for number, each in enumerate(changes, start=1))
-    yield from _firings(receipt.events, _by_id(effects or receipt.effects))
+    disclosed = _by_id(effects or receipt.effects)
+    yield from execution_sentences(receipt.events, disclosed)
+    yield from _firings(receipt.events, disclosed)
 
 
 def _by_id(effects: Iterable[bytes]) -> dict[bytes, EffectRecord]:
@@ -293,6 +300,9 @@ def _head(_: claims.HeadClaim, header: BlockHeader, facts: Facts) -> Iterator[st
 def _state(claim: claims.StateClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
     if claim.values and all(each.key.startswith(MODELS) and each.value for each in claim.values):
         yield from _models([ModelRecord.decode(each.value or b"") for each in claim.values], header)
+        return
+    if approval := approval_in(claim):
+        yield from approval_sentences(approval, header, facts.get("approval"))
         return
     if "totals" in facts:
         yield from _totals(header, facts)

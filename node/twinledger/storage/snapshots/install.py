@@ -17,7 +17,12 @@ from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader, header_hash
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.receipt import EventKind, Receipt, decode_refusals, receipts_match
+from twinledger.ledger.receipt import (
+    FAILURE_KINDS,
+    Receipt,
+    decode_refusals,
+    receipts_match,
+)
 from twinledger.ledger.state import Overlay
 from twinledger.ledger.trees.history_tree import SubtreeId, append
 from twinledger.ledger.trees.state_tree import PageWriter, update
@@ -272,7 +277,7 @@ class _Installation:
                     yield _location_change(receipt.transaction_id, expected, index)
                 if not receipt.committed:
                     failures.append(index)
-                failures += [index for each in receipt.events if each.kind is EventKind.RULE_FAILED]
+                failures += [index for each in receipt.events if each.kind in FAILURE_KINDS]
             refused = [each.index for each in decode_refusals(refusals)]
             if refused != failures[: len(refused)]:
                 raise snapshot_invalid(

@@ -126,6 +126,6 @@ def observed_at_us(message: operation_pb2.Operation) -> int | None:
 
 
 def may_end_keys(message: operation_pb2.Operation) -> bool:
-    """Returns whether a key may be unable to sign after this operation."""
+    """Returns whether a key may be unable to sign after this operation, or after its effects."""
     field = message.WhichOneof("kind")
-    return field is not None and KINDS[field].may_end_keys
+    return field is not None and (KINDS[field].may_end_keys or field == "approve")

@@ -1,0 +1,277 @@
+"""`twinledger approval`: reads, answers and proves approvals. ``shell.asking`` asks for them."""
+
+from contextlib import aclosing
+from pathlib import Path
+from typing import Final
+
+import click
+
+from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.approval_rendering import party_text, print_operations, print_preview
+from twinledger.cli.shell.arguments import hex_bytes
+from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.dry_runs import dry_run_option
+from twinledger.cli.shell.examples import ExampledGroup
+from twinledger.cli.shell.options import full_option
+from twinledger.cli.shell.output import (
+    print_fields,
+    print_json,
+    print_table,
+    time_text,
+    wants_json,
+    warnings_json,
+)
+from twinledger.cli.shell.proving import proof_options, write_proof
+from twinledger.cli.shell.rendering import event_lines
+from twinledger.client import (
+    AnsweredApproval,
+    Approval,
+    ApprovalPreview,
+    ApprovalStatus,
+    Ledger,
+    proofs,
+)
+from twinledger.client.records.approvals import SIGNATURES_MISSING
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.json_form import to_json
+from twinledger.ledger.untrusted import legible_quote, printable, shortened
+from twinledger.proofs.wording.operations import describe
+from twinledger.proofs.wording.phrases import listing, without_escapes
+from twinledger.twins.approvals import Seat
+
+_HASH_BYTES: Final = 32
+_CELL_LENGTH_MAX: Final = 60
+_NUMBER = click.argument("number", type=click.IntRange(1, 2**63 - 1))
+_REASON = click.option("--reason", default="", metavar="TEXT", help="Why, for the others.")
+
+
+@click.group(
+    cls=ExampledGroup,
+    example="""
+twinledger access transfer pack-7 maintenance --ask --reason "end of life" --devnet D
+twinledger approval approve 1 --devnet D --as maintenance/admin
+""",
+)
+def approval() -> None:
+    """Reads and answers the changes that wait for approval.
+
+    Any writing command asks for one with --ask. The change is made once enough of those who are
+    asked have approved it with their own keys. Approvals need protocol 2.
+    """
+
+
+@approval.command("list", example="twinledger approval list --devnet D")
+@click.option("--all", "closed", is_flag=True, help="Also those that have ended.")
+@click.option(
+    "--limit", type=click.IntRange(1), default=1000, show_default=True, help="At most this many."
+)
+@click.option(
+    "--before",
+    type=click.IntRange(1, 2**63),
+    metavar="NUMBER",
+    help="Only those below this number.",
+)
+@connection_options
+def list_approvals(closed: bool, limit: int, before: int | None, connection: Connection) -> None:
+    """Lists the open approvals that you may read, the newest first."""
+
+    async def work(ledger: Ledger) -> list[Approval]:
+        listed: list[Approval] = []
+        async with aclosing(ledger.approvals.list(closed=closed, before=before or 0)) as approvals:
+            async for each in approvals:
+                listed.append(each)
+                if len(listed) > limit:
+                    break
+        return listed
+
+    listed = connection.run(work)
+    next_before = listed[limit - 1].number if len(listed) > limit else None
+    del listed[limit:]
+    if wants_json():
+        print_json({"approvals": listed, "next_before": next_before})
+        return
+    if not listed:
+        click.echo(f"There is no {'' if closed else 'open '}approval that you may read.")
+        return
+    columns = ("NUMBER", "STATUS", "ASKER", "APPROVED", "EXPIRES", "CHANGE", "REASON")
+    print_table(columns, map(_row, listed))
+    if next_before:
+        click.echo(f"There are more: add --before {next_before}.")
+    if waiting := [each.number for each in listed if each.waits_for_me]:
+        show = next_command(Step.SHOW_APPROVAL, number=waiting[-1])
+        click.echo(f"To read the oldest that waits for you: {show}")
+
+
+def _row(each: Approval) -> tuple[object, ...]:
+    approved = sum(seat.answer is not None and seat.answer.approves for seat in each.seats)
+    change = without_escapes(describe(each.operations[0], done=False))
+    more = f" (and {len(each.operations) - 1} more)" if len(each.operations) > 1 else ""
+    return (
+        each.number,
+        "WAITS FOR YOU" if each.waits_for_me else each.status,
+        each.asker,
+        f"{approved} of {each.required}",
+        time_text(each.expires_at_us) if each.closed is None else None,
+        shortened(change, _CELL_LENGTH_MAX) + more,
+        legible_quote(shortened(each.reason, _CELL_LENGTH_MAX)),
+    )
+
+
+@approval.command(example="twinledger approval show 12 --devnet D")
+@_NUMBER
+@full_option
+@connection_options
+def show(number: int, full: bool, connection: Connection) -> None:
+    """Shows an approval: who asks for what and why, who has answered, and what it would change.
+
+    What it would change is one node's unproven answer. With --full each operation is printed with
+    all its fields.
+    """
+    approval, preview = connection.run(lambda ledger: _read(ledger, number))
+    if wants_json():
+        print_json(to_json(approval) | {"preview": preview})
+        return
+    _print_approval(approval, preview, full=full)
+    if approval.waits_for_me and not (preview and preview.outdated):
+        approve = next_command(Step.APPROVE, number=number, hash=approval.hash.hex())
+        click.echo(f"\nTo approve exactly this: {approve}")
+
+
+async def _read(ledger: Ledger, number: int) -> tuple[Approval, ApprovalPreview | None]:
+    approval = await ledger.approvals.get(number)
+    is_open = approval.status is ApprovalStatus.OPEN
+    return approval, await ledger.approvals.preview(number) if is_open else None
+
+
+def _print_approval(approval: Approval, preview: ApprovalPreview | None, *, full: bool) -> None:
+    status, closed = str(approval.status), approval.closed
+    if closed is not None:
+        status += (
+            f" at {time_text(closed.origin.block_time_us)}, by the answer of {closed.identity}"
+        )
+        status += f": {legible_quote(closed.reason)}" if closed.reason else ""
+    elif preview and preview.outdated:
+        status = "outdated"
+    print_fields(
+        [
+            ("approval", approval.number),
+            ("status", printable(status)),
+            ("asker", printable(approval.asker)),
+            ("asked", time_text(approval.asked.origin.block_time_us)),
+            ("expires", time_text(approval.expires_at_us)),
+            ("reason", legible_quote(approval.reason)),
+            ("needs", party_text([seat.party for seat in approval.seats], approval.required)),
+            ("hash", approval.hash.hex()),
+        ]
+    )
+    click.echo("\nIt asks for approval to:")
+    print_operations(approval.operations, full=full)
+    click.echo()
+    print_table(("PARTY", "ANSWER", "BY", "TIME", "REASON"), map(_seat_row, approval.seats))
+    if preview is not None:
+        print_preview(preview, full=full)
+
+
+def _seat_row(seat: Seat) -> tuple[object, ...]:
+    answer = seat.answer
+    if answer is None:
+        return seat.party, "none", None, None, None
+    return (
+        seat.party,
+        "approved" if answer.approves else "declined",
+        answer.identity,
+        time_text(answer.origin.block_time_us),
+        legible_quote(answer.reason) if answer.reason else None,
+    )
+
+
+@approval.command(example="twinledger approval approve 12 --devnet D --as maintenance/admin")
+@_NUMBER
+@click.option(
+    "--hash",
+    "expected",
+    metavar="HEX",
+    help="Fail with APPROVAL_DIFFERS, and sign nothing, unless the approval has this hash.",
+)
+@dry_run_option
+@full_option
+@connection_options
+def approve(
+    number: int, expected: str | None, dry_run: bool, full: bool, connection: Connection
+) -> None:
+    """Prints an approval and approves it for your party. The last one needed executes it.
+
+    Nothing is sent if it would fail for a reason other than missing signatures. If it was approved
+    and could not be executed, approving again tries again.
+    """
+    approval_hash = None if expected is None else hex_bytes(expected, _HASH_BYTES, "--hash")
+
+    async def work(ledger: Ledger) -> AnsweredApproval:
+        approval, preview = await _read(ledger, number)
+        if not wants_json():
+            _print_approval(approval, preview, full=full)
+            click.echo()
+        signed = approval_hash or approval.hash
+        return await ledger.approvals.approve(number, signed, dry_run=dry_run)
+
+    _print_answer(connection.run(work), "Would approve" if dry_run else "Approved", dry_run=dry_run)
+
+
+@approval.command(example='twinledger approval decline 12 --reason "too worn" --devnet D')
+@_NUMBER
+@_REASON
+@connection_options
+def decline(number: int, reason: str, connection: Connection) -> None:
+    """Declines an approval for your party, for good. It ends once too few parties are left."""
+    _print_answer(connection.run(lambda it: it.approvals.decline(number, reason)), "Declined")
+
+
+@approval.command(example="twinledger approval withdraw 12 --devnet D")
+@_NUMBER
+@_REASON
+@connection_options
+def withdraw(number: int, reason: str, connection: Connection) -> None:
+    """Ends an approval that you, or an identity of the member that you administer, asked for."""
+    _print_answer(connection.run(lambda it: it.approvals.withdraw(number, reason)), "Withdrew")
+
+
+def _print_answer(answered: AnsweredApproval, verb: str, *, dry_run: bool = False) -> None:
+    if wants_json():
+        print_json(to_json(answered) | {"executed": answered.executed} | warnings_json([]))
+        return
+    receipt, number = answered.receipt, answered.approval.number
+    block = f" in block {receipt.height}" if receipt and not dry_run else ""
+    click.echo(f"{verb} approval {number}{block}. {_outcome_text(answered, dry_run)}")
+    if dry_run:
+        click.echo("Nothing was changed. This is one node's unproven answer.")
+    elif receipt and answered.executed:
+        for line in event_lines(receipt)[2:]:
+            click.echo(line)
+
+
+def _outcome_text(answered: AnsweredApproval, dry_run: bool) -> str:
+    was = "would be" if dry_run else "was"
+    if answered.receipt is None:
+        return "Whether that would execute it cannot be shown to this identity."
+    if answered.executed:
+        return f"It {was} executed."
+    if answered.status is not ApprovalStatus.OPEN:
+        return "It has ended, and changed nothing."
+    text, parties = f"It {was} NOT executed", printable(listing(answered.waits_for))
+    if answered.code:
+        text += f" ({': '.join(filter(None, (answered.code, answered.detail)))})"
+        if answered.code not in SIGNATURES_MISSING:
+            return f"{text}. It stays open: approve it again once that is mended."
+    others = parties or "another identity of the parties, with a valid key and the rights"
+    return f"{text} yet." if dry_run else f"{text}, and waits for {others}."
+
+
+@approval.command(example="twinledger approval prove 12 --out sale.proof --devnet D")
+@_NUMBER
+@proof_options
+def prove(number: int, head: Path | None, out: Path, connection: Connection) -> None:
+    """Writes a file that proves what was asked, each answer with its signature, and the outcome.
+
+    Anyone can check the file with `twinledger verify`, offline.
+    """
+    write_proof(proofs.approval(number), head, out, connection)

@@ -1,0 +1,150 @@
+"""`--ask`: puts the transaction of any writing command up for approval instead of executing it.
+
+The SDK ends the command at its first write (``client.sending.asking``), so the command prints
+nothing of its own after that. A command calls `refuse_if_asking` before any other lasting effect.
+"""
+
+import functools
+from collections.abc import Callable
+from typing import Any, Final
+
+import click
+
+from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.approval_rendering import party_text, print_operations, print_preview
+from twinledger.cli.shell.arguments import seconds_of
+from twinledger.cli.shell.examples import SharedOption
+from twinledger.cli.shell.options import Command
+from twinledger.cli.shell.output import (
+    print_json,
+    print_warnings,
+    time_text,
+    wants_json,
+    warnings_json,
+)
+from twinledger.cli.shell.rendering import read_warnings
+from twinledger.client import AskedApproval, Ledger, Rejected
+from twinledger.client.approvals.asker import require_protocol_2
+from twinledger.client.ledger import session_of
+from twinledger.client.sending.asking import (
+    AskingTerms,
+    asked_by,
+    asking_terms,
+)
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.json_form import to_json
+
+_HINT_SECONDS: Final = 2.0
+
+
+def ask_options(command: Command) -> Callable[..., Any]:
+    """Adds `--ask` with its options. A `--reason` of the command's own serves for both."""
+
+    @click.option(
+        "--ask",
+        is_flag=True,
+        help="Change nothing yet: put this up for approval by those who must sign it too.",
+    )
+    @click.option(
+        "--reason",
+        "ask_reason",
+        cls=SharedOption,
+        metavar="TEXT",
+        help="With --ask: why, for the approvers.",
+    )
+    @click.option(
+        "--approver",
+        "approvers",
+        multiple=True,
+        metavar="SUBJECT",
+        help="With --ask: who must approve instead, such as member:recycler. Repeatable.",
+    )
+    @click.option(
+        "--expires",
+        default="7d",
+        show_default=True,
+        callback=seconds_of,
+        metavar="DURATION",
+        help="With --ask: how long it can be approved; 30d at most.",
+    )
+    @functools.wraps(command)
+    def with_asking(
+        *args: Any,
+        ask: bool,
+        approvers: tuple[str, ...],
+        expires: int,
+        ask_reason: str | None = None,
+        **kwargs: Any,
+    ) -> Any:
+        ctx = click.get_current_context()
+        if not ask:
+            has_expiry = (
+                ctx.get_parameter_source("expires") is not click.core.ParameterSource.DEFAULT
+            )
+            if approvers or has_expiry or ask_reason is not None:
+                raise click.UsageError("--approver, --expires and this --reason need --ask")
+            return command(*args, **kwargs)
+        option = next(each for each in ctx.command.params if "--reason" in each.opts)
+        reason = ctx.params.get(option.name or "") or ""
+        if not reason.strip():
+            raise click.UsageError("--ask needs --reason TEXT, which the approvers read")
+        dry_run = kwargs.get("dry_run", False)
+        if dry_run:
+            kwargs["dry_run"] = False  # the command must come as far as its write
+        if ctx.params.get("also"):
+            raise click.UsageError("with --ask the others sign later, so leave out --also-sign")
+        terms = AskingTerms(reason, approvers, expires, dry_run)
+        return _print_asked(asked_by(lambda: command(*args, **kwargs), terms))
+
+    return with_asking
+
+
+def _print_asked(asked: AskedApproval) -> None:
+    warnings = read_warnings(asked.operations)
+    if wants_json():
+        print_json(to_json(asked) | warnings_json(warnings))
+        return
+    parties = party_text(asked.parties, asked.required)
+    if asked.number is None:
+        click.echo(f"Would ask {parties} for approval to:")
+    else:
+        click.echo(f"Approval {asked.number} asks {parties} for approval to:")
+    print_operations(asked.operations, full=False)
+    if asked.receipt is None:
+        print_preview(asked.preview, full=False)
+        click.echo("\nNothing was asked or changed. This is one node's unproven answer.")
+    else:
+        click.echo(
+            f"Nothing is changed yet. It can be approved until {time_text(asked.expires_at_us)}."
+        )
+        show = next_command(Step.SHOW_APPROVAL, number=asked.number)
+        click.echo(f"To see who has answered: {show}")
+    print_warnings(warnings)
+
+
+class _CanBeAsked(Rejected):
+    """A change lacks signatures that an approval would collect."""
+
+    @property
+    def next_step(self) -> str:
+        """The advice, which begins with the option that needs nobody else's key."""
+        return (
+            "Repeat it with --ask --reason TEXT, and the others approve with their own keys. If"
+            " you have their keys, add --also-sign KEY instead."
+        )
+
+
+async def pointing_to_ask(ledger: Ledger, error: LedgerError) -> LedgerError:
+    """Returns an error with advice to ask, if that would help and is possible; else itself."""
+    ctx = click.get_current_context(silent=True)
+    lacks_buyer = error.code is Code.ACCESS_DENIED and error.detail.startswith("accepting ")
+    if not (isinstance(error, Rejected) and (lacks_buyer or error.code is Code.SIGN_OFF_MISSING)):
+        return error
+    if ctx is None or "ask" not in ctx.params or asking_terms():
+        return error
+    try:
+        await require_protocol_2(session_of(ledger), _HINT_SECONDS)
+    except LedgerError:
+        return error
+    return _CanBeAsked(error.code, error.detail, error.receipt)

@@ -1,0 +1,244 @@
+"""`ledger.approvals`: asks for approvals, reads them and answers them."""
+
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from typing import Final
+
+from twinledger.arguments.checking import checked_methods
+from twinledger.arguments.forms import Count, FiniteSeconds, Seconds
+from twinledger.client import operations
+from twinledger.client.approvals.asker import Asker
+from twinledger.client.approvals.reading import ApprovalReads
+from twinledger.client.connection.failures import Rejected
+from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import warn
+from twinledger.client.operations import Operation
+from twinledger.client.reading.best_effort import best_effort
+from twinledger.client.reading.verified_reads import Reads, VerifiedReads
+from twinledger.client.records.approvals import (
+    SIGNATURES_MISSING,
+    AnsweredApproval,
+    Approval,
+    ApprovalPreview,
+    AskedApproval,
+)
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.sending.asking import (
+    EXPIRES_SECONDS,
+    Asked,
+    AskingTerms,
+    asking,
+    nothing_to_ask,
+)
+from twinledger.client.sending.sender import Sender, rejected
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import member_of
+from twinledger.ledger.receipt import EventKind
+from twinledger.twins.approvals import ApprovalStatus
+
+_ENDINGS: Final = {
+    EventKind.APPROVAL_EXECUTED: ApprovalStatus.EXECUTED,
+    EventKind.APPROVAL_DECLINED: ApprovalStatus.DECLINED,
+    EventKind.APPROVAL_WITHDRAWN: ApprovalStatus.WITHDRAWN,
+}
+_NOT_SENT: Final = "Your answer was not sent"
+
+
+@checked_methods
+class Approvals:
+    """A ledger's approvals, as `ledger.approvals`. They need protocol 2."""
+
+    def __init__(self, session: Session, sender: Sender, reads: Reads, asker: Asker) -> None:
+        self._session = session
+        self._sender = sender
+        self._asker = asker
+        light = reads.light if isinstance(reads, VerifiedReads) else None
+        self._reads = ApprovalReads(session, light)
+        self._plain = ApprovalReads(session, None)
+
+    async def ask(
+        self,
+        *operations: Operation,
+        reason: str,
+        approvers: Sequence[str] = (),
+        expires_seconds: FiniteSeconds = EXPIRES_SECONDS,
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> AskedApproval:
+        """Puts operations up for approval, if they could succeed. It never executes them.
+
+        Args:
+            operations: The operations. Recounts of samples are sent as they are, before it.
+            reason: Why, for the approvers.
+            approvers: Subjects such as `member:recycler`, who must all approve. By default, the
+                parties whose signatures the operations need.
+            expires_seconds: How long it can be approved; at most 30 days.
+            dry_run: Only check it.
+            timeout_seconds: The timeout of each read and transaction.
+
+        Raises:
+            Rejected: the operations would fail.
+            LedgerError: APPROVAL_NOT_NEEDED, NOT_APPROVABLE, PROPERTY_IS_PRIVATE, BAD_APPROVAL,
+                APPROVAL_TOO_LARGE or PROTOCOL_TOO_OLD, before anything is sent.
+        """
+        terms = AskingTerms(reason, tuple(approvers), expires_seconds, dry_run, timeout_seconds)
+        return await self._asker.ask(operations, terms)
+
+    async def ask_for(
+        self,
+        call: Callable[[], Awaitable[object]],
+        *,
+        reason: str,
+        approvers: Sequence[str] = (),
+        expires_seconds: FiniteSeconds = EXPIRES_SECONDS,
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> AskedApproval:
+        """Does what `ask` does for one writing call: `lambda: ledger.twins.retire("pump-7")`.
+
+        The call ends at its first write, so nothing in it is executed and nothing after it runs.
+
+        Raises:
+            LedgerError: as `ask`; NOT_APPROVABLE if the call needs several transactions, other
+                authors, or a private value or file.
+        """
+        terms = AskingTerms(reason, tuple(approvers), expires_seconds, dry_run, timeout_seconds)
+        try:
+            with asking(terms):
+                await call()
+        except Asked as asked:
+            return asked.approval
+        raise nothing_to_ask()
+
+    async def get(self, number: Count, *, timeout_seconds: Seconds | None = None) -> Approval:
+        """Returns an approval that this identity asked for or answered, or may read all of.
+
+        Raises:
+            LedgerError: APPROVAL_NOT_FOUND, which is proven only to admins and auditors.
+        """
+        return (await self._reads.one(number, timeout_seconds, with_preview=False))[0]
+
+    async def preview(
+        self, number: Count, *, timeout_seconds: Seconds | None = None
+    ) -> ApprovalPreview:
+        """Returns what executing an approval would do now. It is not proven."""
+        return (await self._plain.one(number, timeout_seconds, with_preview=True))[1]
+
+    def list(self, *, closed: bool = False, before: int = 0) -> AsyncGenerator[Approval, None]:
+        """Yields the open approvals that this identity may read, or all, the newest first.
+
+        With `before`, only those below that number. Each is proven, but not that none is missing.
+        """
+        return self._reads.many(before, open_only=not closed)
+
+    async def approve(
+        self,
+        number: Count,
+        approval_hash: bytes,
+        *,
+        dry_run: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> AnsweredApproval:
+        """Approves what `get` returned; `approval_hash` is its `hash`. The last one executes it.
+
+        Nothing is sent if the execution would fail for a reason other than missing signatures.
+
+        Raises:
+            Rejected: the operations would fail.
+            LedgerError: APPROVAL_NOT_FOUND, APPROVAL_DIFFERS, APPROVAL_CLOSED, APPROVAL_EXPIRED,
+                APPROVAL_OUTDATED or NOT_AN_APPROVER.
+        """
+        approval, preview = await self._reads.one(number, timeout_seconds, with_preview=True)
+        _require_open(approval, approval_hash)
+        _require_executable(approval, preview)
+        if lookout := self._sender.rule_warnings:
+            await lookout.before(
+                approval.operations, member_of(approval.asked.identity), timeout_seconds
+            )
+        operation = operations.approve(number, approval.hash)
+        trial = await self._try(operation, timeout_seconds)
+        if dry_run:
+            return await self._answered(approval, trial, dry_run=True)
+        if preview.simulation is None:
+            warn(["Whether it can be executed was not checked: you may not read all of its twins."])
+        return await self._answered(approval, await self._sender.commit(operation, timeout_seconds))
+
+    async def decline(
+        self, number: Count, reason: str = "", *, timeout_seconds: Seconds | None = None
+    ) -> AnsweredApproval:
+        """Declines for this identity's party, for good. It ends once too few parties are left.
+
+        Raises:
+            LedgerError: APPROVAL_NOT_FOUND, APPROVAL_CLOSED, APPROVAL_EXPIRED or NOT_AN_APPROVER.
+        """
+        return await self._refuse(number, reason, timeout_seconds, withdraws=False)
+
+    async def withdraw(
+        self, number: Count, reason: str = "", *, timeout_seconds: Seconds | None = None
+    ) -> AnsweredApproval:
+        """Ends an approval as its asker, or as an admin of the asker's member who is not asked.
+
+        Raises:
+            LedgerError: as `decline`.
+        """
+        return await self._refuse(number, reason, timeout_seconds, withdraws=True)
+
+    async def _refuse(
+        self, number: int, reason: str, seconds: float | None, *, withdraws: bool
+    ) -> AnsweredApproval:
+        """Sends the one operation behind both, unless it would do the other."""
+        approval = await self.get(number, timeout_seconds=seconds)
+        _require_open(approval, approval.hash)
+        operation = operations.decline(number, approval.hash, reason)
+        trial = await self._try(operation, seconds)
+        if trial and (trial.events[0].kind is EventKind.APPROVAL_WITHDRAWN) != withdraws:
+            own, other = ("decline", "withdraw") if withdraws else ("withdraw", "decline")
+            detail = f"{self._sender.signer().identity} can {own} approval {number}, not {other} it"
+            raise LedgerError(Code.BAD_REQUEST, f"{detail}. {_NOT_SENT}")
+        return await self._answered(approval, await self._sender.commit(operation, seconds))
+
+    async def _try(self, answer: Operation, seconds: float | None) -> TransactionReceipt | None:
+        """Returns the receipt that an answer would get; None if this identity may not know it."""
+        try:
+            return (await self._sender.simulate_once([answer], seconds)).receipt
+        except LedgerError as error:
+            # To a simulation hidden twins are absent, which looks like a change of the ground.
+            if error.code in (Code.APPROVAL_OUTDATED, Code.ACCESS_DENIED):
+                return None
+            if isinstance(error, Rejected):
+                error.detail += f". {_NOT_SENT}"
+            raise
+
+    async def _answered(
+        self, approval: Approval, receipt: TransactionReceipt | None, *, dry_run: bool = False
+    ) -> AnsweredApproval:
+        kinds = [event.kind for event in receipt.events] if receipt else []
+        status = next((_ENDINGS[it] for it in kinds if it in _ENDINGS), ApprovalStatus.OPEN)
+        waits_for = approval.unanswered if status is ApprovalStatus.OPEN else []
+        if waits_for and not dry_run:
+            async with best_effort(self._session, None):
+                after, _ = await self._plain.one(approval.number, None, with_preview=False)
+                waits_for = after.unanswered
+        code = detail = None
+        for run in receipt.approvals if receipt else ():
+            code, detail = run.code or None, run.detail or None
+        return AnsweredApproval(approval, status, tuple(waits_for), code, detail, receipt)
+
+
+def _require_open(approval: Approval, approval_hash: bytes) -> None:
+    label = f"approval {approval.number}"
+    if approval_hash != approval.hash:
+        raise LedgerError(Code.APPROVAL_DIFFERS, f"{label} has another hash")
+    if approval.status is ApprovalStatus.EXPIRED:
+        raise LedgerError(Code.APPROVAL_EXPIRED, label)
+    if approval.status is not ApprovalStatus.OPEN:
+        raise LedgerError(Code.APPROVAL_CLOSED, f"{label} was {approval.status}")
+
+
+def _require_executable(approval: Approval, preview: ApprovalPreview) -> None:
+    if preview.outdated:
+        raise LedgerError(Code.APPROVAL_OUTDATED, f"approval {approval.number}: {preview.outdated}")
+    receipt = preview.simulation.receipt if preview.simulation else None
+    if receipt and not receipt.committed and receipt.code not in SIGNATURES_MISSING:
+        error = rejected(receipt)
+        error.detail += f". So approval {approval.number} cannot be executed now. {_NOT_SENT}"
+        raise error

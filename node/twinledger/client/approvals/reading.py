@@ -1,0 +1,94 @@
+"""Reads approvals. A node's plain answer names them, and their records are then proven."""
+
+from collections.abc import AsyncGenerator
+from functools import partial
+
+from twinledger.client.connection.failures import from_answer
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.session import Session
+from twinledger.client.reading.light_client import LightClient
+from twinledger.client.reading.verified_access import state_unless_denied
+from twinledger.client.records.approvals import Approval, ApprovalPreview
+from twinledger.client.wire import PAGE_SIZE, request
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.twins.approvals import COUNT_KEY, ApprovalStatus, approval_count, approval_key
+from twinledger.v1 import consortium_service_pb2 as pb
+
+
+class ApprovalReads:
+    """The reads of one client. Without a light client they trust the node."""
+
+    def __init__(self, session: Session, light: LightClient | None) -> None:
+        self._session = session
+        self._light = light
+
+    async def one(
+        self, number: int, timeout_seconds: float | None, *, with_preview: bool
+    ) -> tuple[Approval, ApprovalPreview]:
+        """Returns an approval, or raises APPROVAL_NOT_FOUND, which is proven only to admins."""
+        if number < 1:
+            raise LedgerError(Code.APPROVAL_NOT_FOUND, f"approval {number}")
+        question = request(pb.PreviewApprovalRequest, number=number, record_only=not with_preview)
+        light, key = self._light, approval_key(number)
+
+        async def attempt(node: RemoteNode, seconds: float) -> tuple[Approval, ApprovalPreview]:
+            try:
+                answer = await node.consortium.PreviewApproval(question, timeout=seconds)
+            except Exception as error:
+                if light and _is_not_found(error, node):
+                    values, _ = await state_unless_denied(light, [key], seconds) or ({}, 0)
+                    if values.get(key):
+                        raise _unproven(f"approval {number} exists, and was denied") from error
+                raise
+            listed, height = answer.approval, answer.height
+            listed.number = number
+            if light:
+                values, height = await light.state([key], seconds, min_height=height)
+                if not (record := values[key]):
+                    raise _unproven(f"approval {number} is not there")
+                listed.record = record
+            approval = Approval.from_message(listed, height, self._session.time.now_us)
+            return approval, ApprovalPreview.from_message(answer)
+
+        return await self._session.read(attempt, timeout_seconds)
+
+    async def many(self, before: int, *, open_only: bool) -> AsyncGenerator[Approval, None]:
+        """Yields approvals, the newest first; completeness is not proven."""
+        question = request(
+            pb.ListApprovalsRequest, open_only=open_only, page_size=PAGE_SIZE, before_number=before
+        )
+        while True:
+            page, question.before_number = await self._session.read(partial(self._page, question))
+            for each in page:
+                if each.status is ApprovalStatus.OPEN or not open_only:
+                    yield each
+            if not question.before_number:
+                return
+
+    async def _page(
+        self, question: pb.ListApprovalsRequest, node: RemoteNode, seconds: float
+    ) -> tuple[list[Approval], int]:
+        page = await node.consortium.ListApprovals(question, timeout=seconds)
+        numbers, height = [each.number for each in page.approvals], page.height
+        bound, next_number = question.before_number or 2**64, page.next_before_number
+        if numbers != sorted({it for it in numbers if next_number <= it < bound}, reverse=True):
+            raise _unproven("its approvals are out of order")
+        if next_number >= bound:
+            raise _unproven("its pages do not advance")
+        if self._light and (numbers or next_number):
+            keys = [COUNT_KEY, *map(approval_key, numbers)]
+            values, height = await self._light.state(keys, seconds, min_height=height)
+            if max(next_number, *numbers, 0) > approval_count(values[COUNT_KEY]):
+                raise _unproven("it lists an approval that is not there")
+            for each in page.approvals:
+                each.record = values[approval_key(each.number)] or b""
+        now_us = self._session.time.now_us
+        return [Approval.from_message(each, height, now_us) for each in page.approvals], next_number
+
+
+def _is_not_found(error: Exception, node: RemoteNode) -> bool:
+    return from_answer(error, node.address).code is Code.APPROVAL_NOT_FOUND
+
+
+def _unproven(detail: str) -> LedgerError:
+    return LedgerError(Code.ANSWER_UNPROVEN, detail)

@@ -1,0 +1,167 @@
+"""Approvals as reads return them, and the results of asking for and answering one."""
+
+from dataclasses import dataclass
+from typing import Any, Final
+
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.simulations import Simulation
+from twinledger.ledger.errors import Code
+from twinledger.ledger.json_form import record_to_json
+from twinledger.ledger.receipt import DETAIL_LENGTH_MAX
+from twinledger.ledger.untrusted import from_node
+from twinledger.twins.approvals import Answer, ApprovalRecord, ApprovalStatus, Seat
+from twinledger.v1 import consortium_service_pb2 as pb
+from twinledger.v1.operation_pb2 import Operation
+
+SIGNATURES_MISSING: Final = frozenset({Code.ACCESS_DENIED, Code.SIGN_OFF_MISSING, Code.NOT_A_VOTER})
+"""The refusals that the signature of another identity may overcome."""
+
+
+@dataclass(frozen=True, slots=True)
+class Approval:
+    """Operations that wait, or waited, until other identities agree to them.
+
+    Attributes:
+        number: Approvals are numbered from 1.
+        status: Whether it is open at the ledger's time, or how it ended.
+        reason: Why the asker wants it, in the asker's words.
+        asked: The asker's identity and transaction.
+        expires_at_us: The last block time at which it can be approved.
+        operations: The operations, which are executed all or none.
+        seats: The parties that are asked, each with its newest answer.
+        required: How many of them must approve at least.
+        closed: The answer that ended it, if one did.
+        hash: The hash that an approver signs, 32 bytes.
+        waits_for_me: Whether it waits for this client's identity, by a node's word.
+        height: The height at which it was read.
+    """
+
+    number: int
+    status: ApprovalStatus
+    reason: str
+    asked: Answer
+    expires_at_us: int
+    operations: tuple[Operation, ...]
+    seats: tuple[Seat, ...]
+    required: int
+    closed: Answer | None
+    hash: bytes
+    waits_for_me: bool
+    height: int
+
+    @property
+    def asker(self) -> str:
+        """The identity that asked."""
+        return self.asked.identity
+
+    @property
+    def unanswered(self) -> list[str]:
+        """The parties that have not answered."""
+        return [seat.party for seat in self.seats if seat.answer is None]
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, which names the asker."""
+        return record_to_json(self, asker=self.asker)
+
+    @classmethod
+    def from_message(cls, message: pb.ListedApproval, height: int, now_us: int) -> "Approval":
+        """Converts the protobuf message."""
+        record = ApprovalRecord.decode(message.number, message.record)
+        status = record.status_at(now_us)
+        return cls(
+            record.number,
+            status,
+            record.reason,
+            record.asked,
+            record.expires_at_us,
+            tuple(record.messages()),
+            record.seats,
+            record.required,
+            record.closed,
+            record.hash,
+            message.waits_for_caller and status is ApprovalStatus.OPEN,
+            height,
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class BindingChange:
+    """A version of a rule that `ends` for a twin, or begins to bind it, with an approval."""
+
+    twin_id: str
+    rule: str
+    ends: bool
+
+
+@dataclass(frozen=True, slots=True)
+class ApprovalPreview:
+    """One node's unproven word on executing an approval now. It is empty unless that is open.
+
+    Attributes:
+        outdated: Why it can no longer be executed; None if nothing that it rests on has changed.
+        simulation: The outcome if somebody of each party approves, which may be a rejection. None
+            if this identity may not read enough.
+        binding_changes: The rules that its transfers and migrations would end or begin.
+    """
+
+    outdated: str | None
+    simulation: Simulation | None
+    binding_changes: tuple[BindingChange, ...]
+
+    @classmethod
+    def from_message(cls, message: pb.PreviewApprovalResponse) -> "ApprovalPreview":
+        """Converts the protobuf message."""
+        return cls(
+            from_node(message.outdated, DETAIL_LENGTH_MAX) or None,
+            Simulation.from_message(message.simulation) if message.HasField("simulation") else None,
+            tuple(BindingChange(it.twin_id, it.rule, it.ends) for it in message.binding_changes),
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class AskedApproval:
+    """The result of asking. The operations have not been executed.
+
+    Attributes:
+        number: The approval's number; None after a dry run.
+        operations: The operations that wait.
+        parties: The parties that are asked.
+        required: How many of them must approve at least.
+        expires_at_us: The last block time at which it can be approved.
+        preview: The check that was made before.
+        receipt: The receipt of the transaction that asked; None after a dry run.
+    """
+
+    number: int | None
+    operations: tuple[Operation, ...]
+    parties: tuple[str, ...]
+    required: int
+    expires_at_us: int
+    preview: ApprovalPreview
+    receipt: TransactionReceipt | None
+
+
+@dataclass(frozen=True, slots=True)
+class AnsweredApproval:
+    """The result of approving, declining or withdrawing. Like any receipt, it is a node's word.
+
+    Attributes:
+        approval: The approval as it was read and signed, before the answer.
+        status: Its status after the answer.
+        waits_for: The parties that have not answered, if it is still open.
+        code: Why it was not executed although enough parties have approved; else None.
+        detail: The particulars of that, only for those who may read everything.
+        receipt: The receipt; after a dry run, the one that it would get, if a node may say so.
+    """
+
+    approval: Approval
+    status: ApprovalStatus
+    waits_for: tuple[str, ...]
+    code: str | None
+    detail: str | None
+    receipt: TransactionReceipt | None
+
+    @property
+    def executed(self) -> bool:
+        """Whether the operations took effect or, after a dry run, would."""
+        return self.status is ApprovalStatus.EXECUTED

@@ -1,0 +1,246 @@
+"""Lists approvals, and previews one: whom it needs, and what executing it would do now.
+
+A preview simulates the signatures of others, as otherwise only admins and auditors may. So anybody
+else gets it only for an approval that asks them, and only from the state that they may read.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+
+from twinledger.consortium.identities import IdentityRecord
+from twinledger.consortium.members import load_consortium
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.state import StateView
+from twinledger.ledger.wire import read_message
+from twinledger.node.calls.methods import page_size
+from twinledger.node.calls.readers import check_read
+from twinledger.node.services.simulating import simulate_signed
+from twinledger.queries.approval_parties import least_signer, needed_parties, stand_in, updated_twin
+from twinledger.storage.chain.reader import ChainReader
+from twinledger.twins import approvals
+from twinledger.twins.access import READ_ALL
+from twinledger.twins.access_rules import WHOLE_TWIN, Subject
+from twinledger.twins.approval_ground import binding_rules, outdated, signer_of
+from twinledger.twins.approvals import Answer, ApprovalRecord, ApprovalStatus, Seat
+from twinledger.twins.operations.registry import read_operation
+from twinledger.twins.policy import POLICIES
+from twinledger.twins.reading import find_twin
+from twinledger.twins.records import Origin
+from twinledger.twins.visibility import Visibility
+from twinledger.v1 import consortium_service_pb2 as pb
+from twinledger.v1.operation_pb2 import Operation
+
+_PAGE_BYTES: Final = 1 << 20
+
+
+def list_approvals(
+    request: pb.ListApprovalsRequest, visibility: Visibility[ChainReader]
+) -> pb.ListApprovalsResponse:
+    """Returns a page. Hidden approvals count towards its size, so that its cost is bounded."""
+    state, room = visibility.state, _PAGE_BYTES
+    page = pb.ListApprovalsResponse(height=state.applied_height or 0)
+    size, numbers = page_size(request.page_size), _numbers(request, visibility)
+    for position, number in enumerate(numbers):
+        if position == size or room < 0:
+            page.next_before_number = number + 1
+            break
+        raw = state.get(approvals.approval_key(number)) or b""
+        room -= len(raw)
+        check_read(0)
+        if visibility.reads_approval(approval := ApprovalRecord.decode(number, raw)):
+            page.approvals.append(_listed(approval, visibility))
+    return page
+
+
+def _numbers(
+    request: pb.ListApprovalsRequest, visibility: Visibility[ChainReader]
+) -> Sequence[int]:
+    state = visibility.state
+    newest = approvals.approval_count(state.get(approvals.COUNT_KEY))
+    first = min(newest, request.before_number - 1) if request.before_number else newest
+    if not request.open_only:
+        return range(first, 0, -1)
+    numbers = [
+        entry.number
+        for member in load_consortium(state).members
+        for entry in approvals.load_open_list(state, member.name, visibility.time_us)
+    ]
+    return sorted((each for each in numbers if each <= first), reverse=True)
+
+
+def _listed(approval: ApprovalRecord, visibility: Visibility[ChainReader]) -> pb.ListedApproval:
+    position, waits = approval.seat_of(visibility.reader), False
+    if position is not None and approval.status_at(visibility.time_us) is ApprovalStatus.OPEN:
+        signers = [_approver(seat, visibility) for seat in approval.seats]
+        is_deferred = sum(each is not None for each in signers) >= approval.required
+        own = signers[position]  # another of its party may have a right that this one lacked
+        waits = own is None or (is_deferred and own.identity != visibility.reader.identity)
+    return pb.ListedApproval(
+        number=approval.number, record=approval.encode(), waits_for_caller=waits
+    )
+
+
+def _approver(seat: Seat, visibility: Visibility[ChainReader]) -> IdentityRecord | None:
+    """Returns the identity whose approval counts for a seat, if there is one."""
+    if seat.answer is None or seat.declined:
+        return None
+    return signer_of(visibility.state, seat.answer, visibility.time_us)
+
+
+def preview_approval(
+    request: pb.PreviewApprovalRequest, visibility: Visibility[ChainReader], chain_id: bytes
+) -> pb.PreviewApprovalResponse:
+    """Returns the preview of an approval, or of a new one.
+
+    Raises:
+        LedgerError: APPROVAL_NOT_FOUND. For a new one: BAD_APPROVAL if too few could approve it,
+            TWIN_NOT_FOUND, or the refusal of an operation.
+    """
+    if not request.number:
+        return _preview_new(request, visibility, chain_id)
+    state, time_us = visibility.state, visibility.time_us
+    approval = approvals.find_approval(state, request.number)
+    if approval is None or not visibility.reads_approval(approval):
+        raise LedgerError(Code.APPROVAL_NOT_FOUND, f"approval {request.number}")
+    response = pb.PreviewApprovalResponse(
+        approval=_listed(approval, visibility), height=state.applied_height or 0
+    )
+    if request.record_only or approval.status_at(time_us) is not ApprovalStatus.OPEN:
+        return response
+    is_asked = visibility.whole or approval.seat_of(visibility.reader) is not None
+    if is_asked or all(map(visibility.knows, approval.twins)):  # anybody can ask about any twin
+        response.outdated = outdated(state, approval, time_us)
+        response.binding_changes.extend(_binding_changes(state, approval))
+    asker = signer_of(state, approval.asked, time_us)
+    if is_asked and asker and not response.outdated:
+        authors = [asker, *_signers(approval, asker, visibility).values()]
+        with suppress_codes(Code.ACCESS_DENIED):
+            simulation, saw_all = simulate_signed(
+                approval.operations, authors, visibility, chain_id
+            )
+            if saw_all or not simulation.receipt.code:
+                response.simulation.CopyFrom(simulation)
+    return response
+
+
+def _signers(
+    approval: ApprovalRecord, asker: IdentityRecord, visibility: Visibility[ChainReader]
+) -> dict[str, IdentityRecord]:
+    """Returns by party who would sign: the caller, who has approved, or else who could."""
+    own, signers = approval.seat_of(visibility.reader), dict[str, IdentityRecord]()
+    for position, seat in enumerate(approval.seats):
+        if signer := visibility.reader if position == own else _approver(seat, visibility):
+            signers[seat.party] = signer
+    free = [Subject.parse(it.party) for it in approval.seats if not it.declined]
+    for party in sorted(free, key=lambda each: (not each.identity, not each.role)):
+        taken = [asker, *signers.values()]
+        if party.text not in signers and (
+            signer := stand_in(visibility.state, party, taken, visibility.time_us)
+        ):
+            signers[party.text] = signer
+    return signers
+
+
+def _binding_changes(state: StateView, approval: ApprovalRecord) -> Iterator[pb.BindingChange]:
+    messages = approval.messages()
+    for before in filter(None, (find_twin(state, each) for each in approval.twins)):
+        after = before
+        for each in messages:
+            if each.transfer_twin.twin_id == before.twin_id:
+                after = replace(after, owner=names.member(each.transfer_twin.new_owner))
+            elif each.migrate_twin.twin_id == before.twin_id:
+                after = replace(after, model=each.migrate_twin.model)
+        if after != before:
+            old, new = binding_rules(state, before), binding_rules(state, after)
+            for rule in (*old, *new):
+                if (rule in old) != (rule in new):
+                    yield pb.BindingChange(twin_id=before.twin_id, rule=rule, ends=rule in old)
+
+
+def _preview_new(
+    request: pb.PreviewApprovalRequest, visibility: Visibility[ChainReader], chain_id: bytes
+) -> pb.PreviewApprovalResponse:
+    state, asker = visibility.state, visibility.reader
+    approval = _draft(request, visibility)
+    parties, signers = (
+        [seat.party for seat in approval.seats],
+        _signers(approval, asker, visibility),
+    )
+    if len(signers) < approval.required:
+        empty = ", ".join(each for each in parties if each not in signers)
+        raise LedgerError(Code.BAD_APPROVAL, f"nobody but the asker could approve for {empty}")
+    response = pb.PreviewApprovalResponse(
+        height=state.applied_height or 0,
+        parties=parties,
+        required=approval.required,
+        simulated_alone=not visibility.whole,
+    )
+    if visibility.whole or all(map(visibility.knows, approval.twins)):
+        response.binding_changes.extend(_binding_changes(state, approval))
+        response.unreadable_for.extend(_unreadable_for(approval, signers, visibility))
+    authors = [asker, *signers.values()] if visibility.whole else [asker]
+    with suppress_codes(Code.ACCESS_DENIED):
+        simulation, saw_all = simulate_signed(request.operations, authors, visibility, chain_id)
+        if saw_all or simulation.receipt.code != Code.TWIN_NOT_FOUND:
+            response.simulation.CopyFrom(simulation)
+    return response
+
+
+def _draft(
+    request: pb.PreviewApprovalRequest, visibility: Visibility[ChainReader]
+) -> ApprovalRecord:
+    """Returns the approval that the caller is about to ask for, as far as a preview needs it."""
+    limits, asker = load_consortium(visibility.state).limits, visibility.reader
+    size = sum(map(len, request.operations))
+    if size > limits.max_transaction_bytes or len(request.operations) > limits.max_operations:
+        raise LedgerError(Code.APPROVAL_TOO_LARGE, "it does not fit a transaction")
+    messages = [read_message(Operation, raw) for raw in request.operations]
+    for each in messages:
+        read_operation(each, limits)
+    messages = [each for each in messages if not each.HasField("recount_samples")]
+    parties, required = [*request.parties], len(request.parties)
+    if not parties:
+        parties, required = needed_parties(visibility, messages)
+    if len(parties) >= limits.max_authors:
+        detail = f"it would ask {len(parties)} parties; name at most {limits.max_authors - 1}"
+        raise LedgerError(Code.BAD_APPROVAL, detail)
+    origin = Origin(b"", (asker.identity,), None, visibility.time_us, 0, 0)
+    return ApprovalRecord(
+        number=0,
+        asked=Answer(True, asker.public_key, "", origin),
+        reason="",
+        lifetime_us=0,
+        operations=tuple(each.SerializeToString() for each in messages),
+        twins=tuple(sorted(set(filter(None, map(updated_twin, messages))))),
+        seats=tuple(map(Seat, parties)),
+        required=required,
+        ground=b"",
+        salt=b"",
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class _WithoutPolicies:
+    """A state in which no twin has a policy, for a caller who may not see them."""
+
+    state: StateView
+
+    def get(self, key: bytes) -> bytes | None:
+        return None if key.startswith(POLICIES) else self.state.get(key)
+
+
+def _unreadable_for(
+    approval: ApprovalRecord,
+    signers: dict[str, IdentityRecord],
+    visibility: Visibility[ChainReader],
+) -> Iterator[str]:
+    sees_policies = all(visibility.sees_rule(each, WHOLE_TWIN, ()) for each in approval.twins)
+    state = visibility.state if sees_policies else _WithoutPolicies(visibility.state)
+    for text, signer in signers.items():
+        party = Subject.parse(text)
+        reader = signer if party.identity else least_signer(party)
+        theirs: Visibility[StateView] = Visibility(state, reader, visibility.time_us)
+        if reader.role not in READ_ALL and not theirs.reads_approval(approval):
+            yield text

@@ -1,0 +1,207 @@
+"""Finds the parties whose signatures some operations need besides the asker's, and their signers.
+
+This only advises the asker. Execution judges the rights again, so a mistake here can leave an
+approval waiting, but never executes one.
+"""
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from itertools import combinations, islice
+from typing import Any, Final
+
+from twinledger.consortium.identities import (
+    IDENTITIES,
+    IdentityRecord,
+    find_identity,
+    identities_at,
+)
+from twinledger.consortium.members import load_consortium
+from twinledger.ledger import names
+from twinledger.ledger.names import IdentityName, TwinId
+from twinledger.ledger.roles import VOTERS, Role
+from twinledger.ledger.state import SortedState
+from twinledger.twins.access import KEEPERS, Access, signed_enough
+from twinledger.twins.access_rules import (
+    COMMANDS,
+    EVENTS,
+    RELATIONSHIPS,
+    WHOLE_TWIN,
+    Permission,
+    SignOff,
+    Subject,
+    in_force,
+)
+from twinledger.twins.operations.exposure import path_of
+from twinledger.twins.operations.kind import TwinOperationKind
+from twinledger.twins.operations.registry import KINDS
+from twinledger.twins.state_keys import series_leaf_key
+from twinledger.twins.visibility import Visibility
+from twinledger.v1.operation_pb2 import Operation
+
+_CHOICES_MAX: Final = 2_000
+"""How many sets of parties are tried. Beyond that all are asked, and execution waits for enough."""
+_ROLES: Final[dict[str, Collection[Role]]] = {
+    **dict.fromkeys(("create_twin", "register_model", "submit_evidence"), KEEPERS),
+    **dict.fromkeys(("vote", "accept_rule", "disable_rule"), VOTERS),
+    "recount_samples": frozenset(Role),
+}
+"""The roles that need no admin for an operation that no policy decides."""
+
+
+def updated_twin(operation: Operation) -> TwinId | None:
+    """Returns the twin that an operation updates, if it is of such a kind."""
+    field = operation.WhichOneof("kind") or ""
+    if not isinstance(KINDS.get(field), TwinOperationKind):
+        return None
+    message = getattr(operation, field)
+    return TwinId(getattr(message, "source_id", None) or message.twin_id)
+
+
+def needed_parties(
+    visibility: Visibility[SortedState], operations: Sequence[Operation]
+) -> tuple[list[str], int]:
+    """Returns the parties for the caller to ask, and the least number of them that must sign.
+
+    These are the parties of all smallest sets that suffice, so none is asked in vain.
+
+    Raises:
+        LedgerError: TWIN_NOT_FOUND.
+    """
+    asker, state = visibility.reader, visibility.state
+    demands = [
+        each
+        for each in dict.fromkeys(_demands(visibility, operations))
+        if not signed_enough(each, [asker])
+    ]
+    parties = [*dict.fromkeys(party for each in demands for party in each.parties)]
+    parties = [
+        each for each in parties if stand_in(state, each, [asker], visibility.time_us)
+    ] or parties
+    signers, tried = {each: least_signer(each) for each in parties}, 0
+    for count in range(1, len(parties) + 1):
+        choices = list(islice(combinations(parties, count), _CHOICES_MAX - tried))
+        tried += len(choices)
+        if tried == _CHOICES_MAX:
+            return [each.text for each in parties], count
+        enough = {
+            party
+            for choice in choices
+            if all(
+                signed_enough(each, [asker, *map(signers.__getitem__, choice)]) for each in demands
+            )
+            for party in choice
+        }
+        if enough:
+            return [each.text for each in parties if each in enough], count
+    return [each.text for each in parties], len(parties)
+
+
+def least_signer(party: Subject) -> IdentityRecord:
+    """Returns an identity that could approve for a party, and has no other standing."""
+    name = party.identity or IdentityName(f"{party.member}/")
+    return IdentityRecord(name, b"", party.role or Role.OPERATOR)
+
+
+def stand_in(
+    state: SortedState, party: Subject, taken: Iterable[IdentityRecord], time_us: int
+) -> IdentityRecord | None:
+    """Returns an identity that could approve for a party, an admin if possible; or None."""
+    others = {each.identity for each in taken}
+    for name in _identities_of(state, party):
+        record = None if name in others else find_identity(state, name)
+        if record is None or record.revoked or not record.valid_at(time_us):
+            continue
+        roles = [party.role] if party.role else Role if party.identity else KEEPERS
+        if record.role in roles and record.role is not Role.AUDITOR:
+            return record
+    return None
+
+
+def _identities_of(state: SortedState, party: Subject) -> Iterator[IdentityName]:
+    if party.identity:
+        yield party.identity
+    elif party.member and (member := load_consortium(state).member(party.member)):
+        yield from map(member.identity, member.admins)
+        if party.role is not Role.ADMIN:
+            records = state.scan(IDENTITIES + f"{party.member}/".encode())
+            yield from identities_at(key for key, _ in records)
+
+
+def _demands(
+    visibility: Visibility[SortedState], operations: Sequence[Operation]
+) -> Iterator[SignOff]:
+    """Yields the signatures that operations need, each in the form of a sign-off."""
+    asker, created = visibility.reader, set[str]()
+    for operation in operations:
+        kind, twin_id = operation.WhichOneof("kind") or "", updated_twin(operation)
+        message = getattr(operation, kind)
+        buyer = operation.transfer_twin.new_owner
+        if buyer and (asker.member != buyer or asker.role not in KEEPERS):
+            yield _demand(buyer, of_admin=asker.member == buyer)
+        if kind == "create_twin":
+            created.add(message.twin_id)
+        if twin_id is None or twin_id in created:
+            yield from _admin_demands(asker, kind, message)
+        else:
+            access = visibility.access(visibility.load(twin_id))
+            yield from _twin_demands(access, asker, kind, message)
+
+
+def _demand(member: str, *, of_admin: bool) -> SignOff:
+    party = Subject.parse(f"member:{member}:admin" if of_admin else f"member:{member}")
+    return SignOff(WHOLE_TWIN, Permission.ADMINISTER, 1, (party,), None)
+
+
+def _admin_demands(asker: IdentityRecord, kind: str, message: Any) -> Iterator[SignOff]:
+    """Yields the demand of an operation that no existing twin's policy decides, if it has one."""
+    member: str = asker.member
+    roles = _ROLES.get(kind, ())
+    if isinstance(KINDS[kind], TwinOperationKind):  # of a twin that the asker's member creates
+        rights = {permission for permission, _ in _rights(kind, message)}
+        roles = () if Permission.ADMINISTER in rights else KEEPERS
+    elif identity := getattr(message, "identity", ""):
+        member = names.member_of(identity)
+        roles = Role if kind == "rotate_key" and identity == asker.identity else ()
+    elif node_id := getattr(message, "node_id", ""):
+        member = names.owner_of(node_id)
+    if asker.role not in roles or getattr(message, "everywhere", False):
+        yield _demand(member, of_admin=True)
+
+
+def _twin_demands(
+    access: Access, asker: IdentityRecord, kind: str, message: Any
+) -> Iterator[SignOff]:
+    for permission, path in _rights(kind, message):
+        if not access.decide(asker, permission, path).allowed:
+            of_admin = permission is Permission.ADMINISTER or asker.member == access.owner
+            yield _demand(access.owner, of_admin=of_admin)
+        yield from access.sign_offs(permission, path)
+        if kind in ("share_content", "erase_content"):
+            yield from access.sign_offs(Permission.WRITE, path)
+        elif kind in ("put_sign_off", "delete_sign_off"):
+            yield from filter(None, [access.policy.without_expired(access.time_us).sign_off(path)])
+    if kind == "migrate_twin":
+        for each in access.policy.sign_offs:
+            if each.permissions != Permission.TRANSFER and in_force(each, access.time_us):
+                yield each
+
+
+def _rights(kind: str, message: Any) -> list[tuple[Permission, str]]:
+    """Returns the permissions, with their paths, that an operation on a twin needs."""
+    match kind:
+        case "create_twin" | "update_twin" | "migrate_twin":
+            rights = [(Permission.WRITE, path_of(each)) for each in message.changes]
+            return rights + [(Permission.ADMINISTER, "")] * (kind == "migrate_twin")
+        case "record":
+            return [(Permission.WRITE, series_leaf_key(each.series)) for each in message.batches]
+        case "correct_samples":
+            return [(Permission.CORRECT, series_leaf_key(message.series))]
+        case "relate" | "unrelate":
+            return [(Permission.RELATE, f"{RELATIONSHIPS}/{message.name}/{message.target_id}")]
+        case "send_command" | "answer_command" | "raise_event":
+            permission = Permission.COMMAND if kind == "send_command" else Permission.WRITE
+            return [(permission, f"{EVENTS if kind == 'raise_event' else COMMANDS}/{message.name}")]
+    entry = getattr(message, "rule", None) or getattr(message, "sign_off", message)
+    is_parting = kind in ("retire_twin", "transfer_twin")
+    return [
+        (Permission.TRANSFER, WHOLE_TWIN) if is_parting else (Permission.ADMINISTER, entry.path)
+    ]
