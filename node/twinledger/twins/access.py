@@ -34,6 +34,7 @@ from twinledger.twins.access_rules import (
     SignOff,
     Subject,
     in_force,
+    parties_of,
     subjects_of,
 )
 from twinledger.twins.policy import NO_POLICY, Policy
@@ -167,7 +168,7 @@ def signed_enough(sign_off: SignOff, authors: Iterable[IdentityRecord]) -> bool:
     """
     free = {party.text for party in sign_off.parties}
     unassigned = [
-        subjects_of(each.identity, each.role)
+        parties_of(each.identity, each.role)
         for each in authors
         if not is_rule_version(each.identity)
     ]
@@ -182,5 +183,5 @@ def signed_enough(sign_off: SignOff, authors: Iterable[IdentityRecord]) -> bool:
     return len(sign_off.parties) - len(free) >= sign_off.required
 
 
-_WIDTHS: Final = 3
-"""Identity, member with role, and member. A party is never everyone."""
+_WIDTHS: Final = 4
+"""The length of `parties_of`."""

@@ -92,14 +92,24 @@ class Subject:
 @lru_cache(maxsize=4096)  # the same few identities sign nearly everything
 def subjects_of(identity: IdentityName, role: Role) -> tuple[str, ...]:
     """Returns the texts of all subjects that match an identity in its role, narrowest first."""
-    member, role_name = names.member_of(identity), role.name.lower()
-    return (
-        f"identity:{identity}",
-        f"member:{member}:{role_name}",
-        f"member:{member}",
-        f"everyone:{role_name}",
-        "everyone",
-    )
+    everyone = [f"everyone:{name}" for name in _role_names(role)]
+    return tuple(dict.fromkeys([*parties_of(identity, role), *everyone, "everyone"]))
+
+
+@lru_cache(maxsize=4096)
+def parties_of(identity: IdentityName, role: Role) -> tuple[str, str, str, str]:
+    """Returns the subjects of its own member that match an identity. Each contains the one before.
+
+    They are the identity, its role, the role that includes its own (or that again), and its member.
+    """
+    member, (own, wider) = names.member_of(identity), _role_names(role)
+    of_member = f"member:{member}"
+    return f"identity:{identity}", f"{of_member}:{own}", f"{of_member}:{wider}", of_member
+
+
+def _role_names(role: Role) -> tuple[str, str]:
+    """A delegate is an operator too. Otherwise it would escape every revocation for operators."""
+    return role.name.lower(), (Role.OPERATOR if role is Role.DELEGATE else role).name.lower()
 
 
 _ROLES = "|".join(role.name.lower() for role in Role)

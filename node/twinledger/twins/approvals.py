@@ -21,7 +21,7 @@ from twinledger.ledger.names import IdentityName, MemberName, TwinId, member_of
 from twinledger.ledger.roles import Role
 from twinledger.ledger.state import StateDraft, StateView, decode_leaf, split_leaf
 from twinledger.ledger.wire import read_message
-from twinledger.twins.access_rules import subjects_of
+from twinledger.twins.access_rules import parties_of
 from twinledger.twins.records import Origin
 from twinledger.v1.operation_pb2 import Operation
 
@@ -163,8 +163,9 @@ class ApprovalRecord:
         """
         if record.role is Role.AUDITOR or record.identity == self.asked.identity:
             return None
-        subjects = subjects_of(record.identity, record.role)
-        subjects = subjects[: 2 if record.role is Role.DEVICE else 3]
+        subjects = list(parties_of(record.identity, record.role))
+        if record.role is Role.DEVICE:
+            subjects.pop()
         ranked = [
             (
                 seat.answer is None or seat.answer.identity != record.identity,

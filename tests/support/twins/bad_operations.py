@@ -136,7 +136,7 @@ BAD: dict[str, tuple[wire.Operation, Code]] = {
     "a short key": (admit("utility/gateway", KEY[:31], Role.DEVICE), Code.BAD_KEY),
     "a key off the curve": (admit("utility/gateway", b"\xff" * 32, Role.DEVICE), Code.BAD_KEY),
     "no role": (with_role(0), Code.BAD_ROLE),
-    "an unknown role": (with_role(5), Code.BAD_ROLE),
+    "an unknown role": (with_role(6), Code.BAD_ROLE),
     "revoking nobody": (revoke(""), Code.BAD_IDENTITY),
     "a command without a name": (send_command("a", "", deadline=1), Code.BAD_PATH),
     "a command for half a name": (
@@ -178,7 +178,7 @@ BAD: dict[str, tuple[wire.Operation, Code]] = {
     ),
     "a rule of no permission": (put_rule("a", "everyone"), Code.BAD_ACCESS_RULE),
     "a permission twice": (put_rule("a", "everyone", READ, READ), Code.BAD_ACCESS_RULE),
-    "an unknown permission": (put_rule("a", "everyone", Permission(64)), Code.BAD_ACCESS_RULE),
+    "an unknown permission": (put_rule("a", "everyone", Permission(128)), Code.BAD_ACCESS_RULE),
     "writing a relationship": (
         put_rule("a", "everyone", Permission.WRITE, path="relationship"),
         Code.BAD_ACCESS_RULE,

@@ -1,8 +1,9 @@
 """An example of every kind of operation."""
 
+from tests.support.execution.chain import UTILITY
 from tests.support.ledger.wire import batch, migrate, record
 from tests.support.twins.build import array, enum, model, prop
-from twinledger.client import Role, Section, Timestamp, operations
+from twinledger.client import Role, Samples, Section, Timestamp, operations
 from twinledger.consortium.governance.changes import (
     AdmitMember,
     ChangeProtocol,
@@ -13,7 +14,36 @@ from twinledger.consortium.governance.changes import (
 from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.names import MemberName
 from twinledger.twins.access_rules import Effect, Permission
+from twinledger.twins.series.corrections import SampleChange
 from twinledger.v1.rule_pb2 import Expression, RuleDefinition
+
+_CHANGES = [SampleChange(1, 2100.0, 21), SampleChange(2, "on", withdrawn=True)]
+_DELEGATES = "member:maker:delegate"
+
+SINCE_PROTOCOL_2 = [
+    operations.recount_samples("pump-7", "flow", Samples([1, 2], [2100.0, "on"]), _CHANGES),
+    operations.correct_samples("pump-7", "flow", _CHANGES, "decimal slip"),
+    operations.put_fleet_rule("dtmi:maker:Pump;1", operations.rule("everyone", [Permission.READ])),
+    operations.delete_fleet_rule("Pump", "everyone", path="desired", effect=Effect.REVOKE),
+    operations.ask_approval(
+        [operations.transfer_twin("pump-7", "maker")], ["member:maker"], "sold"
+    ),
+    operations.approve(12, bytes(32)),
+    operations.decline(12, bytes(32), "too dear"),
+    operations.update_twin("pump-7", set={"door": "open"}, observed_at=5, unless_late=True),
+    operations.relate("pump-7", "feeds", "tank-1", properties={"medium": "air", "metres": 2.0}),
+    operations.propose(bytes(32), ChangeProtocol(3, 99), reason="all nodes are ready"),
+    operations.admit_identity("utility/lead", UTILITY.key.public_key, Role.DELEGATE),
+    operations.put_rule("pump-7", operations.rule("everyone", [Permission.CORRECT])),
+    operations.put_rule("pump-7", operations.rule("everyone:delegate", [Permission.READ])),
+    operations.delete_rule("pump-7", _DELEGATES),
+    operations.put_sign_off("pump-7", operations.sign_off(1, [_DELEGATES], [Permission.WRITE])),
+    operations.put_sign_off("pump-7", operations.sign_off(1, ["member:a"], [Permission.CORRECT])),
+    operations.put_content("pump-7", "reported/price", bytes(32), [_DELEGATES]),
+    operations.share_content("pump-7", "file/a.pdf", add=[_DELEGATES]),
+    operations.share_content("pump-7", "file/a.pdf", remove=[_DELEGATES]),
+]
+"""Each operation, field, role and permission that protocol 2 adds, in each place it can stand."""
 
 EVERY_KIND = [
     operations.create_twin(
@@ -106,4 +136,5 @@ EVERY_KIND = [
     operations.replace_node("a-1", b"join file"),
     operations.bring_node(b"join file"),
     operations.submit_evidence(b"evidence"),
+    *SINCE_PROTOCOL_2,
 ]

@@ -1,6 +1,6 @@
 """Every code with which a transaction's content can be refused, provoked in a block."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from hashlib import sha256
 from typing import Any
@@ -20,6 +20,7 @@ from tests.support.execution.chain import (
     signer,
 )
 from tests.support.execution.hostile import proposal_of
+from tests.support.execution.protocol_2 import approving, asked, correcting, upgraded
 from tests.support.execution.ruling import adopt, adopted, definition
 from tests.support.execution.transactions import BAD as BAD_TRANSACTIONS
 from tests.support.execution.transactions import passing, proposing
@@ -49,7 +50,10 @@ from twinledger.client.operations import (
     add_rule,
     admit_identity,
     answer_command,
+    approve,
+    ask_approval,
     bring_node,
+    correct_samples,
     disable_rule,
     erase_content,
     propose,
@@ -59,6 +63,7 @@ from twinledger.client.operations import (
     send_command,
     submit_evidence,
     update_node,
+    update_twin,
     vote,
     withdraw,
 )
@@ -74,17 +79,19 @@ from twinledger.consortium.own_changes import CHANGES_A_DAY
 from twinledger.consortium.rules import ADMINS_MAX, DEFAULT_RULES
 from twinledger.ledger.catalogue import REJECTIONS
 from twinledger.ledger.errors import Code
-from twinledger.ledger.limits import DEFAULT_LIMITS
+from twinledger.ledger.limits import DAY_US, DEFAULT_LIMITS
 from twinledger.ledger.names import MemberName
 from twinledger.ledger.receipt import Event
 from twinledger.ledger.roles import Role
 from twinledger.ledger.state import StateDraft
-from twinledger.ledger.transaction import assemble, sign
+from twinledger.ledger.transaction import Signer, assemble, sign
 from twinledger.twins.access_rules import Effect, Permission
+from twinledger.twins.approvals import ApprovalRecord
 from twinledger.twins.content.records import PATHS_MAX
 from twinledger.twins.operations.lifecycle import CreateTwin
 from twinledger.twins.operations.lifecycle import create as create_twin
 from twinledger.twins.operations.rules import ACCEPTED_MAX
+from twinledger.twins.series.corrections import SampleChange
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.rule_pb2 import RuleDefinition
 from twinledger.v1.transaction_pb2 import SignedTransaction
@@ -359,7 +366,62 @@ def crowded(chain: Chain) -> bytes:
     return chain.sign(create("a"))
 
 
+SAMPLE, SLIP = (START_US, 5.0), SampleChange(START_US, 5.0, 6.0)
+RETIRING = [retire("pump")]
+
+
+def asking(*inner: Operation, lifetime_us: int = SECOND_US) -> Operation:
+    return ask_approval(inner, ["member:maker"], "please", lifetime_us=lifetime_us)
+
+
+def under_protocol_2(*operations: Operation, after: Sequence[Operation] = ()):
+    def build(chain: Chain) -> bytes:
+        chain.limit(DEFAULT_LIMITS)
+        assert upgraded(chain).submit(record("pump", batch("s", [START_US], [5.0]))).committed
+        for each in after:
+            assert chain.submit(each).committed
+        return chain.sign(*operations)
+
+    return build
+
+
+def answering(meanwhile: Callable[[Chain, ApprovalRecord], object], by: Signer = MAKER):
+    def build(chain: Chain) -> bytes:
+        approval = asked(upgraded(chain), *RETIRING)
+        meanwhile(chain, approval)
+        return chain.sign(approve(approval.number, approval.hash), by=[by])
+
+    return build
+
+
+def flooding(chain: Chain) -> bytes:
+    large = asking(update("pump", set_("x", bytes(30_000))))
+    return under_protocol_2(large, after=[large] * 34)(chain)
+
+
+LATE = update_twin("pump", set={"x": 2}, observed_at=1, unless_late=True)
+PROTOCOL_2: dict[Code, Callable[[Chain], bytes]] = {
+    Code.VALUE_IS_LATE: under_protocol_2(LATE),
+    Code.HOUR_CHANGED: under_protocol_2(*correcting("pump", "s", [(START_US, 4.0)], SLIP)),
+    Code.SAMPLE_NOT_FOUND: under_protocol_2(
+        *correcting("pump", "s", [SAMPLE], SampleChange(START_US, 4.0, 6.0))
+    ),
+    Code.RECOUNT_MISSING: under_protocol_2(correcting("pump", "s", [SAMPLE], SLIP)[1]),
+    Code.TOO_MANY_APPROVALS: flooding,
+    Code.APPROVAL_NOT_FOUND: under_protocol_2(approve(1, bytes(32))),
+    Code.APPROVAL_DIFFERS: under_protocol_2(approve(1, bytes(32)), after=[asking(*RETIRING)]),
+    Code.APPROVAL_CLOSED: answering(lambda chain, approval: approving(chain, approval, MAKER)),
+    Code.APPROVAL_EXPIRED: answering(lambda chain, it: chain.append(time_us=it.expires_at_us + 1)),
+    Code.APPROVAL_OUTDATED: answering(lambda chain, _: chain.submit(*RETIRING)),
+    Code.NOT_AN_APPROVER: answering(lambda *_: None, by=UTILITY),
+}
 AROUND: dict[Code, Callable[[Chain], bytes]] = {
+    Code.PROTOCOL_TOO_OLD: lambda chain: chain.sign(LATE),
+    Code.BAD_REASON: under_protocol_2(correct_samples("pump", "s", [SLIP], "")),
+    Code.BAD_CORRECTION: under_protocol_2(correct_samples("pump", "s", [], "a slip")),
+    Code.BAD_APPROVAL: under_protocol_2(asking(*RETIRING, lifetime_us=31 * DAY_US)),
+    Code.NOT_APPROVABLE: under_protocol_2(asking(asking(*RETIRING))),
+    Code.APPROVAL_TOO_LARGE: under_protocol_2(asking(update("pump", set_("x", bytes(33_000))))),
     Code.WRONG_CHAIN: elsewhere,
     Code.EXPIRED: lambda chain: chain.sign(create("a"), expires_in_us=-1),
     Code.LIFETIME_TOO_LONG: lambda chain: chain.sign(create("a"), expires_in_us=LIFETIME_US + 1),
@@ -382,8 +444,8 @@ def rejected_alone(code: Code) -> Callable[[Chain], bytes]:
 
 
 def case(code: Code) -> Callable[[Chain], bytes]:
-    if code in GOVERNANCE:
-        return GOVERNANCE[code]
+    if code in GOVERNANCE or code in PROTOCOL_2:
+        return (GOVERNANCE | PROTOCOL_2)[code]
     if code in OPERATIONS:
         return lambda chain: chain.sign(OPERATIONS[code])
     return AROUND[code] if code in AROUND else rejected_alone(code)
@@ -391,7 +453,7 @@ def case(code: Code) -> Callable[[Chain], bytes]:
 
 def executed(code: Code) -> bool:
     """Whether it is an operation's own: such a transaction has used its id up."""
-    return code in OPERATIONS or code in GOVERNANCE
+    return code in OPERATIONS or code in GOVERNANCE or code in PROTOCOL_2
 
 
 def unforeseen(state: StateDraft, operation: CreateTwin, context: Context) -> Event:

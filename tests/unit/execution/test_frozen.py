@@ -41,7 +41,8 @@ def test_the_ledger_derives_every_header_of_the_released_chains():
             assert chain.newest.header.encode().hex() == entry["header"], (recorded["name"], height)
             receipts = map(Receipt.decode, chain.newest.receipts)
             events |= {event.kind for receipt in receipts for event in receipt.events}
-    assert set(EventKind) - events == set()
+    kinds = list(EventKind)
+    assert events == set(kinds[: kinds.index(EventKind.SAMPLES_RECOUNTED)])  # those of protocol 1
 
 
 def test_the_independent_reader_derives_them_too():

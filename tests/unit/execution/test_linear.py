@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from tests.support.execution.chain import START_US, UTILITY, Chain, signer
+from tests.support.execution.protocol_2 import correcting, upgraded
 from tests.support.execution.ruling import adopted, definition
 from tests.support.ledger.wire import (
     admit,
@@ -29,6 +30,7 @@ from tests.support.twins.build import array, enum, map_of, model, prop, relation
 from tests.unit.execution.steps import steps
 from twinledger.client.operations import (
     answer_command,
+    ask_approval,
     disable_rule,
     erase_content,
     put_content,
@@ -38,10 +40,11 @@ from twinledger.client.operations import (
 )
 from twinledger.execution.transaction import parse
 from twinledger.ledger.canonical import CanonicalValue, encode
-from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES
+from twinledger.ledger.limits import DAY_US, DEFAULT_LIMITS, RANGES
 from twinledger.ledger.roles import Role
 from twinledger.twins.access_rules import Effect, Permission, upwards
 from twinledger.twins.policy import Policy
+from twinledger.twins.series.corrections import SampleChange
 from twinledger.v1.model_pb2 import ComplexSchema, EnumSchema
 from twinledger.v1.operation_pb2 import Operation
 
@@ -156,7 +159,28 @@ def firing(size: int) -> Iterator[Operation]:
         yield update("pump", set_("x", number % 2))
 
 
+def correcting_often(size: int) -> Iterator[Operation]:
+    for number in range(size // 10):
+        sample = (number * 40 * DAY_US, 1.0)
+        yield record("pump", batch("flow", [sample[0]], [1.0]))
+        yield from correcting("pump", "flow", [sample], SampleChange(*sample, 2.0))
+
+
+def correcting_many(size: int) -> Iterator[Operation]:
+    yield record("pump", batch("flow", [0] * size, [1.0] * size))
+    yield from correcting("pump", "flow", [(0, 1.0)] * size, *[SampleChange(0, 1.0, 2.0)] * size)
+
+
+def asking(size: int) -> Iterator[Operation]:
+    yield ask_approval(
+        [update(f"t{n}", set_("x", 1)) for n in range(size // 4)], ["member:maker"], "a"
+    )
+
+
 BLOCKS: dict[str, Callable[[int], Iterator[Operation]]] = {
+    "many corrections": correcting_often,
+    "a correction of many equal samples": correcting_many,
+    "an approval of many twins": asking,
     "properties above and below one another": turning,
     "new properties": setting,
     "relationships": relating,
@@ -175,7 +199,7 @@ BLOCKS: dict[str, Callable[[int], Iterator[Operation]]] = {
 
 @pytest.mark.parametrize("operations", BLOCKS.values(), ids=BLOCKS)
 def test_work_grows_as_the_block_does(operations: Callable[[int], Iterator[Operation]]):
-    chain = Chain()
+    chain = upgraded()
     assert chain.submit(create("pump"), *ruling(DEFAULT_LIMITS.max_policy_rules)).committed
 
     def count(size: int) -> int:

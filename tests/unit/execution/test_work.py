@@ -85,9 +85,9 @@ def test_the_largest_value_can_be_deleted_under_the_smallest_budget():
 
 
 def test_the_page_of_formats_has_every_weight():
-    page = Path("docs/formats/README.md").read_text(encoding="utf-8")
+    page = "".join(each.read_text(encoding="utf-8") for each in Path("docs/formats").glob("*.md"))
     for name, kind in KINDS.items():
-        assert f"| `{name}` | {kind.work:,} |\n" in page
+        assert f"| `{name}` | {kind.work:,} |" in page
 
 
 def test_work_is_what_the_page_of_formats_says():

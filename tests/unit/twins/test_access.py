@@ -3,6 +3,7 @@
 import pytest
 
 from tests.support.execution.chain import MAKER, UTILITY, Chain, signer
+from tests.support.execution.protocol_2 import upgraded
 from tests.support.ledger.wire import admit, create, relate, retire, set_, unrelate, update
 from twinledger.ledger.roles import Role
 from twinledger.v1.operation_pb2 import Operation
@@ -16,6 +17,7 @@ OPERATIONS: dict[str, Operation] = {
 }
 MAY: dict[Role, set[str]] = {
     Role.ADMIN: set(OPERATIONS),
+    Role.DELEGATE: set(OPERATIONS),
     Role.OPERATOR: set(OPERATIONS),
     Role.DEVICE: {"update"},
     Role.AUDITOR: set(),
@@ -25,7 +27,7 @@ MAY: dict[Role, set[str]] = {
 @pytest.fixture
 def chain() -> Chain:
     """The utility's pump feeds the utility's tank, and each member has one of every role."""
-    chain = Chain()
+    chain = upgraded()
     chain.submit(create("pump"), create("tank"), relate("pump", "feeds", "tank"))
     for admin in (UTILITY, MAKER):
         member = admin.identity.partition("/")[0]

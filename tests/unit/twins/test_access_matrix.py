@@ -65,6 +65,8 @@ def policy_of(*rules: Rule) -> Policy:
 def means(subject: str, who: IdentityRecord) -> bool:
     """Whether a subject, as text, means an identity."""
     member, role = str(who.identity).split("/")[0], who.role.name.lower()
+    if who.role is Role.DELEGATE and subject in ("everyone:operator", f"member:{member}:operator"):
+        return True
     return subject in {
         "everyone",
         f"everyone:{role}",
@@ -88,11 +90,14 @@ class NaiveModel:
             return True
         default = {
             Role.ADMIN: set(Permission),
+            Role.DELEGATE: set(Permission) - {Permission.ADMINISTER},
             Role.OPERATOR: set(Permission) - {Permission.ADMINISTER},
             Role.DEVICE: {Permission.READ, Permission.WRITE},
             Role.AUDITOR: set[Permission](),
         }[role]
         answer = owns and permission in default
+        if permission is Permission.CORRECT:
+            answer = answer and self.allows(who, Permission.WRITE, path)
         here = ""
         for segment in [None, *path.split("/")] if path else [None]:
             here = here if segment is None else f"{here}/{segment}".lstrip("/")
@@ -117,6 +122,19 @@ def test_every_decision_is_the_naive_models(chosen: list[Rule]):
     for who, permission, path in product(WHO, Permission, PATHS):
         decision = access.decide(who, permission, path)
         assert decision.allowed == model.allows(who, permission, path), (who, permission, path)
+
+
+@given(st.lists(rules, max_size=6), st.lists(rules, max_size=6), st.lists(rules, max_size=6))
+def test_fleet_rules_decide_as_if_they_were_in_the_policy(own, of_model, of_parent):
+    fleet = {"Pump": policy_of(*of_model), "Device": policy_of(*of_parent)}
+    access = Access(OWNER, policy_of(*own).with_fleet(fleet, NOW_US), NOW_US)
+    model = NaiveModel(tuple(r for each in (policy_of(*own), *fleet.values()) for r in each.rules))
+    for who in WHO:
+        for permission, path in product((Permission.READ, Permission.CORRECT), PATHS):
+            decision = access.decide(who, permission, path)
+            assert decision.allowed == model.allows(who, permission, path), (who, permission, path)
+        readable = [model.allows(who, Permission.READ, path) for path in PATHS]
+        assert (access.shows(who), access.reads_all(who)) == (any(readable), all(readable))
 
 
 @given(st.lists(rules, max_size=12))

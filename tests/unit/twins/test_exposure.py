@@ -3,7 +3,7 @@
 from google.protobuf.descriptor import Descriptor
 
 from tests.support.twins.every_operation import EVERY_KIND
-from twinledger.client.operations import set_property
+from twinledger.client.operations import ask_approval, retire_twin, set_property, update_twin
 from twinledger.client.sending.disclosure import PlainValues
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DEFAULT_LIMITS
@@ -25,6 +25,8 @@ WITHOUT_PROPERTY_VALUES = {
     *("propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence"),
     *("put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off"),
     *("add_rule", "accept_rule", "disable_rule"),
+    *("recount_samples", "correct_samples", "put_fleet_rule", "delete_fleet_rule"),
+    *("approve", "decline"),
 }
 """Samples, requests and events have values too, but none of them can be private."""
 
@@ -40,6 +42,7 @@ def messages_within(message: Descriptor, seen: set[Descriptor]) -> set[Descripto
 def test_every_operation_is_a_carrier_of_property_values_or_known_to_be_none():
     """A new one belongs in CARRIERS, or here: docs/architecture/extending.md, step 8."""
     others = {name: kind.message for name, kind in KINDS.items() if kind.message not in CARRIERS}
+    del others["ask_approval"]  # its values are those of the operations in it
     assert others.keys() == WITHOUT_PROPERTY_VALUES
     for name, message in others.items():
         assert PropertyChange.DESCRIPTOR not in messages_within(message.DESCRIPTOR, set()), name
@@ -56,6 +59,13 @@ def test_a_node_and_a_client_find_the_same_values_in_every_carrier():
             assert paths == PlainValues([operation]).paths.keys()
             carrying |= {message} if paths else set()
     assert carrying == CARRIERS
+
+
+def test_the_values_in_an_approval_are_those_of_its_operations():
+    inner = [retire_twin("a"), update_twin("b", set={"x": 1})]
+    operations = [retire_twin("c"), retire_twin("d"), ask_approval(inner, ["member:m"], "why")]
+    [value] = plain_values([read_operation(each, DEFAULT_LIMITS) for each in operations])
+    assert (value.operation, value.twin_id, value.change.rule_path) == (2, "b", "reported/x")
 
 
 def test_a_put_meets_the_paths_at_above_and_below_it_in_its_own_twin():

@@ -50,8 +50,8 @@ def test_a_batch_counts_in_its_hour_day_and_month():
         batch("t", [1, 2], [1.5, -2.0]), batch("t", [HOUR_US], [7.0]), batch("t", [DAY_US], [9.0])
     )
     assert totals(chain, HOUR)[1:8] == (2, 2, -2.0, 1.5, -0.5, 2, 2)
-    assert totals(chain, DAY)[1:] == (3, 3, -2.0, 7.0, 6.5, 2, 3, b"")
-    assert totals(chain, MONTH)[1:] == (4, 4, -2.0, 9.0, 15.5, 2, 4, b"")
+    assert totals(chain, DAY)[1:] == (3, 3, -2.0, 7.0, 6.5, 2, 3, b"", 0, 0)
+    assert totals(chain, MONTH)[1:] == (4, 4, -2.0, 9.0, 15.5, 2, 4, b"", 0, 0)
 
 
 def test_the_last_sample_is_the_latest_by_time_and_then_by_recording():
