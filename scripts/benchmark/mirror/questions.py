@@ -187,7 +187,7 @@ def _fill_series(connection: Connection, key: tuple[str, str], length_us: int, s
         for start, group in groupby(pairs, partial(_period_start, period_us)):
             numbers = [number for _, number in group]
             figures = len(numbers), len(numbers), min(numbers), max(numbers), sum(numbers)
-            totals.append((*key, period, start, *figures))
+            totals.append((*key, period, start, *figures, 0))
             name = TotalsKey(TwinId(key[0]), key[1], periods_at(start)[level])
             digest = bytes(32 if period == "hour" else 0)
             records.append(

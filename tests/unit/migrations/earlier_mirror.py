@@ -13,6 +13,7 @@ from sqlalchemy.schema import CreateTable
 
 from tests.support.mirror.story import execute
 from twinledger.mirror.database import schema
+from twinledger.mirror.database.migrations import v7
 from twinledger.mirror.database.views import VIEWS, view_definition
 
 
@@ -25,11 +26,15 @@ def ask(url: str, query: str) -> list[Any]:
 def undo_version_8(is_sqlite: bool) -> list[str]:
     """Returns the statements that undo the steps of `v8`."""
     views = {
+        "samples": VIEWS["samples"].partition("WHERE")[0],
+        "v_totals": VIEWS["v_totals"].replace(", corrections", ""),
+        "v_samples": v7._VIEWS["v_samples"],
         "v_updates": VIEWS["v_updates"].replace(", approval", ""),
         "v_relationships": VIEWS["v_relationships"].replace(", properties", ""),
     }
     return [
-        *(f"DROP VIEW {name}" for name in (*views, "v_approvals")),
+        *(f"DROP VIEW v_{name}" for name in ("affected_twins", "corrected_firings", "corrections")),
+        *(f"DROP VIEW {name}" for name in (*reversed(views), "v_approvals")),
         *(f"DROP TABLE {table.name}" for table, since in schema.ADDED_IN.items() if since == 8),
         *(f"ALTER TABLE {each.table.name} DROP COLUMN {each.name}" for each in schema.NULL_BEFORE),
         *(f"CREATE {view_definition(*view, sqlite=is_sqlite)}" for view in views.items()),
@@ -43,7 +48,7 @@ def downgrade(url: str, version: int) -> None:
     if version == 7:
         return
     dialect = create_mock_engine("sqlite://" if is_sqlite else "postgresql://", print).dialect
-    views = {name: VIEWS[name] for name in ("v_samples", "v_totals")}
+    views = {name: v7._VIEWS[name] for name in ("v_samples", "v_totals")}
     without_mark = {
         name: query[: query.rindex("(SELECT retired")].rstrip(", \n") + query.split("_retired")[-1]
         for name, query in views.items()

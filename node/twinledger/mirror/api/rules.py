@@ -63,6 +63,9 @@ async def list_firings(
     asker: Asker,
     rule: Annotated[str | None, Query(description="Only this rule, as `member/name`.")] = None,
     twin: _Twin = None,
+    corrected: Annotated[
+        bool, Query(description="Only those whose cause wrote a sample that was corrected later.")
+    ] = False,
     limit: Limit = 20,
     after: After = None,
 ) -> Response:
@@ -70,7 +73,9 @@ async def list_firings(
 
     You get those for which you may read every part of the twin that the rule reads.
     """
-    page = await asker.ask(rules.firings, rule=rule, twin_id=twin, limit=limit, after=after)
+    page = await asker.ask(
+        rules.firings, rule=rule, twin_id=twin, corrected=corrected, limit=limit, after=after
+    )
     return await page_answer(asker.request, page)
 
 

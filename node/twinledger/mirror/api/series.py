@@ -1,9 +1,9 @@
-"""Routes for values over time: samples, buckets, totals and rankings."""
+"""Routes for values over time: samples, buckets, totals, rankings and corrections."""
 
 from dataclasses import replace
 from datetime import UTC, tzinfo
 from operator import attrgetter
-from typing import Annotated, Final
+from typing import Annotated, Final, Literal
 
 from fastapi import APIRouter, Path, Query, Response
 
@@ -19,7 +19,7 @@ from twinledger.client.local_time import (
 )
 from twinledger.client.typed_times import hour_bound, relative_time
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_path, twin_name
+from twinledger.ledger.escapes import escape_path, escape_twin_id, twin_name
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.api.dependencies import (
     FILTERS,
@@ -37,12 +37,22 @@ from twinledger.mirror.api.exporting import Format, ListOptions, whole_answer
 from twinledger.mirror.api.responses import ProofOptions, describe
 from twinledger.mirror.api.tables import OWN_NAME, Column, Kind, fields, time_columns
 from twinledger.mirror.proofs import proving
-from twinledger.mirror.reading.answers import Chart, Page, Ranking, Sample
+from twinledger.mirror.reading.answers import SERIES_PREFIX, Chart, Page, Ranking, Sample
 from twinledger.mirror.reading.filtering import filters
 from twinledger.mirror.reading.filtering.filters import time_of
-from twinledger.mirror.reading.series import ranking, samples, totals, units
+from twinledger.mirror.reading.series import (
+    corrections,
+    ranking,
+    recorded_hours,
+    samples,
+    totals,
+    units,
+)
+from twinledger.mirror.reading.series.corrections import CorrectedSample
 from twinledger.mirror.reading.series.ranking import Statistic
+from twinledger.mirror.reading.series.recorded_hours import RecordedSample
 from twinledger.mirror.reading.series.totals import SeriesTotals
+from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.reading.warnings import some_of
 from twinledger.proofs.checking.totals import totals_in
@@ -58,6 +68,7 @@ _SAMPLE_COLUMNS: Final = (
 _MARK_COLUMNS: Final = (
     *time_columns("recorded", attrgetter("recorded_us")),
     *fields(late=Kind.BOOLEAN, out_of_order=Kind.BOOLEAN, repeated=Kind.BOOLEAN, unit=Kind.TEXT),
+    *fields(corrected_version=Kind.INTEGER),
 )
 _FIGURES: Final = fields(
     count=Kind.INTEGER, min=Kind.DOUBLE, max=Kind.DOUBLE, sum=Kind.DOUBLE, mean=Kind.DOUBLE
@@ -69,6 +80,18 @@ _RANKING_COLUMNS: Final = (
     Column("authors", Kind.TEXT, lambda twin: " ".join(twin.reporters.authors)),
 )
 _INCREASE: Final = fields(increase=Kind.DOUBLE)
+_CORRECTIONS: Final = fields(corrections=Kind.INTEGER)
+"""The last column of figures of which any were corrected."""
+_CHANGE_COLUMNS: Final = (
+    *fields(twin_id=Kind.TEXT, series=Kind.TEXT),
+    *time_columns("time", attrgetter("time_us")),
+    *fields(old=Kind.VALUE, new=Kind.VALUE, withdrawn=Kind.BOOLEAN, reason=Kind.TEXT),
+    Column("authors", Kind.TEXT, lambda change: " ".join(change.origin.authors)),
+    *time_columns("corrected", attrgetter("origin.block_time_us")),
+    Column("height", Kind.INTEGER, attrgetter("origin.height")),
+    *fields(version=Kind.INTEGER),
+    Column("transaction_id", Kind.TEXT, lambda change: change.origin.transaction_id.hex()),
+)
 
 Zone = Annotated[
     str | None,
@@ -141,7 +164,19 @@ _Increase = Annotated[
 ]
 
 
-@router.get("/twins/{twin}/samples/{path:path}", **describe(Page[Sample] | Chart, files=True))
+_Order = Annotated[
+    Literal["time", "recorded"],
+    Query(
+        description="`recorded` sends the one hour of UTC that begins at `from`, in the order of"
+        " recording. A correction needs that file if the nodes have pruned the hour."
+    ),
+]
+
+
+@router.get(
+    "/twins/{twin}/samples/{path:path}",
+    **describe(Page[Sample] | Chart | Page[RecordedSample], files=True),
+)
 async def list_samples(
     asker: Asker,
     options: ListOptions,
@@ -154,12 +189,17 @@ async def list_samples(
     to_unit: Unit = None,
     all_columns: AllColumns = False,
     increase: _Increase = False,
+    order: _Order = "time",
     at: At = None,
 ) -> Response:
     """Returns the samples of a series, or the values that a property has had, by time."""
     zone = _zone(tz)
     from_us, to_us = _period(start, to, zone)
     stem = f"{twin}-{path}"
+    if order == "recorded":
+        if any((every, to_unit, increase, all_columns, at)):
+            raise LedgerError(Code.BAD_REQUEST, "order=recorded takes only from, to and format")
+        return await _recorded_hour(asker, options, twin, path, _one_hour(from_us, to_us))
 
     def page(view: View, limit: int, after: str | None) -> Page[Sample]:
         return samples.page(
@@ -190,13 +230,72 @@ async def list_samples(
         increase=increase,
     )
     chart = replace(chart, warnings=(*warnings, *chart.warnings))
+    columns = _bucket_columns(chart, tz, all_columns=all_columns, increase=increase)
+    return await whole_answer(options.form, chart, stem, columns, chart.buckets)
+
+
+def _bucket_columns(
+    chart: Chart, tz: str | None, *, all_columns: bool, increase: bool
+) -> tuple[Column, ...]:
     outer = fields(first=Kind.DOUBLE, last=Kind.DOUBLE)
-    added = (
+    return (
+        *_BUCKET_COLUMNS,
         *((*outer, Column("unit", Kind.TEXT, lambda _: chart.unit)) if all_columns else ()),
         *(_INCREASE if increase else ()),
         *_local_time(tz, "from_us"),
+        *(_CORRECTIONS if chart.corrections else ()),
     )
-    return await whole_answer(options.form, chart, stem, (*_BUCKET_COLUMNS, *added), chart.buckets)
+
+
+def _one_hour(from_us: int | None, to_us: int | None) -> int:
+    if from_us is None or from_us % HOUR_US or to_us not in (None, from_us + HOUR_US):
+        detail = "order=recorded is for one hour: give its start in UTC as from, and leave out to"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    return from_us
+
+
+async def _recorded_hour(
+    asker: Asker, options: ListOptions, twin: str, path: str, hour_us: int
+) -> Response:
+    series = path.removeprefix(SERIES_PREFIX)
+
+    def page(view: View, limit: int, after: str | None) -> Page[RecordedSample]:
+        return recorded_hours.page(view, twin, series, hour_us, limit=limit, after=after)
+
+    columns = (_SAMPLE_COLUMNS[0], *fields(value=Kind.VALUE))
+    return await options.answer(asker, f"{twin}-{series}-hour", columns, page)
+
+
+@router.get("/corrections", **describe(Page[CorrectedSample], files=True))
+async def list_corrections(
+    asker: Asker,
+    options: ListOptions,
+    twin: Annotated[
+        str | None,
+        escaping(escape_twin_id, "twin", Query(None, description="Only this twin."), str | None),
+    ],
+    series: Annotated[
+        str | None,
+        escaping(escape_path, "series", Query(None, description="Only this series."), str | None),
+    ],
+    start: From = None,
+    to: To = None,
+    at: At = None,
+) -> Response:
+    """Returns the samples that were replaced or withdrawn, the newest correction first.
+
+    You get those of the series that you may read. `from` and `to` are times of samples.
+    """
+    period = Period.of(*_period(start, to, UTC))
+    ends = zip(("from", "to"), (start, to), period, strict=True)
+    asker = replace(
+        asker, pinned={name: us for name, text, us in ends if relative_time(text or "")}
+    )
+
+    def page(view: View, limit: int, after: str | None) -> Page[CorrectedSample]:
+        return corrections.page(view, twin, series, period, limit=limit, after=after)
+
+    return await options.answer(asker, "corrections", _CHANGE_COLUMNS, page, at)
 
 
 @router.get("/twins/{twin}/totals/{series:path}", **describe(SeriesTotals, proof=True))
@@ -302,4 +401,6 @@ async def rank_twins(
     columns = (*_RANKING_COLUMNS, *retired, *(_INCREASE if by is Statistic.INCREASE else ()))
     if any(twin_name(each.id) != each.id for each in result.twins):
         columns = (*columns, OWN_NAME)
+    if any(each.corrections for each in result.twins):
+        columns = (*columns, *_CORRECTIONS)
     return await whole_answer(form, result, f"ranking-{path}", columns, result.twins)

@@ -5,19 +5,16 @@ from functools import cache, partial
 from itertools import islice
 from typing import Final
 
-from sqlalchemy import select
-
 from twinledger.client.operations import Operation
 from twinledger.client.rule_warnings.twin_changes import Standing, ended_and_started
 from twinledger.client.writing.labels import label_warning, labels_of
 from twinledger.client.writing.times import SERIES, replaced_times, stated_times, time_warning
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.untrusted import printable
-from twinledger.mirror.database import schema
 from twinledger.mirror.reading import details, rules
 from twinledger.mirror.reading.answers import TwinDetail
 from twinledger.mirror.reading.filtering import model_scope
-from twinledger.mirror.reading.sql.lookups import of_series
+from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.view import View
 from twinledger.rule_text.coverage import mistaken_for
 from twinledger.twins.rules import records
@@ -81,9 +78,8 @@ def _earlier_times(view: View, twin: TwinDetail, path: str, times_us: list[int])
     for series in twin.series:
         if SERIES + series.name == path:
             inside = [t for t in times_us if series.earliest_us <= t <= series.last.time_us]
-            time_us = schema.sample_rows.c.time_us
-            query = select(time_us).where(
-                of_series(twin.id, series.name), time_us.in_(inside[:_TIMES_MAX])
-            )
+            rows = Rows.logged(view, path)
+            time_us = rows.table.c.time_us
+            query = rows.of(twin.id, time_us).where(time_us.in_(inside[:_TIMES_MAX]))
             return [each for (each,) in view.rows(query.limit(_TIMES_MAX))] if inside else []
     return replaced_times(path, ((each.key, each.time_us) for each in twin.properties))

@@ -15,14 +15,14 @@ from dataclasses import dataclass
 from itertools import chain, groupby
 from typing import Any, Final
 
-from sqlalchemy import Connection, Row, Table, func, null, select, text
+from sqlalchemy import Connection, Row, Select, Table, func, literal, null, select, text
 
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.receipt import EventKind, Refusal, receipts_match
 from twinledger.ledger.trees.merkle import EMPTY_ROOT, tree_hash
-from twinledger.mirror.database import schema, subtrees
+from twinledger.mirror.database import corrected_samples, schema, subtrees
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
 from twinledger.mirror.database.connecting import Database, is_sqlite, streamed
 from twinledger.mirror.database.deriving.changes import ChangeRows
@@ -49,6 +49,12 @@ _REASONS: Final = {
     schema.approval_attempts: "position",
 }
 """The tables that hold refusals, each with the column of a refusal's position."""
+_CHECKED_APART: Final = (
+    *(schema.changes, schema.series_ids, schema.sample_rows, schema.replaced_samples),
+)
+_RECORDED_SAMPLES: Final = select(
+    schema.series_ids.c.twin_id, schema.series_ids.c.series, *[*corrected_samples.AS_RECORDED.c][1:]
+).where(schema.series_ids.c.series_id == corrected_samples.AS_RECORDED.c.series_id)
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,31 +100,42 @@ def check(database: Database) -> Report:
         transactions = _History(connection, position, findings).check()
         if _has(connection, schema.series_ids):
             _check_series_ids(connection, findings)
+        if _has(connection, schema.replaced_samples):
+            _check_replaced_keys(connection, findings)
         if state_is_sound:  # or its faults would be blamed on history
             _check_last_changes(connection, position, findings)
             _check_digests(connection, position, findings)
+            if _has(connection, schema.corrections):
+                _check_corrected_samples(connection, findings)
         return Report(
             position, records, transactions, tuple(findings.listed), findings.counts.total()
         )
 
 
+def _version(connection: Connection) -> int:
+    """Returns the version of the tables. They may not be migrated yet."""
+    version: int = connection.execute(select(schema.mirror.c.schema_version)).scalar_one()
+    return version
+
+
 def _has(connection: Connection, table: Table) -> bool:
-    """Returns whether the database has a table. It may not be migrated yet."""
     return schema.is_in_version(table, _version(connection))
 
 
-def _version(connection: Connection) -> int:
-    return int(connection.execute(select(schema.mirror.c.schema_version)).scalar_one())
-
-
 def _stored(column: Any, version: int) -> Any:
-    """Returns a column, or NULL in a database that does not have it yet."""
-    return column if schema.NULL_BEFORE.get(column, 0) <= version else null().label(column.name)
+    """Returns a column, or what all its rows would have in a database that lacks it."""
+    if schema.NULL_BEFORE.get(column, 0) <= version:
+        return column
+    return (null() if column.nullable else literal(0)).label(column.name)
 
 
-def _note_stored(connection: Connection, table: Table, findings: Findings) -> None:
-    version = _version(connection)
-    for rows in streamed(connection, select(*(_stored(each, version) for each in table.columns))):
+def _note_stored(
+    connection: Connection, table: Table, findings: Findings, query: Select[Any] | None = None
+) -> None:
+    if query is None:
+        version = _version(connection)
+        query = select(*(_stored(each, version) for each in table.columns))
+    for rows in streamed(connection, query):
         findings.note_rows(table, map(tuple, rows), stored=True)
 
 
@@ -188,10 +205,11 @@ class _History:
         with self._findings.unless_unreadable(schema.subtrees, ()):
             rows = subtrees.completed_rows(self._connection, 0, self._position.next_height)
             self._findings.note_rows(schema.subtrees, rows, stored=False)
-        for table in (*schema.HISTORY_TABLES, schema.samples):
-            is_apart = table in (schema.changes, schema.series_ids, schema.sample_rows)
-            if not is_apart and _has(self._connection, table):
+        for table in schema.HISTORY_TABLES:
+            if table not in _CHECKED_APART and _has(self._connection, table):
                 _note_stored(self._connection, table, self._findings)
+        recorded = _RECORDED_SAMPLES if _has(self._connection, schema.corrections) else None
+        _note_stored(self._connection, schema.samples, self._findings, recorded)
         self._note_stored_changes()
         self._findings.compare("the stored blocks")
         expected = {"history_from": self._history_from, **self._counts}
@@ -305,6 +323,27 @@ def _check_series_ids(connection: Connection, findings: Findings) -> None:
     nameless = select(rows.series_id).where(~has_name).distinct()
     for key in chain.from_iterable(streamed(connection, nameless)):
         findings.add(schema.sample_rows.name, key, "is of no series")
+
+
+def _check_replaced_keys(connection: Connection, findings: Findings) -> None:
+    rows, replaced = schema.sample_rows, schema.replaced_samples
+    has_sample = select(rows).where(corrected_samples.same_sample(rows, replaced)).exists()
+    strays = select(*replaced.primary_key).where(~has_sample)
+    for key in chain.from_iterable(streamed(connection, strays)):
+        findings.add(replaced.name, key, "is of no sample")
+
+
+def _check_corrected_samples(connection: Connection, findings: Findings) -> None:
+    """Applies every correction again to the samples as they were recorded."""
+    rows, replaced = schema.sample_rows, schema.replaced_samples
+    with findings.unless_unreadable(replaced, ()):
+        for current, earlier in corrected_samples.expected_rows(connection):
+            findings.note_rows(rows, current, stored=False)
+            findings.note_rows(replaced, earlier, stored=False)
+    is_corrected = select(replaced).where(corrected_samples.same_sample(rows, replaced)).exists()
+    _note_stored(connection, rows, findings, select(rows).where(is_corrected))
+    _note_stored(connection, replaced, findings)
+    findings.compare("the corrections")
 
 
 def _check_last_changes(connection: Connection, position: Position, findings: Findings) -> None:

@@ -4,7 +4,8 @@ There are three groups:
 
 * `records` is the agreed state byte for byte, from which the state root can be recomputed.
 * State tables are derived from records alone, and always show the mirror's height.
-* History tables are derived from blocks. They only grow, except when a recovery cuts blocks off.
+* History tables are derived from blocks. They only grow, except when a recovery cuts blocks off,
+  or a correction changes the value in a row of `sample_rows`.
 
 Times are microseconds since 1970, because the ledger's times exceed every database's calendar.
 Hashes and ids are lowercase hex. Code that derives a row gives a tuple in the order of the columns.
@@ -30,6 +31,9 @@ from sqlalchemy import (
 
 TEXT_PREFIX: Final = 64
 """The characters of a text that are indexed, and by which texts are sorted."""
+
+WITHDRAWN: Final = "withdrawn"
+"""The `type` of a withdrawn sample's row in `sample_rows`, which has no value."""
 
 metadata: Final = MetaData()
 
@@ -190,6 +194,26 @@ totals: Final = _table(
     Column("min", Double),
     Column("max", Double),
     _required("sum", Double),
+    Column("corrections", BigInteger, nullable=False, server_default="0"),
+)
+corrections: Final = _table(  # one row for each changed sample
+    "corrections",
+    _key("twin_id"),
+    _key("series"),
+    _key("hour_us", BigInteger),
+    _key("revision", BigInteger),  # counts the hour's corrections from 1
+    _key("position", Integer),  # among the correction's changes
+    _required("time_us", BigInteger),
+    Column("old_number", Double),
+    _required("old_json", Text),
+    _required("withdrawn", Boolean),
+    *_value(),  # the new one
+    _required("reason", Text),
+    _required("version", BigInteger),
+    *_origin(),
+    Index("corrections_by_time", "twin_id", "series", "time_us", "height"),
+    Index("corrections_by_version", "twin_id", "version", "position"),
+    Index("corrections_by_height", "height", "transaction_index", "twin_id", "version", "position"),
 )
 rules: Final = _table(
     "rules",
@@ -447,6 +471,19 @@ sample_rows: Final = _table("sample_rows", _key("series_id", BigInteger), *_samp
 samples: Final = Table("samples", MetaData(), _key("twin_id"), _key("series"), *_sample())
 """The view that joins the two. PostgreSQL sorts what it reads from it, so to read a series in order
 of time, ask `sample_rows`."""
+replaced_samples: Final = _table(  # the rows that `sample_rows` had before corrections
+    "replaced_samples",
+    _key("series_id", BigInteger),
+    *_sample()[:3],
+    _key("corrected_version", BigInteger),
+    *_sample()[3:],
+    # The update that wrote this value: the recording, or an earlier correction.
+    _required("since_version", BigInteger),
+    _required("since_height", BigInteger),
+    _required("corrected_height", BigInteger),
+    _required("corrected_position", Integer),  # as in `corrections`
+    Index("replaced_samples_by_writer", "series_id", "since_version"),
+)
 firings: Final = _table(
     "firings",
     _key("height", BigInteger),
@@ -490,20 +527,22 @@ STATE_TABLES: Final = (
     *(removed_members, nodes, identities, proposals, votes, twin_counts),
     *(twin_rules, rule_versions, rule_inputs, rule_acceptances, contents, content_holders),
     *(sign_offs, fleet_rules, model_families, approvals, approval_seats, approval_twins),
+    corrections,
 )
 HISTORY_TABLES: Final = (
     *(blocks, transactions, updates, changes),
-    *(series_ids, sample_rows, firings, subtrees),
+    *(series_ids, sample_rows, replaced_samples, firings, subtrees),
     approval_attempts,
 )
 ADDED_IN: Final = {
     **dict.fromkeys((series_ids, sample_rows, typed_values), 7),
     **dict.fromkeys((sign_offs, fleet_rules, model_families), 8),
     **dict.fromkeys((approvals, approval_seats, approval_twins, approval_attempts), 8),
+    **dict.fromkeys((corrections, replaced_samples), 8),
 }
 """The first version of each table that a database of release 1.0.0 lacks."""
-NULL_BEFORE: Final = {relationships.c.properties: 8, updates.c.approval: 8}
-"""The first version of each later column that is NULL in all rows of protocol 1."""
+NULL_BEFORE: Final = {relationships.c.properties: 8, updates.c.approval: 8, totals.c.corrections: 8}
+"""The first version of each later column that is NULL, or else 0, in all rows of protocol 1."""
 
 
 def is_in_version(table: Table, version: int) -> bool:

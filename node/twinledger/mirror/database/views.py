@@ -16,10 +16,14 @@ _EFFECTIVE: Final = "coalesce(observed_at_us, block_time_us)"
 _SOURCE: Final = "authors, TIME(block_time_us) AS block_time, height, transaction_id"
 _RETIRED: Final = "(SELECT retired FROM twins WHERE twins.twin_id = {})"
 """No view calls it `retired`: that would be ambiguous in a query that joins the view to `twins`."""
+_CORRECTED: Final = """(SELECT max(corrected_version) FROM replaced_samples r, series_ids i
+        WHERE i.twin_id = s.twin_id AND i.series = s.series AND r.series_id = i.series_id
+        AND r.time_us = s.time_us AND r.version = s.version AND r.position = s.position)"""
 
 VIEWS: Final = {
     "samples": """twin_id, series, time_us, version, position, type,
-        number, text, json, r.height FROM series_ids JOIN sample_rows r USING (series_id)""",
+        number, text, json, r.height FROM series_ids JOIN sample_rows r USING (series_id)
+        WHERE type IS NULL OR type <> 'withdrawn'""",
     "v_properties": f"""twin_id, model, owner, section, path, type, number, text, json,
         TIME({_EFFECTIVE}) AS time, {_SOURCE}, retired AS twin_retired
         FROM properties JOIN twins USING (twin_id)""",
@@ -36,11 +40,34 @@ VIEWS: Final = {
     "v_totals": f"""twin_id, series, period, TIME(from_us) AS time, from_us AS time_us, count, min,
         max, sum, CASE WHEN abs(sum) < numbers * CAST('5e-324' AS DOUBLE PRECISION) THEN 0.0
         ELSE sum / nullif(numbers, 0) END AS mean,
-        {_RETIRED.format("totals.twin_id")} AS twin_retired FROM totals""",
+        {_RETIRED.format("totals.twin_id")} AS twin_retired, corrections FROM totals""",
     "v_samples": f"""twin_id, series, TIME(time_us) AS time, time_us, number, text, json,
-        (SELECT authors FROM updates u WHERE u.twin_id = s.twin_id AND u.version = s.version)
-        AS authors, version, height, {_RETIRED.format("s.twin_id")} AS twin_retired
-        FROM samples s""",
+        coalesce((SELECT authors FROM corrections c
+            WHERE c.twin_id = s.twin_id AND c.version = {_CORRECTED} AND c.position = 0),
+        (SELECT authors FROM updates u WHERE u.twin_id = s.twin_id AND u.version = s.version))
+        AS authors, version, height, {_RETIRED.format("s.twin_id")} AS twin_retired,
+        {_CORRECTED} AS corrected_version FROM samples s""",
+    "v_corrections": f"""twin_id, series, TIME(time_us) AS time, time_us, old_number, old_json,
+        withdrawn, number, json, reason, version, {_SOURCE},
+        {_RETIRED.format("corrections.twin_id")} AS twin_retired FROM corrections""",
+    "v_corrected_firings": """f.height, f.transaction_index, f.position, f.rule, f.version,
+        f.twin_id, f.failed, f.effects, c.series, TIME(c.time_us) AS time, c.time_us, c.old_number,
+        c.old_json, c.withdrawn, c.number, c.json, c.reason, c.version AS corrected_version,
+        c.position AS corrected_position, c.height AS corrected_height
+        FROM replaced_samples r JOIN series_ids i ON i.series_id = r.series_id
+        JOIN corrections c ON c.twin_id = i.twin_id AND c.version = r.corrected_version
+            AND c.position = r.corrected_position
+        JOIN updates u ON u.twin_id = i.twin_id AND u.version = r.since_version
+        JOIN firings f ON f.twin_id = u.twin_id AND f.height = u.height
+            AND f.transaction_index = u.transaction_index AND f.position > u.operation_index
+        WHERE (c.height, c.transaction_index) > (f.height, f.transaction_index) AND EXISTS (
+            SELECT 1 FROM rule_inputs p WHERE p.rule = f.rule AND p.version = f.version AND
+            substr(p.path || '/', 1, length(i.series) + 11) = 'telemetry/' || i.series || '/')""",
+    "v_affected_twins": """u.twin_id, u.version, u.kind, f.height, f.transaction_index, f.position,
+        f.rule, f.twin_id AS source_id, f.series, f.time, f.old_json, f.withdrawn, f.json, f.reason
+        FROM v_corrected_firings f JOIN updates u ON u.height = f.height
+            AND u.transaction_index = f.transaction_index
+            AND u.operation_index BETWEEN f.position + 1 AND f.position + f.effects""",
     "v_changes": f"""twin_id, key, version, TIME(time_us) AS time, time_us, removed, type, number,
         text, json, {_SOURCE}, {_RETIRED.format("changes.twin_id")} AS twin_retired
         FROM changes""",
@@ -70,7 +97,7 @@ VIEWS: Final = {
 
 def view_definition(name: str, query: str, *, sqlite: bool) -> str:
     """Returns the statement that creates a view, without its first word."""
-    time = re.compile(r"TIME\((\w+|coalesce\(.*?\))\)")
+    time = re.compile(r"TIME\(([\w.]+|coalesce\(.*?\))\)")
     columns = time.sub(lambda match: _timestamp(match[1], sqlite=sqlite), query)
     return f"VIEW {name} AS SELECT {columns}"
 

@@ -20,6 +20,7 @@ from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.database import bulk, schema, state_tables, subtrees
 from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.connecting import WAL_BYTES_MAX, Database
+from twinledger.mirror.database.corrected_samples import apply_corrections, undo_corrections
 from twinledger.mirror.database.deriving.changes import ChangeRows, Writes
 from twinledger.mirror.database.deriving.history_rows import HistoryRows
 from twinledger.mirror.database.failures import is_database_failure, typed_errors
@@ -30,6 +31,7 @@ from twinledger.mirror.database.series_ids import store_samples
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.database.stored_changes import StoredPast, complete_changes
 from twinledger.mirror.database.views import VIEWS, view_definition
+from twinledger.twins.series.corrections import CORRECTIONS
 
 CHUNK_BYTES: Final = 4 << 20
 """How much of a state is copied in one SQL transaction."""
@@ -138,6 +140,8 @@ class Writer:
         with self._continuing(newest) as connection:
             state_tables.update_statistics(connection)
             _complete(connection)
+            undo_corrections(connection, -1)  # those of a damaged state may have been applied
+            apply_corrections(connection, -1)
             _set(connection, height=height)
             return read_position(connection)
 
@@ -329,6 +333,8 @@ def _store(connection: Connection, position: Position, blocks: Sequence[Certifie
     )
     if has_state:
         state_tables.apply_writes(connection, writes, changes.changed_twins)
+        if any(key.startswith(CORRECTIONS) for key in writes):
+            apply_corrections(connection, position.next_height - 1)
         if not complete:
             _complete(connection)
 
@@ -341,6 +347,7 @@ def _complete(connection: Connection) -> None:
 
 
 def _cut(connection: Connection, height: int) -> None:
+    undo_corrections(connection, height)
     for table in schema.HISTORY_TABLES:
         connection.execute(delete(table).where(table.c.height > height))
     connection.execute(delete(schema.changes).where(schema.changes.c.copied_at_height > height))

@@ -18,6 +18,10 @@ _LINE_COLOUR: Final = "#e9eeec"
 _LARGEST: Final = 1e300
 """ECharts cannot lay out an axis whose length overflows."""
 _DOTS_MAX: Final = 24
+_LABELS_MAX: Final = 5
+_FAR: Final = 5
+"""An old value is off the scale if it lies so many ranges of the other values away from them."""
+_CROSS: Final = "path://M2 0L5 3L8 0L10 2L7 5L10 8L8 10L5 7L2 10L0 8L3 5L0 2Z"
 _NAME_LINE_MAX: Final = 14
 _NAME_WIDTH_PX: Final = 88
 _NUMBER: Final = """(number) => number == null ? "none" : number.toLocaleString("en", {
@@ -63,6 +67,15 @@ class Extent(NamedTuple):
     tip: str
 
 
+class OldValue(NamedTuple):
+    """A number that a correction replaced or withdrew, with its label and its tooltip."""
+
+    time_us: int
+    number: float
+    label: str
+    tip: str
+
+
 class Drawing(NamedTuple):
     """Reported values, ready to be drawn.
 
@@ -73,6 +86,7 @@ class Drawing(NamedTuple):
         irregular: Readings to draw in amber.
         names: If the values are codes, the name of each, in the order of the axis.
         stepped: Whether a value holds until the next one.
+        replaced: Old values, to draw as crosses.
     """
 
     runs: Sequence[Sequence[Extent]]
@@ -81,6 +95,7 @@ class Drawing(NamedTuple):
     irregular: Sequence[Extent]
     names: Mapping[float, str]
     stepped: bool
+    replaced: Sequence[OldValue] = ()
 
 
 class TimeChart:
@@ -180,6 +195,8 @@ class TimeChart:
             dots(drawing.late, max(size, 5), color="#fff", borderColor=DATA_COLOUR),
             dots(drawing.irregular, 12, color=_ALARM_COLOUR) | {"symbol": "diamond"},
         ]
+        if drawing.replaced:
+            options["series"].append(_crosses(drawing, height))
         options["tooltip"][":formatter"] = _TOOLTIP
         named = f"(rank) => getElement({self._chart.id}).options.yAxis.data[rank] ?? ''"
         options["yAxis"]["axisLabel"][":formatter"] = named if ranks else _NUMBER
@@ -226,6 +243,34 @@ class TimeChart:
         )
         options["legend"] = {"top": 4, "right": 0, "textStyle": {"color": GREY}}
         options["grid"]["top"] = 32
+
+
+def _crosses(drawing: Drawing, height: Callable[[float], float]) -> dict[str, Any]:
+    """Returns the series of old values. One far off stands nearer, or it would flatten all."""
+    heights = [height(n) for run in drawing.runs for each in run for n in (each.low, each.high)]
+    low, high = min(heights), max(heights)
+    room = high - low or abs(high) or 1
+    data = []
+    for time_us, number, label, tip in drawing.replaced:
+        is_far = not low - _FAR * room <= height(number) <= high + _FAR * room
+        drawn = (
+            min(max(height(number), low - room / 2), high + room / 2) if is_far else height(number)
+        )
+        is_late = 2 * time_us > drawing.runs[0][0].time_us + drawing.runs[-1][-1].time_us
+        shows = is_far or len(drawing.replaced) <= _LABELS_MAX
+        text = f"{label} (off the scale)" if is_far else label
+        side = {"show": shows, "position": "left" if is_late else "right"}
+        data.append({"value": [time_us / 1000, drawn, tip, text], "label": side})
+    return {
+        "type": "scatter",
+        "data": data,
+        "symbol": _CROSS,
+        "symbolSize": 11,
+        "itemStyle": {"color": _ALARM_COLOUR, "opacity": 1},
+        "label": {"color": GREY, "fontSize": 12, ":formatter": "(item) => item.value[3]"},
+        "labelLayout": {"hideOverlap": True},
+        "z": 6,
+    }
 
 
 def _data(points: Iterable[tuple[int, float | None]]) -> list[list[float | None]]:

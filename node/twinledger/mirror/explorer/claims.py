@@ -99,7 +99,8 @@ def of_value(visit: Visit, twin_id: str, value: Value, model: Vocabulary = PLAIN
     # The proof has the technical name, so it stands beside the model's.
     label = name if model.name(value.key) == name else f"{model.name(value.key)} ({name})"
     verb = "set" if value.key.startswith("desired/") else "reported"
-    stressed = f"{twin_id}'s {label} as {amount}"
+    verb = "corrected" if value.corrected_version else verb
+    stressed = f"{twin_id}'s {label} {'to' if value.corrected_version else 'as'} {amount}"
     authors = words.authors(value.origin.authors)
     subject = f"{authors} {verb} {stressed} for {words.moment(value.time_us)}."
     check = _verified(visit, response_verification.for_value, twin_id, value, with_author=True)
@@ -187,6 +188,9 @@ def of_totals(visit: Visit, twin: RankedTwin, from_us: int, to_us: int) -> Claim
 
     async def check() -> Checked:
         proof = (await fetch()).proof
+        if proof.proven.claim.facts["totals"]["corrections"] > twin.corrections:
+            advice = "Load the page again: readings have been corrected since."
+            return Checked(proof, advice, "the page's figures, which lack a correction")
         if proof.proven.claim.facts["totals"]["numbers"] > twin.count:
             advice = "Load the page again: readings may have arrived since."
             return Checked(proof, advice, f"the page's figures, which count only {twin.count:,}")
@@ -204,7 +208,8 @@ def _compare_totals(proof: Proof, twin: RankedTwin, period_us: int) -> str:
     figures = zip(
         (twin.min, twin.max, twin.mean), map(totals.get, ("min", "max", "mean")), strict=True
     )
-    if totals["numbers"] < twin.count or not all(
+    has_fewer = totals["numbers"] < twin.count or totals["corrections"] < twin.corrections
+    if has_fewer or not all(
         math.isclose(ours, proven, abs_tol=scale * 1e-9) for ours, proven in figures
     ):
         raise LedgerError(Code.PROOF_DIFFERS, f"the totals of {twin.id}")

@@ -8,10 +8,10 @@ from typing import Final
 from twinledger.ledger.limits import SECOND_US
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.explorer import words
-from twinledger.mirror.explorer.charts import Drawing, Extent
+from twinledger.mirror.explorer.charts import Drawing, Extent, OldValue
 from twinledger.mirror.explorer.vocabulary import Vocabulary
 from twinledger.mirror.reading.answers import Bucket, Chart, is_series
-from twinledger.mirror.reading.series.plots import Plot, Reading
+from twinledger.mirror.reading.series.plots import Plot, Reading, Replaced
 from twinledger.proofs.wording.phrases import plural
 
 _GAP: Final = 5
@@ -43,7 +43,20 @@ def of_plot(plot: Plot, model: Vocabulary) -> Drawing:
         names = {code: shortened(_value(chart, code, model), _NAME_MAX) for code in sorted(codes)}
     irregular = extents([each for each in plot.marked if each.irregular])
     stepped = bool(names) or not is_series(chart.key)
-    return Drawing(runs, not plot.points, extents(late), irregular, names, stepped)
+    replaced = [
+        OldValue(each.change.time_us, each.old, *_old_words(chart, each, each.old, model))
+        for each in plot.replaced
+        if each.old is not None and (not names or each.old in names)
+    ]
+    return Drawing(runs, not plot.points, extents(late), irregular, names, stepped, replaced)
+
+
+def _old_words(chart: Chart, replaced: Replaced, old: float, model: Vocabulary) -> tuple[str, str]:
+    """Returns the label and the tooltip of a value that no longer counts."""
+    was, change = _value(chart, old, model), replaced.change
+    verb = "withdrawn" if change.withdrawn else "corrected"
+    when = words.moment(change.origin.block_time_us)
+    return f"was {was}", f"{was} for {_moment(change.time_us)} was {verb} {when}"
 
 
 def gap_us(plot: Plot) -> float | None:
@@ -89,6 +102,8 @@ def caption(plot: Plot, model: Vocabulary) -> str:
             f"{words.number(low) if chart.unit else words.value(low)} to " if low < high else ""
         )
         text += f", {lowest}{words.value(high, chart.unit)}"
+    if chart.corrections:
+        text += f", after {plural(chart.corrections, 'correction')} (crosses mark old values)"
     if not plot.points:
         length = words.duration(chart.every_us)
         if chart.every_us < SECOND_US:

@@ -1,7 +1,7 @@
 """Gathers what a list of updates shows beside each one. It runs within a query."""
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from operator import itemgetter
 from typing import Final, NamedTuple
 
@@ -13,12 +13,15 @@ from twinledger.mirror.explorer.vocabulary import Vocabulary
 from twinledger.mirror.reading import details, history
 from twinledger.mirror.reading.answers import SERIES_PREFIX, HistoryEntry
 from twinledger.mirror.reading.contents import ContentDetail
+from twinledger.mirror.reading.series import corrections
+from twinledger.mirror.reading.series.corrections import CorrectedSample
 from twinledger.mirror.reading.view import View
 from twinledger.twins.operations.registry import read_operation
 from twinledger.twins.operations.telemetry import Record
 
 _SERIES_EXAMINED: Final = 16
 """The series of one update whose order is looked up; a row names fewer."""
+_CHANGES_LISTED: Final = 3
 
 
 class Readings(NamedTuple):
@@ -36,6 +39,13 @@ class Readings(NamedTuple):
     extremes: tuple[float, float] | None
 
 
+class Changes(NamedTuple):
+    """The first of some changes of samples, and the number of all."""
+
+    first: Sequence[CorrectedSample] = ()
+    total: int = 0
+
+
 class Update(NamedTuple):
     """An update as a list shows it.
 
@@ -44,6 +54,8 @@ class Update(NamedTuple):
         readings: The samples that it recorded, by series.
         follows: What was recorded before it although it is not dated earlier; or an empty text.
         retired: Those of the twins that it names which are retired now.
+        corrects: The samples that it replaced or withdrew.
+        corrected: The later corrections of the samples that it wrote.
         private: The private value that it put, once that is opened.
     """
 
@@ -52,6 +64,8 @@ class Update(NamedTuple):
     readings: tuple[Readings, ...]
     follows: str
     retired: frozenset[str]
+    corrects: Changes = Changes()
+    corrected: Changes = Changes()
     private: ContentDetail | None = None
 
     @property
@@ -70,12 +84,20 @@ def _described(view: View, entry: HistoryEntry) -> Update:
     update, operation = entry.update, entry.update.operation
     readings = _readings(update)
     named = [update.twin_id, operation.relate.target_id, operation.unrelate.target_id]
+    of_update = view, update.twin_id, update.version, _CHANGES_LISTED
+    corrects = corrected = Changes()
+    if update.kind == "correct_samples":
+        corrects = Changes(*corrections.made_by(*of_update))
+    if readings or corrects.total:
+        corrected = Changes(*corrections.of_values_written_by(*of_update))
     return Update(
         entry,
         vocabulary.of_model(view, history.model_at(view, update.twin_id, version=update.version)),
         readings,
         _follows(view, update, readings),
         details.retired_among(view, named),
+        corrects,
+        corrected,
     )
 
 

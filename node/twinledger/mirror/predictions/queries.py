@@ -6,7 +6,7 @@ A series that is hidden from the reader is answered like one without samples.
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from sqlalchemy import Select, false, func, select
+from sqlalchemy import FromClause, Select, false, func, select
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
@@ -20,7 +20,8 @@ from twinledger.mirror.predictions.answers import (
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.paging import check_limit
 from twinledger.mirror.reading.series import past_values, units
-from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql import rights, sample_values
+from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.view import Budget, View
 from twinledger.predictions import form, scoring
@@ -42,8 +43,6 @@ EVENTS_MAX: Final = 200
 
 _KEY: Final = f"reported/{form.PROPERTY}"
 _CHANGES: Final = schema.changes.c
-_SAMPLES: Final = schema.sample_rows.c
-_ORDER: Final = (_SAMPLES.time_us, _SAMPLES.version, _SAMPLES.position)
 
 
 @dataclass(frozen=True, slots=True)
@@ -190,16 +189,17 @@ def _compared(
     target = forecasts[0].prediction.target
     numbers = _numbers(view, target.twin_id, target.series)
     first_us, last_us = _span_us(forecasts)
-    period = _SAMPLES.time_us.between(first_us - target.window_us, last_us + target.window_us)
+    sample = _table(view).c
+    period = sample.time_us.between(first_us - target.window_us, last_us + target.window_us)
     readings = [*map(converter.reading, _all(view, numbers.where(period), SAMPLES_MAX))]
     compared: dict[int, list[ComparedPoint]] = {}
     newest = None
     for each in forecasts:  # an older one knew no later reading, so one pass over the series does
         if newest is not None:
             numbers = _numbers(view, target.twin_id, target.series)
-            numbers = numbers.where(_SAMPLES.time_us <= newest.time_us)
+            numbers = numbers.where(sample.time_us <= newest.time_us)
         if newest is not None or not compared:
-            newest = _latest(view, numbers.where(_SAMPLES.height <= each.height))
+            newest = _latest(view, numbers.where(sample.height <= each.height))
         known = None if newest is None else converter.reading(newest)
         compared[each.version] = [*scoring.compare(each.prediction, known, readings)]
     return compared
@@ -208,7 +208,7 @@ def _compared(
 def _anomalies(view: View, stored: list[_Stored], *, readable: bool) -> AnomalyScore:
     target = stored[0].prediction.target
     first_us, last_us = _span_us(stored)
-    period = _SAMPLES.time_us.between(first_us, last_us + target.window_us)
+    period = _table(view).c.time_us.between(first_us, last_us + target.window_us)
     events, latest = [], None
     if readable:
         events = _all(view, _samples(view, target.twin_id, target.events).where(period), EVENTS_MAX)
@@ -246,10 +246,11 @@ class _InputChecker:
         if not (is_affordable and _reads(self._view, named.twin_id, named.series)):
             return InputCheck.UNCHECKED
         # The database does not filter, so that the samples that it passes over are charged too.
-        query = select(_SAMPLES.time_us, _SAMPLES.number, _SAMPLES.height)
-        query = query.where(of_series(named.twin_id, named.series))
-        query = query.where(_SAMPLES.time_us >= named.from_us, _SAMPLES.time_us < named.to_us)
-        rows = self._view.rows(query.order_by(*_ORDER).limit(self._samples_left))
+        table = sample_values.at_height(self._view, "input", named.height)  # as the predictor read
+        query = select(table.c.time_us, table.c.number, table.c.height)
+        query = query.where(of_series(named.twin_id, named.series, table))
+        query = query.where(table.c.time_us >= named.from_us, table.c.time_us < named.to_us)
+        rows = self._view.rows(query.order_by(*_order(table)).limit(self._samples_left))
         self._samples_left -= len(rows)
         if not self._samples_left:
             return InputCheck.UNCHECKED
@@ -264,24 +265,33 @@ def _reads(view: View, twin_id: str, series: str) -> bool:
     return view.visibility.knows(twin) and view.visibility.reads_series(twin, series)
 
 
+def _table(view: View) -> FromClause:
+    return view.once(("outcomes", view.height), lambda: sample_values.at_height(view, "outcomes"))
+
+
+def _order(table: FromClause) -> list[Sql]:
+    return [table.c.time_us, table.c.version, table.c.position]
+
+
 def _samples(view: View, twin_id: str, series: str) -> Select[Any]:
     """Returns the query for a series' samples, which finds none if they are hidden."""
-    query = select(_SAMPLES.time_us, func.coalesce(_SAMPLES.number, 0.0), _SAMPLES.height)
-    query = query.where(of_series(twin_id, series))
-    return query.where(_SAMPLES.height <= view.height if _reads(view, twin_id, series) else false())
+    table = _table(view)
+    query = select(table.c.time_us, func.coalesce(table.c.number, 0.0), table.c.height)
+    query = query.where(of_series(twin_id, series, table))
+    return query.where(table.c.height <= view.height if _reads(view, twin_id, series) else false())
 
 
 def _numbers(view: View, twin_id: str, series: str) -> Select[Any]:
-    return _samples(view, twin_id, series).where(_SAMPLES.number.is_not(None))
+    return _samples(view, twin_id, series).where(_table(view).c.number.is_not(None))
 
 
 def _latest(view: View, query: Select[Any]) -> Recorded | None:
-    row = view.row(query.order_by(*(column.desc() for column in _ORDER)).limit(1))
+    row = view.row(query.order_by(*(column.desc() for column in _order(_table(view)))).limit(1))
     return None if row is None else Recorded(*row)
 
 
 def _all(view: View, query: Select[Any], most: int) -> list[Recorded]:
-    rows = view.rows(query.order_by(*_ORDER).limit(most + 1))
+    rows = view.rows(query.order_by(*_order(_table(view))).limit(most + 1))
     if len(rows) > most:
         detail = f"the predictions span more than {most:,} outcomes; score fewer with a limit"
         raise LedgerError(Code.ANSWER_TOO_LARGE, detail)

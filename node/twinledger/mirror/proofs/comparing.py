@@ -13,7 +13,7 @@ from prometheus_client import Counter
 from sqlalchemy import Row, func, select
 
 from twinledger.client.records.twins import TwinUpdate
-from twinledger.client.wire import batch_values
+from twinledger.client.wire import batch_values, from_message
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
@@ -24,8 +24,16 @@ from twinledger.ledger.transaction import author_names
 from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading import chain, twins
-from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, TwinDetail, is_series
-from twinledger.mirror.reading.sql.lookups import of_series
+from twinledger.mirror.reading.answers import (
+    RELATIONSHIP_PREFIX,
+    SERIES_PREFIX,
+    TwinDetail,
+    is_series,
+)
+from twinledger.mirror.reading.series import corrections
+from twinledger.mirror.reading.sql import sample_values
+from twinledger.mirror.reading.sql.lookups import Rows, of_series
+from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
 from twinledger.proofs import claims
 from twinledger.proofs.checking.totals import totals_in
@@ -41,7 +49,6 @@ DIFFERENCES: Final = Counter(
 
 _logger: Final = logging.getLogger(__name__)
 _TRANSACTIONS: Final = schema.transactions.c
-_SAMPLES: Final = schema.sample_rows.c
 _CHANGES: Final = schema.changes.c
 _SUM_TOLERANCE: Final = 1e-6
 """Sums of doubles depend on their order. This part of the largest possible sum is tolerated."""
@@ -203,9 +210,13 @@ def _value_in(row: Row[Any], key: str) -> CanonicalValue:
 def version_of(view: View, twin_id: str, key: str) -> int | None:
     """Returns the version that wrote a key's current value; None if the mirror does not know."""
     if is_series(key):
-        samples = select(_SAMPLES.version).where(of_series(twin_id, key.partition("/")[2]))
-        last = view.row(samples.order_by(_SAMPLES.time_us.desc(), _SAMPLES.version.desc()).limit(1))
-        return None if last is None else last.version
+        rows = Rows.logged(view, key)
+        corrected = sample_values.corrected_version(view, rows.table)
+        versions = rows.of(twin_id, func.coalesce(corrected, rows.table.c.version))
+        version: int | None = view.scalar(
+            versions.order_by(*(each.desc() for each in rows.order())).limit(1)
+        )
+        return version
     changes = select(schema.changes).filter_by(twin_id=twin_id, key=key)
     last = view.row(changes.order_by(_CHANGES.version.desc()).limit(1))
     return None if last is None or last.copied_at_height is not None else last.version
@@ -247,7 +258,7 @@ def incremented(update: TwinUpdate) -> set[str]:
 
 
 def require_derived(view: View, update: TwinUpdate) -> None:
-    """Compares an update with the rows of `changes` and `samples` that were derived from it."""
+    """Compares an update with the rows of `changes`, `samples` and `corrections` that it gave."""
     subject = f"{update.twin_id}, version {update.version}"
     for key, change in {f"{c.section}/{c.path}": c for c in update.changes}.items():
         query = select(schema.changes).filter_by(
@@ -257,13 +268,17 @@ def require_derived(view: View, update: TwinUpdate) -> None:
         if change.action is Action.SET:
             agrees = row is not None and row.json and same(change.value, _value_in(row, key))
             require_equal((bool(agrees), update.origin), (True, row and values.origin_of(row)), key)
+    if update.kind == "correct_samples":
+        _require_correction(view, update, subject)
+        return
+    table = sample_values.at_version(view, "derived", update.version)
     for series, samples in recorded(update).items():
         samples.sort(key=lambda sample: sample[0])
         rows = view.rows(
-            select(schema.sample_rows)
-            .where(of_series(update.twin_id, series), _SAMPLES.version == update.version)
-            .where(_SAMPLES.time_us.between(samples[0][0], samples[-1][0]))
-            .order_by(_SAMPLES.time_us, _SAMPLES.position)
+            select(table)
+            .where(of_series(update.twin_id, series, table), table.c.version == update.version)
+            .where(table.c.time_us.between(samples[0][0], samples[-1][0]))
+            .order_by(table.c.time_us, table.c.position)
         )
         stored = [(row.time_us, values.sample_of(row.number, row.json)) for row in rows]
         agrees = len(stored) == len(samples) and all(
@@ -273,12 +288,32 @@ def require_derived(view: View, update: TwinUpdate) -> None:
         require_equal(True, agrees, f"the samples of {series} in {subject}")
 
 
+def _require_correction(view: View, update: TwinUpdate, subject: str) -> None:
+    signed = update.operation.correct_samples
+    query = select(schema.corrections).filter_by(twin_id=update.twin_id, version=update.version)
+    rows = view.rows(query.order_by(schema.corrections.c.position))
+    require_equal(len(signed.changes), len(rows), subject)
+    shared = (signed.series, values.storable(signed.reason), update.origin)
+    for change, row in zip(signed.changes, rows, strict=True):
+        stored = (row.series, row.reason, values.origin_of(row), row.time_us, row.withdrawn)
+        require_equal((*shared, change.time_us, change.withdraw), stored, subject)
+        agrees = same(from_message(change.old_value), values.value_of(row.old_json)) and (
+            change.withdraw or same(from_message(change.new_value), _value_in(row, subject))
+        )
+        require_equal(True, agrees, subject)
+
+
 def recorded(update: TwinUpdate) -> dict[str, list[tuple[int, CanonicalValue]]]:
-    """Returns the times and values of an update's samples, by series."""
+    """Returns the times and values of the samples that an update wrote, by series."""
     samples: dict[str, list[tuple[int, CanonicalValue]]] = {}
     for batch in update.operation.record.batches:
         column = batch_values(batch)
         samples.setdefault(batch.series, []).extend(zip(batch.times_us, column, strict=True))
+    correction = update.operation.correct_samples
+    for change in correction.changes:
+        if not change.withdraw:
+            sample = change.time_us, from_message(change.new_value)
+            samples.setdefault(correction.series, []).append(sample)
     return samples
 
 
@@ -302,13 +337,15 @@ def stored_totals(view: View, keys: Sequence[TotalsKey]) -> list[Totals]:
         func.max(table.max),
     ).where(table.twin_id == twin_id, table.series == series, table.period == "hour", *in_range)
     _require_figures(whole, view.rows(hours)[0], subject)
+    key, period = SERIES_PREFIX + series, Period(whole.from_us, whole.to_us)
+    counted = view.scalar(hours.with_only_columns(func.sum(table.corrections))) or 0
+    listed = corrections.count_in(view, twin_id, key, period)
+    require_equal((whole.corrections, whole.corrections), (counted, listed), subject)
     if view.history_from <= 1:  # otherwise samples are missing, and that is no fault
-        number = _SAMPLES.number
-        samples = (
-            select(func.count(), *(f(number) for f in (func.count, func.sum, func.min, func.max)))
-            .where(of_series(twin_id, series))
-            .where(_SAMPLES.time_us >= whole.from_us, _SAMPLES.time_us < whole.to_us)
-        )
+        rows = Rows.logged(view, key)
+        figures = (f(rows.table.c.number) for f in (func.count, func.sum, func.min, func.max))
+        samples = rows.of(twin_id, func.count(), *figures)
+        samples = samples.where(period.includes(rows.table.c.time_us))
         _require_figures(whole, view.rows(samples)[0], subject)
     return periods
 

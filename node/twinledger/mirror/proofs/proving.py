@@ -28,6 +28,7 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.proofs import comparing
 from twinledger.mirror.reading import chain, history, twins
 from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.reading.sql import sample_values
 from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.bundle import Bundle
@@ -255,12 +256,17 @@ def _adds(view: View, twin_id: str, version: int, key: str) -> bool:
 def _sample(
     view: View, twin_id: str, key: str, version: int, time_us: int | None, with_author: bool
 ) -> list[_Attempt]:
-    """Returns the attempts to prove a sample that a version recorded."""
-    table, series = schema.sample_rows.c, key.partition("/")[2]
-    query = select(schema.sample_rows).where(of_series(twin_id, series), table.version == version)
-    if time_us is not None:
-        query = query.where(table.time_us == max(-1, min(time_us, INT_MAX)))
-    rows = view.rows(query.order_by(table.time_us.desc()).limit(2))
+    """Returns the attempts to prove a sample that a version recorded or corrected."""
+    table, series = sample_values.at_version(view, "proven", version), key.partition("/")[2]
+    rows: list[Row[Any]] = []
+    for query in (
+        select(table).where(of_series(twin_id, series, table)),
+        select(schema.corrections).filter_by(twin_id=twin_id, series=series, withdrawn=False),
+    ):
+        column = query.selected_columns
+        at_time = [] if time_us is None else [column.time_us == max(-1, min(time_us, INT_MAX))]
+        written = query.where(column.version == version, *at_time)
+        rows += view.rows(written.order_by(column.time_us.desc()).limit(2))
     if not rows:
         detail = f"version {version} of {twin_id} recorded no such sample of {series}"
         raise LedgerError(Code.PROPERTY_NOT_FOUND, detail)

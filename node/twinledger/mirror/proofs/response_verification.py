@@ -65,12 +65,13 @@ async def for_value(
     transaction, although that discloses more.
     """
     key, subject = value.key, f"{value.key} of {twin_id}"
+    version = value.corrected_version or value.version
     proof = await proving.prove_value(
         mirror,
         identity,
         twin_id,
         key,
-        value.version,
+        version,
         time_us=value.time_us,
         with_author=with_author,
     )
@@ -80,9 +81,7 @@ async def for_value(
     if value.version is None and (leaf is None or leaf.origin != value.origin):
         raise LedgerError(Code.PRUNED, "the value has changed, and the mirror lacks its block")
     if not isinstance(claim, PropertyClaim):
-        return VerifiedResponse(
-            proof, _gap_in_update(_update_in(proof, twin_id, value.version), value)
-        )
+        return VerifiedResponse(proof, _gap_in_update(_update_in(proof, twin_id, version), value))
     if leaf is None or leaf.origin is None:
         raise comparing.difference(subject)
     require_equal(True, same(leaf.decoded, value.value), subject)

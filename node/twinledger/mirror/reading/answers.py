@@ -59,6 +59,8 @@ class Value:
         origin: The authors, the transaction and both clocks.
         unit: Its unit according to the twin's model; empty if there is none.
         label: Its display name in the twin's model; empty if there is none.
+        corrected_version: The version that corrected this sample, if one did. `version` is then
+            that of the recording, and `origin` that of the correction.
     """
 
     key: str
@@ -68,6 +70,7 @@ class Value:
     origin: Origin
     unit: str = ""
     label: str = ""
+    corrected_version: int | None = None
 
     @property
     def path(self) -> str:
@@ -111,12 +114,17 @@ class Point:
 
 @dataclass(frozen=True, slots=True)
 class SeriesSummary:
-    """A series: the number of its samples, the time of the first, and the last one."""
+    """A series: the number of its samples, the time of the first, and the last one.
+
+    Attributes:
+        corrections: How many times a sample was replaced or withdrawn.
+    """
 
     name: str
     count: int
     earliest_us: int
     last: Value
+    corrections: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -279,6 +287,8 @@ class Sample:
         out_of_order: Whether an earlier update had recorded a later time.
         repeated: Whether its time already had a value.
         unit: Its unit in the model that the twin had then; empty if there is none.
+        corrected_version: The version that corrected it, if one did. `authors` are then those of
+            that correction.
     """
 
     time_us: int
@@ -290,6 +300,7 @@ class Sample:
     out_of_order: bool = False
     repeated: bool = False
     unit: str = ""
+    corrected_version: int | None = None
 
     def to_json(self) -> Any:
         """Returns its JSON form, in which the value keeps its type."""
@@ -306,6 +317,7 @@ class Bucket:
         increase: How much a counter rose since the reading at or before the bucket's beginning;
             None unless asked for. A bucket that has only the reading at its end has the count 0,
             and that reading as `min`, `max` and `mean`.
+        corrections: How many samples were replaced or withdrawn. The figures are those afterwards.
     """
 
     from_us: int
@@ -318,6 +330,7 @@ class Bucket:
     first: float | None = None
     last: float | None = None
     increase: float | None = None
+    corrections: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -329,6 +342,7 @@ class Chart:
         every_us: The usual length of a bucket. Months differ, and so do days when clocks change.
         tz: The time zone whose clock and calendar the buckets follow.
         boolean: Whether the values are booleans, of which true counts as 1 and false as 0.
+        corrections: Those in the whole period, also where they have left a bucket empty.
     """
 
     twin_id: str
@@ -340,6 +354,7 @@ class Chart:
     tz: str = "UTC"
     boolean: bool = False
     warnings: tuple[str, ...] = ()
+    corrections: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -380,6 +395,7 @@ class RankedTwin:
         unit: The ranking's unit, to which its figures were converted; empty if its model has none.
         increase: How much a counter rose; None unless the ranking is by that.
         unconverted: None unless its figures were converted.
+        corrections: How many samples were replaced or withdrawn. The figures are those afterwards.
     """
 
     id: str
@@ -397,6 +413,7 @@ class RankedTwin:
     retired: bool = False
     increase: float | None = None
     unconverted: Unconverted | None = None
+    corrections: int = 0
 
 
 @dataclass(frozen=True, slots=True)

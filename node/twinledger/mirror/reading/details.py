@@ -25,9 +25,11 @@ from twinledger.mirror.reading.answers import (
     Value,
 )
 from twinledger.mirror.reading.models import models_of
-from twinledger.mirror.reading.sql import fetching, rights
+from twinledger.mirror.reading.series import corrections
+from twinledger.mirror.reading.sql import fetching, rights, sample_values
 from twinledger.mirror.reading.sql.aliases import alias
 from twinledger.mirror.reading.sql.lookups import Moment, Rows, logged_keys
+from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content
@@ -168,7 +170,8 @@ def _earlier_record(moment: Moment, twin: TwinRecord) -> TwinRecord:
 
 def _parts(moment: Moment, twin_id: str) -> Iterator[Value]:
     """Yields a twin's properties, last samples and relationships, ignoring rights."""
-    series, properties = alias(schema.series, "parts"), alias(schema.properties, "parts")
+    series = sample_values.series_at_height(moment.view, "parts")
+    properties = alias(schema.properties, "parts")
     pairs = [*fetching.last_samples(moment, series, series.c.twin_id == twin_id)]
     if moment.from_history:
         key = logged_keys(twin_id).c.key
@@ -183,15 +186,16 @@ def _parts(moment: Moment, twin_id: str) -> Iterator[Value]:
 def _series(moment: Moment, twin_id: str, last: Value) -> SeriesSummary:
     view, rows = moment.view, Rows.current(last.key)
     table = rows.table
-    ((count, earliest_us, covered),) = view.rows(
-        rows.of(twin_id, table.c.count, table.c.earliest_us, moment.covers(table))
-    )
+    query = rows.of(twin_id, table.c.count, table.c.earliest_us, moment.covers(table))
+    count, earliest_us, covered = view.row(query) or (0, 0, False)  # all may be withdrawn by now
     if not covered:
         samples = Rows.logged(view, last.key)
         time_us = samples.table.c.time_us
         query = samples.of(twin_id, func.count(), func.min(time_us))
         ((count, earliest_us),) = view.rows(query.where(time_us <= last.time_us))
-    return SeriesSummary(last.path, count, earliest_us, last)
+    period = Period.of(None, None if moment.time_us is None else moment.time_us + 1)
+    corrected = corrections.count_in(view, twin_id, last.key, period)
+    return SeriesSummary(last.path, count, earliest_us, last, corrected)
 
 
 def _commands(moment: Moment, twin_id: TwinId) -> dict[str, Command]:

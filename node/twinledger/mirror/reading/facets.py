@@ -19,7 +19,7 @@ from twinledger.mirror.reading.answers import SERIES_PREFIX, ModelInUse, Quantit
 from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter
 from twinledger.mirror.reading.models import models_of
-from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql import rights, sample_values
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.fetching import link_key
 from twinledger.mirror.reading.sql.lookups import Rows
@@ -146,10 +146,8 @@ def _united(quantities: Sequence[Quantity]) -> Quantity:
 def _outer_times(view: View, ids: Select[Any] | list[str]) -> Iterator[tuple[int, str]]:
     """Yields the first three and the last plausible time of each readable part, with its twin."""
     latest_us = chain.block(view, view.height).time_us + DAY_US
-    links, changes, samples = (
-        alias(table, "outer_times")
-        for table in (schema.relationships, schema.changes, schema.sample_rows)
-    )
+    links, changes = (alias(each, "outer_times") for each in (schema.relationships, schema.changes))
+    samples = sample_values.at_height(view, "outer_times")
     (properties, property_key), (series, series_key) = _holders()
     for twin_id, key, log in (
         (properties.c.twin_id, property_key, Rows(changes, changes.c.key == property_key)),

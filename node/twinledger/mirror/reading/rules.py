@@ -23,6 +23,8 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.reading import history
 from twinledger.mirror.reading.answers import SERIES_PREFIX, Page
 from twinledger.mirror.reading.paging import Paging, check_limit, split
+from twinledger.mirror.reading.series import corrected_causes
+from twinledger.mirror.reading.series.corrected_causes import CorrectedCause
 from twinledger.mirror.reading.series.past_values import (
     UNKNOWN,
     PastValue,
@@ -31,7 +33,7 @@ from twinledger.mirror.reading.series.past_values import (
     time_of_change,
     value_at,
 )
-from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql import rights, sample_values
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.operations import describe
 from twinledger.twins.rules import records
@@ -162,6 +164,9 @@ class ExplainedFiring:
         detail: The particulars of a failure, only for those who read everything; else empty.
         condition: The rule's condition, or the expression that it derives, as text.
         inputs: The parts of the twin that `condition` reads, by key.
+        corrections: How many of the samples that the cause wrote to those parts were corrected
+            later. The effects stay.
+        corrected: The first of those corrections, the latest sample first.
     """
 
     rule: str
@@ -179,6 +184,8 @@ class ExplainedFiring:
     detail: str
     condition: str
     inputs: tuple[RuleInput, ...]
+    corrections: int = 0
+    corrected: tuple[CorrectedCause, ...] = ()
 
 
 def page(view: View, *, limit: int = 100, after: str | None = None) -> Page[RuleSummary]:
@@ -283,6 +290,7 @@ def firings(
     rule: str | None = None,
     twin_id: str | None = None,
     transaction_id: bytes | None = None,
+    corrected: bool = False,
     limit: int = 20,
     after: str | None = None,
 ) -> Page[ExplainedFiring]:
@@ -293,6 +301,7 @@ def firings(
         rule: If given, only those of this rule's versions.
         twin_id: If given, only those that this twin caused.
         transaction_id: If given, only those that this transaction caused.
+        corrected: Whether to list only those whose cause wrote a sample that was corrected later.
         limit: The size of the page.
         after: The previous page's `next`.
 
@@ -300,8 +309,11 @@ def firings(
         LedgerError: INVALID_RULE, UNKNOWN_RULE, TWIN_NOT_FOUND, BAD_CURSOR or BAD_REQUEST.
     """
     check_limit(limit, PAGE_MAX)
-    paging = Paging.resume(view, after, ("firings", rule, twin_id, transaction_id), int, int, int)
+    question = ("firings", rule, twin_id, transaction_id, *["corrected"] * corrected)
+    paging = Paging.resume(view, after, question, int, int, int)
     query = _readable_firings(paging.view)
+    if corrected:
+        query = query.where(tuple_(*_POSITION).in_(corrected_causes.positions(paging.view)))
     if rule is not None:
         query = query.where(_FIRINGS.rule == _head(view, rule).rule)
     if twin_id is not None:
@@ -315,9 +327,31 @@ def firings(
         start = tuple_(*(literal(each, BigInteger) for each in paging.position))
         query = query.where(_FIRINGS.height <= paging.position[0], tuple_(*_POSITION) < start)
     rows = view.rows(query.order_by(*(each.desc() for each in _POSITION)).limit(limit + 1))
-    explained = [*_explained(view, rows[:limit])]
+    explained = [*_explained(paging.view, rows[:limit])]
     _, last = split(rows, len(explained) or 1, lambda row: row[: len(_POSITION)])
     return paging.page(explained, last)
+
+
+def corrected_creation(view: View, twin_id: str) -> ExplainedFiring | None:
+    """Returns the firing that created a twin, if its cause wrote a sample that was corrected.
+
+    It is None too unless the reader may read that firing, the correction and the creation.
+    """
+    query = select(schema.updates).filter_by(twin_id=view.twin(twin_id).twin_id, version=1)
+    created = view.row(query) if sample_values.corrected_height(view) else None
+    if created is None or not names.is_rule_version(created.authors):
+        return None
+    query = _readable_firings(view).where(
+        _FIRINGS.height == created.height,
+        _FIRINGS.transaction_index == created.transaction_index,
+        _FIRINGS.position < created.operation_index,
+        _FIRINGS.position + _FIRINGS.effects >= created.operation_index,
+    )
+    for firing in _explained(view, view.rows(query)):
+        made = {(each.update.twin_id, each.update.version) for each in firing.effects}
+        if firing.corrections and (twin_id, 1) in made:
+            return firing
+    return None
 
 
 def _readable_firings(view: View) -> Select[Any]:
@@ -361,6 +395,7 @@ def _explain(
     signed = (u for u in earlier if not names.is_rule_version(u.origin.authors[0]))
     readable_cause = next(history.disclosed(view, signed), None)
     effects = (u for u in updates if 0 < u.operation_index - row.position <= row.effects)
+    corrected, corrections = corrected_causes.of_firing(view, row, earlier[-1].version)
     return ExplainedFiring(
         rule=row.rule,
         version=row.version,
@@ -380,6 +415,8 @@ def _explain(
         detail=(row.detail or "") if view.visibility.whole else "",
         condition=print_expression(definition.expression.to_message()),
         inputs=(*inputs, *(RuleInput(path, known=False) for path in paths[INPUTS_EXPLAINED:])),
+        corrections=corrections,
+        corrected=corrected,
     )
 
 
@@ -409,6 +446,7 @@ def _inputs(
 
     # A late sample writes its series too, although it does not become the latest.
     recorded = {SERIES_PREFIX + b.series for u in updates for b in u.operation.record.batches}
+    recorded |= {SERIES_PREFIX + u.operation.correct_samples.series for u in updates}
     written = {
         key: past(last, key).time_us
         for key in keys_holding(paths)

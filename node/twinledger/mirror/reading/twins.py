@@ -20,7 +20,7 @@ from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.series import units
 from twinledger.mirror.reading.sql import fetching, large_values, rights, sorting
 from twinledger.mirror.reading.sql.aliases import Sql, alias
-from twinledger.mirror.reading.sql.lookups import Moment, Pick, Rows
+from twinledger.mirror.reading.sql.lookups import Moment, Pick
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
 
@@ -158,9 +158,7 @@ def _point_columns(moment: Moment, twin_id: Sql, key: str) -> list[Sql]:
             fetching.known_version,
         ]
         return [moment.change(twin_id, key, pick) for pick in picks]
-    rows = Rows.current(key)
-    columns = fetching.last_sample_columns(moment, rows.table)
-    return [rows.of(twin_id, column).scalar_subquery() for column in columns]
+    return fetching.last_sample_of(moment, twin_id, key)
 
 
 def _listed(view: View, ids: Sequence[str], columns: Sequence[str]) -> Iterator[ListedTwin]:

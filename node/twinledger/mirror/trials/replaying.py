@@ -21,6 +21,7 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, is_series
 from twinledger.mirror.reading.paging import check_limit
+from twinledger.mirror.reading.series.corrections import count_in
 from twinledger.mirror.reading.series.past_values import keys_below, keys_holding, value_at
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.periods import Period
@@ -136,7 +137,7 @@ class _Replay:
     ) -> None:
         self.counts = Counts()
         self.outcomes: list[TrialOutcome] = []
-        self.twins = self.count = self.failures = self.unseen_samples = 0
+        self.twins = self.count = self.failures = self.unseen_samples = self._corrections = 0
         self._view = view
         self._definition = definition
         self._member = member
@@ -165,6 +166,7 @@ class _Replay:
         keys = sorted({*keys_holding(paths), *self._parts(twin_id)})
         keys = [key for key in keys if view.visibility.reads(twin_id, key)]
         self.counts.work += _KEY_WORK * len(keys)
+        self._corrections += sum(count_in(view, twin_id, key, self._period) for key in keys)
         timeline = Timeline(view, twin_id, keys, view.visibility.reads_all_of(twin_id))
         if versions := timeline.versions(self._period):
             self._replay(timeline, versions)
@@ -187,7 +189,7 @@ class _Replay:
         )
         derived = [p for p in [self._definition.path] if p and view.visibility.reads(twin_id, p)]
         for key in (*TWIN_FIELDS, *timeline.keys, *derived):
-            value, _, time_us = value_at(view, twin_id, key, versions.start - 1)
+            value, _, time_us = value_at(view, twin_id, key, versions.start - 1, corrected=True)
             backtest.take([Write(key, value, time_us)])
         rows_max = max(0, WORK_MAX - self.counts.work) // _ROW_WORK
         ended = True
@@ -274,6 +276,11 @@ class _Replay:
             yield (
                 "A rule reads only the latest sample of a batch, so it would never have seen"
                 f" {plural(self.unseen_samples, 'sample')}. Each can be replayed by itself."
+            )
+        if self._corrections:
+            yield (
+                f"The samples include {plural(self._corrections, 'correction')}. The replay takes"
+                " each as if it had been recorded right, and leaves out those that were withdrawn."
             )
         yield from self._reasons_for_silence()
         if self._closed_to_rule:

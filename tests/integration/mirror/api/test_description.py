@@ -71,6 +71,7 @@ def addresses(rig: Rig) -> dict[str, list[str]]:
         "list_models_in_use": ["/models-in-use"],
         "list_samples": [f"{twin}/samples/flow", f"{twin}/samples/flow?every=1h"],
         "get_totals": [f"{twin}/totals/flow?{DAY}&hourly=true&proof=true"],
+        "list_corrections": ["/corrections"],
         "rank_twins": ["/ranking/flow"],
         "ask_graph": [f"/graph/{each}?twin=pump-7" for each in ("downstream", "parts")],
         "list_blocks": ["/blocks"],

@@ -56,7 +56,7 @@ def test_a_question_that_has_no_right_answer_is_refused(rig: Rig):
 def test_a_file_gains_only_the_columns_that_are_asked_for(rig: Rig):
     for path, ending in {
         f"{SAMPLES}?": "version,authors",
-        f"{SAMPLES}?all_columns=true": "recorded_us,late,out_of_order,repeated,unit",
+        f"{SAMPLES}?all_columns=true": "late,out_of_order,repeated,unit,corrected_version",
         f"{SAMPLES}?every=1d": "sum,mean",
         f"{SAMPLES}?every=1d&all_columns=true&increase=true&tz=UTC": "unit,increase,local_time",
         "/twins?model=ZMeter&columns=kwh&all_columns=true": "retired,kwh,kwh:unit",

@@ -62,6 +62,17 @@ TAMPERED = {
         "1",
     ),
     "approval_seats": ("INSERT INTO approval_seats (approval, party) VALUES (1, 'a')", "1 a"),
+    "corrections": (
+        (
+            "INSERT INTO corrections VALUES ('pump', 'flow', 0, 1, 0, 0, 1, '1', TRUE, NULL, NULL,"
+            " NULL, NULL, '', 1, '', NULL, 0, 1, 0, '')"
+        ),
+        "pump flow 0 1 0",
+    ),
+    "replaced_samples": (
+        "INSERT INTO replaced_samples VALUES (8, 0, 1, 0, 2, NULL, 1, NULL, NULL, 1, 1, 1, 2, 0)",
+        "8 0 1 0 2",
+    ),
     "approval_twins": ("INSERT INTO approval_twins VALUES (1, 'pump', NULL)", "1 pump"),
     "approval_attempts": (
         "INSERT INTO approval_attempts VALUES (7, 0, 1, 1, TRUE, 0, NULL, NULL)",

@@ -13,7 +13,7 @@ NOT_IN_CHANGES = {
     "delete_access_rule",
     "put_sign_off",
     "delete_sign_off",
-    "record",
+    *("record", "correct_samples"),
     "send_command",
     "answer_command",
     "raise_event",

@@ -15,7 +15,7 @@ from twinledger.mirror.database.views import VIEWS
 
 PAGE = (Path(__file__).parents[4] / "docs" / "sql.md").read_text()
 SECTIONS = dict(re.findall(r"^##+ (.*?)\n(.*?)(?=^##|\Z)", PAGE, re.MULTILINE | re.DOTALL))
-OF_PROTOCOL_2 = {"v_approvals"}
+OF_PROTOCOL_2 = {"v_approvals", "v_corrections", "v_corrected_firings", "v_affected_twins"}
 """The views that are empty after the story, which runs under protocol 1."""
 
 

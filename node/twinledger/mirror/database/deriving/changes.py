@@ -35,6 +35,7 @@ from twinledger.twins.records import PROPERTY_FORM, Action, Origin
 Writes: TypeAlias = Mapping[bytes, bytes | None]
 
 _MAY_BECOME_DOUBLES: Final = (int, list, dict)
+_CHANGING_PROPERTIES: Final = (UpdateTwin, CreateTwin, MigrateTwin)
 
 
 class Previous(NamedTuple):
@@ -85,11 +86,12 @@ class ChangeRows:
         last = {
             (update.twin_id, change.section, change.path): change
             for update in updates
-            for change in getattr(update.operation, "changes", ())
+            if type(update.operation) in _CHANGING_PROPERTIES
+            for change in update.operation.changes
         }
         for update in updates:
             self._add_other_parts(update)
-            if type(update.operation) in (UpdateTwin, CreateTwin, MigrateTwin):
+            if type(update.operation) in _CHANGING_PROPERTIES:
                 for change in update.operation.changes:
                     is_last = last[update.twin_id, change.section, change.path] is change
                     self._add_property(update, change, writes if is_last else None)

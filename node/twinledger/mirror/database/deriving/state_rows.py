@@ -22,7 +22,7 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.database.deriving import approval_rows
 from twinledger.mirror.database.deriving.typed_values import typed_rows
 from twinledger.mirror.database.schema import Values
-from twinledger.mirror.database.values import columns, json_text, origin_columns, storable
+from twinledger.mirror.database.values import NO_VALUE, columns, json_text, origin_columns, storable
 from twinledger.twins.access_rules import Permission, Rule
 from twinledger.twins.approvals import APPROVALS
 from twinledger.twins.content.records import CONTENTS, Content
@@ -39,6 +39,7 @@ from twinledger.twins.records import (
 )
 from twinledger.twins.rules import records as rule_records
 from twinledger.twins.rules.printing import print_rule
+from twinledger.twins.series.corrections import CORRECTIONS, Correction, split_hour_record_key
 from twinledger.twins.series.totals import TOTALS, PeriodRecord, TotalsKey
 from twinledger.twins.state_keys import PROPERTIES, RELATIONSHIPS, TELEMETRY, TWINS
 
@@ -143,7 +144,23 @@ def _totals(_key: Values, raw: bytes) -> list[Values]:
     numbers = [
         None if each is None else each + 0.0 for each in (totals.min, totals.max, totals.sum)
     ]
-    return [(totals.samples, totals.numbers, *numbers)]
+    return [(totals.samples, totals.numbers, *numbers, totals.corrections)]
+
+
+def _correction_key(name: str) -> Values:
+    (twin_id, series, hour), revision = split_hour_record_key(name)
+    return twin_id, series, hour.from_us, int(revision)
+
+
+def _changed_samples(_key: Values, raw: bytes) -> list[Values]:
+    correction = Correction.decode(raw)
+    shared = (storable(correction.reason), correction.version, *origin_columns(correction.origin))
+    rows: list[Values] = []
+    for position, change in enumerate(correction.changes):
+        _, number, _, json = columns(change.old)
+        new = NO_VALUE if change.withdrawn else columns(change.new)
+        rows.append((position, change.time_us, number, json, change.withdrawn, *new, *shared))
+    return rows
 
 
 def _rules(_key: Values, raw: bytes) -> list[Values]:
@@ -277,6 +294,7 @@ PROJECTIONS: Final = {
         Projection(schema.content_holders, _parts(2), _holders),
     ),
     TOTALS: (Projection(schema.totals, _totals_key, _totals),),
+    CORRECTIONS: (Projection(schema.corrections, _correction_key, _changed_samples),),
     POLICIES: (
         Projection(schema.rules, _whole, _rules),
         Projection(schema.sign_offs, _whole, _sign_offs),

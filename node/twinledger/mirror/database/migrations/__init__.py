@@ -12,9 +12,11 @@ from sqlalchemy import Connection
 from twinledger.files.migration import Format, Migration, Progress
 from twinledger.mirror.database.migrations import v7, v8
 
+_PREVIOUS: Final = 7
+
 
 def _to_version_8(connection: Connection, progress: Progress) -> None:
-    if connection.exec_driver_sql("SELECT schema_version FROM mirror").scalar_one() < 7:
+    if connection.exec_driver_sql("SELECT schema_version FROM mirror").scalar_one() < _PREVIOUS:
         v7.migrate(connection, progress)
     v8.migrate(connection)
 
@@ -30,4 +32,4 @@ def migrated_as(version: int) -> int:
     No release has version 6 or 7. So 5 goes to 8 in one transaction, and release 1.0.0 still opens
     a database whose migration has failed.
     """
-    return max(version, 7)
+    return max(version, _PREVIOUS)

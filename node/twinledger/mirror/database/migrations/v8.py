@@ -8,12 +8,13 @@ from typing import Final
 
 from sqlalchemy import Connection
 
-from twinledger.mirror.database.migrations import additions, v8_access, v8_approvals
+from twinledger.mirror.database.migrations import additions, v8_access, v8_approvals, v8_corrections
 
 _STEPS: Final[tuple[Callable[[Connection], None], ...]] = (
     v8_access.add_fleet_rules,
     v8_approvals.add_approvals,
     v8_approvals.add_relationship_properties,
+    v8_corrections.add_corrections,
 )
 
 

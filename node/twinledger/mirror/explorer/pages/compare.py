@@ -400,7 +400,8 @@ def _first(visit: Visit, query: _Query, ranked: list[RankedTwin], total: int, pl
                 if tied:
                     elements.text(f" So had {tied[0]}{' and others' if tied[1:] else ''}.")
             readings = plural(twin.count, "reading") if twin.count else "Only the closing reading"
-            elements.line(f"{readings}, reported by {_reporters(twin)}.", "quiet")
+            after = f", after {plural(twin.corrections, 'correction')}" if twin.corrections else ""
+            elements.line(f"{readings}{after}, reported by {_reporters(twin)}.", "quiet")
             if texts := doubts(plot, of_amount=query.order == _AMOUNT):
                 start, end = map(words.time_parameter, (query.from_us, query.to_us))
                 chart = {"chart": twin.key, "from": start, "to": end}
@@ -424,6 +425,9 @@ def _table(visit: Visit, query: _Query, ranked: list[RankedTwin]) -> None:
             figure = query.figure(twin)[0]
             with cell(), elements.line():
                 elements.twin_link(twin.id, retired=twin.retired)
+                if twin.corrections:
+                    elements.text(" ")
+                    elements.badge(plural(twin.corrections, "correction"), "attention")
             with cell(), elements.line():
                 elements.text(query.text(twin), "value")
                 if claim := _claim(visit, query, twin):

@@ -8,7 +8,7 @@ from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.explorer import elements, listings, vocabulary, words
 from twinledger.mirror.explorer.elements import Tag
-from twinledger.mirror.explorer.pages import sentences
+from twinledger.mirror.explorer.pages import corrected, sentences
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.explorer.vocabulary import Vocabulary
 from twinledger.mirror.reading import details, history, rules
@@ -63,8 +63,14 @@ def entry(explained: Listed, *, with_cause: bool = True) -> None:
                 elements.rule_link(f"{firing.rule}@{firing.version}", "name")
                 elements.text(" failed for " if firing.failed else " fired for ")
                 elements.twin_link(firing.twin_id, retired=firing.twin_id in explained.retired)
+                if firing.corrections:
+                    elements.text(" ")
+                    elements.badge("a reading was corrected later", "attention")
             with Tag("dl", "why"):
                 _reasons(firing, explained.models[firing.twin_id])
+                if firing.corrections:
+                    with _row("Later").classes("attention"):
+                        corrected.of_firing(firing, explained.models[firing.twin_id])
                 _outcome(explained)
                 if with_cause:
                     _cause(firing, linked=explained.cause_is_readable)

@@ -11,7 +11,7 @@ from twinledger.ledger.limits import MINUTE_US
 from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.explorer import claims, elements, verifying, words
-from twinledger.mirror.explorer.pages import twin_contents
+from twinledger.mirror.explorer.pages import corrected, twin_contents
 from twinledger.mirror.explorer.updates import Readings, Update
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.explorer.vocabulary import Vocabulary
@@ -58,8 +58,13 @@ def update(visit: Visit, listed: Update, *, page_of: str | None = None) -> None:
             return
         credit = f" {'reported ' if listed.readings else ''}by {authors}" if credited else ""
         keys = [each.key for each in listed.readings] + [each.key for each in entry.changes]
+        keys += [each.key for each in listed.corrects.first]
         units = [listed.words.unit(key) for key in keys]
-        verifying.button(visit, claims.of_update(visit, entry, f"{subject}{credit}.", units))
+        claim = claims.of_update(visit, entry, f"{subject}{credit}.", units)
+        if listed.corrected.total:
+            later = "Its later correction, which has its own row. This proves the old value."
+            claim = claim._replace(limits=(*claim.limits, later))
+        verifying.button(visit, claim)
 
 
 def summary(listed: Update, page_of: str | None = None) -> tuple[str, bool]:
@@ -106,6 +111,7 @@ def _sentence(listed: Update, *, named: bool) -> tuple[str, bool]:
         elements.twin_link(change.twin_id, retired=change.twin_id in listed.retired)
         elements.text(" " if credited else ": ")
     between = "; " if any(each.total > 1 for each in listed.readings) else ", "
+    between = "; " if listed.corrects.total else between
     for position, (before, value) in enumerate(effects):
         elements.text(f"{between if position else ''}{before}")
         elements.text(value, "value")
@@ -141,6 +147,8 @@ def recording(listed: Update) -> str:
 def _source(listed: Update, *, credited: bool) -> None:
     """Adds the line below an update: its authors, its recording, and why a rule made it."""
     origin = listed.entry.update.origin
+    for change in listed.corrects.first[:1]:
+        elements.line(f"Reason: {corrected.reason(change)}")
     with elements.note():
         if credited:
             elements.authors("by ", origin.authors, ", ")
@@ -153,6 +161,9 @@ def _source(listed: Update, *, credited: bool) -> None:
             elements.link("why?", elements.rule_address(origin.authors[0], cause=cause))
     if listed.follows:
         elements.badge(f"recorded after {listed.follows}", "attention")
+    if listed.corrected.total:
+        elements.badge("corrected later", "attention")
+        corrected.notes(*listed.corrected, listed.words)
 
 
 def _private_effect(detail: ContentDetail, model: Vocabulary) -> tuple[str, str]:
@@ -199,6 +210,11 @@ def _effects(listed: Update) -> Iterator[tuple[str, str]]:
     match entry.update.kind:
         case "record":
             yield from (_recorded(each, model) for each in listed.readings)
+        case "correct_samples":
+            for each in listed.corrects.first:
+                yield f"corrected {corrected.subject(each, model)}: ", corrected.values(each, model)
+            if rest := listed.corrects.total - len(listed.corrects.first):
+                yield f"and {rest:,} more", ""
         case "update_twin":
             yield from (_changed(each, model) for each in entry.changes)
         case "raise_event" if operation.raise_event.name:

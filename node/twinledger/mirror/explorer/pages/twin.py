@@ -21,6 +21,7 @@ from twinledger.mirror.explorer import (
 )
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import (
+    corrected,
     firings,
     sentences,
     twin_cards,
@@ -97,11 +98,14 @@ async def show(visit: Visit) -> None:
     """Fills the page."""
     newest, span, model = await visit.ask(_opening, visit.twin())
     _heading(visit, newest, model)
+    flag = Region("its cause", lambda: visit.ask(corrected.creation, newest.id), corrected.banner)
     page = _TwinPage(visit, newest, span, model)
+    await flag.reload()
     await page.move()
     await page.predictions.reload()
     visit.follow(page.predictions.keep_up)  # they change with other twins, and ignore the slider
     visit.follow(page.keep_up)
+    visit.follow(flag.keep_up)  # a correction changes another twin
 
 
 def _heading(visit: Visit, twin: TwinDetail, model: Vocabulary) -> None:

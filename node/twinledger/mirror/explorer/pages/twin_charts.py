@@ -16,6 +16,7 @@ from twinledger.mirror.explorer import (
 )
 from twinledger.mirror.explorer.charts import TimeChart
 from twinledger.mirror.explorer.elements import Tag
+from twinledger.mirror.explorer.pages import corrected
 from twinledger.mirror.explorer.period_fields import PeriodFields, bound_us
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.reading.answers import TwinDetail, Value, is_series
@@ -56,7 +57,8 @@ class ValueChart:
         self._value: Value | None = newest
         self._at_us: int | None = None
         self._loaded: tuple[object, Plot] | None = None
-        self._model_id, self._count, self._words = twin.model, 0, vocabulary.PLAIN
+        self._model_id, self._words = twin.model, vocabulary.PLAIN
+        self._counts: list[tuple[int, int]] = []
         self._length = visit.parameter("range")
         self._chosen = _chosen_period(visit)
         self._drawn = Period(newest.time_us - DAY_US, newest.time_us + 1)
@@ -88,7 +90,8 @@ class ValueChart:
         self._value, self._at_us = twin.values.get(self.key) if twin else None, at_us
         if at_us is None and twin and self._value:
             self._newest, self._model_id = self._value, twin.model
-            self._count = sum(each.count for each in twin.series if each.last.key == self.key)
+        if at_us is None and twin:
+            self._counts = [(s.count, s.corrections) for s in twin.series if s.last.key == self.key]
         await self._figure.reload()
         await self._caption.reload()
 
@@ -125,7 +128,8 @@ class ValueChart:
                 self._visit.age(value.time_us)
             else:
                 elements.text(words.moment(value.time_us))
-            elements.authors(", by ", value.origin.authors)
+            credit = ", corrected by " if value.corrected_version else ", by "
+            elements.authors(credit, value.origin.authors)
             claim = claims.of_value(self._visit, self._id, value, self._words)
             verifying.button(self._visit, claim, classes="button slight")
 
@@ -151,8 +155,8 @@ class ValueChart:
         chosen, (from_us, to_us), zone = self._chosen, self._window(), viewer_zone.current()
         if chosen and chosen.from_us >= chosen.to_us:
             raise LedgerError(Code.BAD_REQUEST, "the period must end after it begins")
-        # With the count, because a backdated sample leaves the newest value as it is.
-        wanted = from_us, to_us, self._newest, self._count, self._model_id
+        # With the counts, because a backdated sample or a correction may leave the newest value.
+        wanted = from_us, to_us, self._newest, self._counts, self._model_id
         if self._loaded is None or self._loaded[0] != wanted:
             plot = await ask(plots.plot, self._id, key, from_us=from_us, to_us=to_us, zone=zone)
             self._loaded = wanted, plot
@@ -168,6 +172,7 @@ class ValueChart:
             when = f"for {words.period(*chosen)}" if chosen else "in this stretch of time"
             newest = words.moment(self._newest.time_us)
             elements.empty(f"No readings {when}.", f"The newest is for {newest}.")
+            self._corrected(plot)
             elements.warnings(plot.chart.warnings)
             return
         drawing = drawings.of_plot(plot, self._words)
@@ -180,6 +185,7 @@ class ValueChart:
             if not chosen:
                 self._silence(plot)
         self._irregular(plot)
+        self._corrected(plot)
         elements.warnings(plot.chart.warnings)
 
     def _silence(self, plot: Plot) -> None:
@@ -193,6 +199,10 @@ class ValueChart:
             elements.text(silence, "attention")
         else:
             elements.text(silence)
+
+    def _corrected(self, plot: Plot) -> None:
+        changes = [each.change for each in plot.replaced]
+        corrected.notes(changes, plot.chart.corrections, self._words)
 
     def _irregular(self, plot: Plot) -> None:
         """Names the irregular readings that were recorded last, for whoever has no pointer."""

@@ -85,6 +85,8 @@ def overtaken(view: View, twin_id: str, key: str, period: Period) -> Iterator[tu
         if name.count(b"/") != low.count(b"/"):  # of a series whose name continues this one's
             continue
         totals = PeriodRecord.decode(raw)
+        if not totals.samples:  # all were withdrawn
+            continue
         if totals.last_version > least:
             hour = TotalsKey.parse(name.removeprefix(TOTALS).decode()).period
             yield Period(hour.from_us, hour.to_us), least

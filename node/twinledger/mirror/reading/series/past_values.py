@@ -9,7 +9,7 @@ from sqlalchemy import Row, select
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
-from twinledger.mirror.reading.sql import large_values
+from twinledger.mirror.reading.sql import large_values, sample_values
 from twinledger.mirror.reading.sql.lookups import clamped, of_series
 from twinledger.mirror.reading.view import View
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
@@ -25,7 +25,6 @@ UNKNOWN: Final = _Unknown.UNKNOWN
 """Stands for a value that is too large for the query, or that only a pruned block has."""
 
 _CHANGES: Final = schema.changes.c
-_SAMPLES: Final = schema.sample_rows.c
 _UPDATES: Final = schema.updates.c
 CHANGE_COLUMNS: Final = (
     *(_CHANGES.key, _CHANGES.version, _CHANGES.time_us, _CHANGES.removed),
@@ -91,24 +90,40 @@ def time_of_change(
 
 
 def value_at(
-    view: View, twin_id: str, key: str, version: int, block_time_us: int = INT_MAX
+    view: View,
+    twin_id: str,
+    key: str,
+    version: int,
+    block_time_us: int = INT_MAX,
+    *,
+    corrected: bool = False,
 ) -> PastValue:
-    """Returns a key's value after a version. Knowing that version's time saves work for series."""
+    """Returns a key's value after a version. Knowing that version's time saves work for series.
+
+    Later corrections of the samples count only if `corrected` is true.
+    """
     if not is_series(key):
         changes = select(*CHANGE_COLUMNS).where(_CHANGES.twin_id == twin_id, _CHANGES.key == key)
         changes = changes.where(_CHANGES.version <= version).order_by(_CHANGES.version.desc())
         if row := view.row(changes.limit(1)):
             value = _decoded(view, row.json) if row.json else changed_value(view, twin_id, row)
             return PastValue(value, row.version, row.time_us)
-    elif row := view.row(
-        select(_SAMPLES.time_us, _SAMPLES.version, _SAMPLES.number, _SAMPLES.json)
-        .where(of_series(twin_id, key.removeprefix(SERIES_PREFIX)))
-        .where(_SAMPLES.version <= version)
-        .where(_SAMPLES.time_us <= clamped(block_time_us + SAMPLE_LEAD_US_MAX))
-        .order_by(_SAMPLES.time_us.desc(), _SAMPLES.version.desc(), _SAMPLES.position.desc())
-        .limit(1)
-    ):
-        return PastValue(_decoded(view, row.json, row.number), row.version, row.time_us)
+    else:
+        table = (
+            sample_values.at_height(view, "value_at")
+            if corrected
+            else sample_values.at_version(view, "value_at", version)
+        )
+        sample = table.c
+        if row := view.row(
+            select(sample.time_us, sample.version, sample.number, sample.json)
+            .where(of_series(twin_id, key.removeprefix(SERIES_PREFIX), table))
+            .where(sample.version <= version)
+            .where(sample.time_us <= clamped(block_time_us + SAMPLE_LEAD_US_MAX))
+            .order_by(sample.time_us.desc(), sample.version.desc(), sample.position.desc())
+            .limit(1)
+        ):
+            return PastValue(_decoded(view, row.json, row.number), row.version, row.time_us)
     return PastValue(UNKNOWN if version and _may_be_pruned(view, twin_id, key) else MISSING)
 
 

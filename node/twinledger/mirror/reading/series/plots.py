@@ -9,10 +9,11 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Select, select
 
-from twinledger.dtdl.conversion import SAME
+from twinledger.dtdl.conversion import SAME, conversion
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Chart, is_series
-from twinledger.mirror.reading.series import arrivals, samples, units
+from twinledger.mirror.reading.series import arrivals, corrections, samples, units
+from twinledger.mirror.reading.series.corrections import CorrectedSample
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.periods import Numbers, Period
 from twinledger.mirror.reading.view import View
@@ -22,6 +23,7 @@ POINTS_MAX: Final = 500
 EXAMINED_MAX: Final = 20_000
 """The most readings of which each one's arrival is examined."""
 _OVERTAKEN_MAX: Final = 50
+_REPLACED_MAX: Final = 100
 
 
 class Reading(NamedTuple):
@@ -44,6 +46,14 @@ class Reading(NamedTuple):
         return self.out_of_order or self.repeated
 
 
+class Replaced(NamedTuple):
+    """A changed sample with its old and its new number in its chart's unit, where it has one."""
+
+    change: CorrectedSample
+    old: float | None
+    new: float | None
+
+
 @dataclass(frozen=True, slots=True)
 class Plot:
     """A chart, and single readings of it.
@@ -54,6 +64,7 @@ class Plot:
         irregular: The number of irregular readings.
         late: The number of late ones.
         examined: False for too many readings. Then only some irregular ones are known.
+        replaced: The corrections of the latest samples; the chart has the number of all.
     """
 
     chart: Chart
@@ -62,6 +73,7 @@ class Plot:
     irregular: int = 0
     late: int = 0
     examined: bool = True
+    replaced: tuple[Replaced, ...] = ()
 
 
 def plot(
@@ -77,8 +89,9 @@ def plot(
     """Returns the plot of a series or property. It raises as `samples.chart` does."""
     chart = samples.chart(view, twin_id, path, from_us=from_us, to_us=to_us, zone=zone, unit=unit)
     count, period = sum(each.count for each in chart.buckets), Period.of(from_us, to_us)
+    replaced = _replaced(view, chart, period) if chart.corrections else ()
     if not count:
-        return Plot(chart)
+        return Plot(chart, replaced=replaced)
     examined = count <= EXAMINED_MAX
     readings = (_every if examined else _overtaken)(view, chart, period)
     points = readings if len(readings) == count <= POINTS_MAX else []
@@ -90,7 +103,23 @@ def plot(
         sum(each.irregular for each in marked),
         sum(each.late for each in marked),
         examined,
+        replaced,
     )
+
+
+def _replaced(view: View, chart: Chart, period: Period) -> tuple[Replaced, ...]:
+    eras = units.eras_of(view, chart.twin_id, chart.key)
+    where = corrections.within(view, chart.twin_id, chart.key, period)
+    changes, _ = corrections.first_of(view, corrections.readable(view).where(*where), _REPLACED_MAX)
+
+    def number(change: CorrectedSample, value: object) -> float | None:
+        era = eras[units.index_at(eras, change.recorded_version or change.version)]
+        converting = conversion(era.unit, chart.unit)
+        if converting is None or not isinstance(value, int | float):
+            return None
+        return converting.value(float(value)) if isinstance(value, bool) == chart.boolean else None
+
+    return tuple(Replaced(each, number(each, each.old), number(each, each.new)) for each in changes)
 
 
 def time_of_recent(view: View, twin_id: str, path: str, count: int) -> int | None:

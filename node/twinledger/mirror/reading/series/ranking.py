@@ -22,7 +22,7 @@ from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter, keys
 from twinledger.mirror.reading.filtering.predicates import Predicate
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.paging import check_limit
-from twinledger.mirror.reading.series import arrivals, samples, units
+from twinledger.mirror.reading.series import arrivals, corrections, samples, units
 from twinledger.mirror.reading.sql import buckets, rights
 from twinledger.mirror.reading.sql.lookups import Moment, Rows
 from twinledger.mirror.reading.sql.periods import TINY, Numbers, Period, pieces
@@ -318,6 +318,7 @@ def _end_of(period: Period) -> Period:
 def _ranked(view: View, period: Period, entry: _Entry) -> RankedTwin:
     twin_id, key, figures, unit, unconverted = entry
     rights.confirm(view, twin_id, [key])
+    corrected = corrections.count_in(view, twin_id, key, period)
     if not figures.count:
         period = _end_of(period)
     fields = (Moment.of(view).field(literal(twin_id), n) for n in ("model", "owner", "retired"))
@@ -338,4 +339,5 @@ def _ranked(view: View, period: Period, entry: _Entry) -> RankedTwin:
         retired=bool(retired),
         increase=figures.increase,
         unconverted=unconverted,
+        corrections=corrected,
     )

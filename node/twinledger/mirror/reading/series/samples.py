@@ -10,7 +10,7 @@ from datetime import UTC, tzinfo
 from itertools import islice
 from typing import Any, Final
 
-from sqlalchemy import BigInteger, Row, Select, literal, null, select, tuple_
+from sqlalchemy import BigInteger, Row, Select, func, literal, null, select, tuple_
 
 from twinledger.client.local_time import Steps, zone_name
 from twinledger.ledger.canonical import INT_MAX, CanonicalValue
@@ -19,6 +19,7 @@ from twinledger.ledger.limits import DAY_US, UNITS_US
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.connecting import planning_once
 from twinledger.mirror.reading.answers import (
+    Bucket,
     Chart,
     Page,
     Reporters,
@@ -28,8 +29,8 @@ from twinledger.mirror.reading.answers import (
 )
 from twinledger.mirror.reading.filtering.filters import keys_of
 from twinledger.mirror.reading.paging import Paging, check_limit, split
-from twinledger.mirror.reading.series import arrivals, units
-from twinledger.mirror.reading.sql import large_values, typed_lookups
+from twinledger.mirror.reading.series import arrivals, corrections, units
+from twinledger.mirror.reading.sql import large_values, sample_values, typed_lookups
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.buckets import (
     Doubts,
@@ -81,8 +82,9 @@ def page(
         return replace(paging.page([], None), warnings=unknown_path(view, twin, path))
     rows = Rows.logged(paging.view, key)
     table, order = rows.table, rows.order()
-    query = _with_values_and_authors(rows, twin_id, key)
-    query = query.where(Period.of(from_us, to_us).includes(table.c.time_us))
+    period = Period.of(from_us, to_us)
+    query = _with_values_and_authors(paging.view, rows, twin_id, key)
+    query = query.where(period.includes(table.c.time_us))
     if paging.position:
         start = (literal(each, BigInteger) for each in paging.position[: len(order)])
         query = query.where(table.c.time_us >= paging.position[0], tuple_(*order) > tuple_(*start))
@@ -108,16 +110,18 @@ def page(
             out_of_order=out_of_order,
             repeated=repeated,
             unit=eras[units.index_at(eras, row.version)].unit,
+            corrected_version=row.corrected,
         )
         for row, (out_of_order, repeated) in zip(listed, marks, strict=True)
     ]
     if after:
         return paging.page(samples, last)
     changes = units.change_warning(twin_id, eras, "each value is in its own `unit`")
+    changes += corrections.warning(view, twin_id, key, period)
     return replace(paging.page(samples, last), warnings=(*changes, *_in_objects(view, twin, path)))
 
 
-def _with_values_and_authors(rows: Rows, twin_id: str, key: str) -> Select[Any]:
+def _with_values_and_authors(view: View, rows: Rows, twin_id: str, key: str) -> Select[Any]:
     table, update = rows.table, alias(schema.updates, "page")
 
     def of_update(name: str) -> Sql:
@@ -129,7 +133,16 @@ def _with_values_and_authors(rows: Rows, twin_id: str, key: str) -> Select[Any]:
     large: Sql = null()
     if not is_series(key):  # a sample is never much larger than a small value
         json, large = large_values.small(json), large_values.length(json)
-    source = of_update("authors"), of_update("block_time_us")
+    authors: Sql = of_update("authors")
+    corrected: Sql = null().label("corrected")
+    if is_series(key) and sample_values.corrected_height(view):
+        version = sample_values.corrected_version(view, table)
+        correctors = select(schema.corrections.c.authors).filter_by(
+            twin_id=twin_id, version=version, position=0
+        )
+        authors = func.coalesce(correctors.scalar_subquery(), authors).label("authors")
+        corrected = version.label("corrected")
+    source = authors, of_update("block_time_us"), corrected
     value = table.c.number, json.label("json"), large.label("large")
     return rows.of(twin_id, *arrivals.columns(rows), *rows.order()[2:], *value, *source)
 
@@ -167,6 +180,7 @@ def chart(
     empty = Chart(twin_id, named, "", steps.length_us, (), view.height, tz)
     if key is None:
         return replace(empty, warnings=unknown_path(view, twin, path))
+    empty = replace(empty, corrections=corrections.count_in(view, twin_id, key, period))
     result = _filled(empty, Numbers(view, key), period, steps, unit, increase=increase)
     if span and not result.buckets:
         booleans = Numbers(view, key, boolean=True)
@@ -213,10 +227,18 @@ def _filled(
     if increase:
         buckets, doubts = with_increases(numbers, twin_id, reach, buckets, period, steps.around)
         warnings += tuple(counter_warnings({twin_id: doubts}))
+    if empty.corrections:
+        buckets = [_with_corrections(numbers, twin_id, each, period) for each in buckets]
     converted = tuple(in_unit(each, change) for each in buckets)
     return replace(
         empty, unit=wanted or own, buckets=converted, boolean=numbers.boolean, warnings=warnings
     )
+
+
+def _with_corrections(numbers: Numbers, twin_id: str, bucket: Bucket, period: Period) -> Bucket:
+    part = Period(max(bucket.from_us, period.from_us), min(bucket.to_us, period.to_us))
+    count = corrections.count_in(numbers.view, twin_id, numbers.key, part)
+    return replace(bucket, corrections=count)
 
 
 def counter_warnings(doubts: Mapping[str, Doubts]) -> Iterator[str]:
@@ -267,6 +289,7 @@ def reporters_in(view: View, twin_id: str, key: str, period: Period) -> Reporter
             update.c.twin_id == twin_id, update.c.version.in_(query)
         )
     authors = {author for (text,) in view.rows(query.distinct()) for author in text.split()}
+    authors |= corrections.authors_in(view, twin_id, key, period)
     more = view.row(newest.offset(REPORTS_EXAMINED).limit(1))
     return Reporters(tuple(sorted(authors)), complete=more is None)
 
@@ -286,7 +309,12 @@ def readable_key(view: View, twin: TwinRecord, path: str) -> str | None:
     keys = [key for key in keys_of(path) if view.visibility.reads(twin.twin_id, key)]
     moment, twin_id = Moment.of(view), literal(twin.twin_id)
     present = (key for key in keys if view.scalar(select(moment.has(twin_id, [key]))))
-    former = (key for key in keys if span_in(view, twin.twin_id, key, Period.of(None, None)))
+    former = (
+        key
+        for key in keys
+        if span_in(view, twin.twin_id, key, corrections.ALWAYS)
+        or corrections.count_in(view, twin.twin_id, key, corrections.ALWAYS)
+    )
     return next(present, None) or next(former, None)
 
 

@@ -4,7 +4,7 @@ Where a zone's day begins within such an hour, the samples of that part are adde
 """
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from sqlalchemy import func, select
 
@@ -13,7 +13,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import SERIES_PREFIX
-from twinledger.mirror.reading.series import arrivals, samples, units
+from twinledger.mirror.reading.series import arrivals, corrections, samples, units
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
@@ -126,4 +126,8 @@ def _of_samples(view: View, twin_id: str, series: str, period: Period) -> Totals
     total = func.coalesce(func.sum(number), 0.0)
     query = rows.of(twin_id, func.count(), *figures, total, func.min(version), func.max(version))
     row = view.row(query.where(period.includes(rows.table.c.time_us)))
-    return Totals(*period, *row) if row[0] else Totals(*period)
+    totals = Totals(*period, *row) if row[0] else Totals(*period)
+    where = corrections.within(view, twin_id, SERIES_PREFIX + series, period)
+    counts = func.count(), func.count(schema.corrections.c.version.distinct())
+    changed, revisions = view.row(select(*counts).where(*where))
+    return replace(totals, corrections=changed, revisions=revisions)

@@ -1,15 +1,16 @@
 """Fetches values with their origins, for one twin or for a page of twins."""
 
 from collections.abc import Iterator, Sequence
+from operator import attrgetter
 from typing import Any, Final
 
-from sqlalchemy import FromClause, Row, Select, Table, and_, case, func, literal, select
+from sqlalchemy import FromClause, Row, Select, Table, and_, case, func, literal, null, select
 
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX, Value, is_series
-from twinledger.mirror.reading.sql import large_values, rights
+from twinledger.mirror.reading.sql import large_values, rights, sample_values
 from twinledger.mirror.reading.sql.aliases import Sql, alias
-from twinledger.mirror.reading.sql.lookups import Moment, Rows, original_version
+from twinledger.mirror.reading.sql.lookups import Moment, Pick, Rows, original_version
 from twinledger.mirror.reading.view import View
 
 _OF_UPDATE: Final = ("authors", "observed_at_us", "block_time_us", "height", "transaction_index")
@@ -22,7 +23,7 @@ def readable_values(moment: Moment, ids: Sequence[str], key: str) -> dict[str, V
     if moment.from_history and not is_series(key):
         readable = rights.reads(moment.view, twin.c.twin_id, key)
         return dict(past_parts(moment, twin.c.twin_id, key, twin.c.twin_id.in_(ids), readable))
-    table, of_key, _ = Rows.current(key)
+    table, of_key, _ = Rows.present_at(moment.view, key)
     where = and_(table.c.twin_id.in_(ids), of_key, rights.reads(moment.view, table.c.twin_id, key))
     fetch = last_samples if is_series(key) else current_properties
     return dict(fetch(moment, table, where))
@@ -96,7 +97,12 @@ def past_parts(
 def last_samples(moment: Moment, table: FromClause, where: Sql) -> Iterator[tuple[str, Value]]:
     """Yields the twin and the last sample at a moment of some rows of `series`, ignoring rights."""
     wanted = select(table.c.twin_id, table.c.name, *last_sample_columns(moment, table))
-    wanted = wanted.add_columns(*(table.c[name] for name in _ORIGIN))
+    corrected = _of_last_sample(
+        moment, table, lambda sample: sample_values.corrected_version(moment.view, sample)
+    )
+    if not sample_values.corrected_height(moment.view):
+        corrected = null()
+    wanted = wanted.add_columns(corrected.label("corrected"), *(table.c[name] for name in _ORIGIN))
     series = wanted.where(where).cte().prefix_with("MATERIALIZED")
     update, transaction = (
         alias(schema.updates, "last_samples"),
@@ -113,12 +119,21 @@ def last_samples(moment: Moment, table: FromClause, where: Sql) -> Iterator[tupl
         case((update.c.version.is_(None), series.c[name]), else_=source.c[name]).label(name)
         for name, source in sources.items()
     ]
-    own = (series.c[name] for name in ("twin_id", "name", "time_us", "number", "json", "version"))
+    names = ("twin_id", "name", "time_us", "number", "json", "version", "corrected")
+    own = (series.c[name] for name in names)
     for row in moment.view.rows(select(*own, *origin).select_from(joined)):
         if row.time_us is not None:
             value = large_values.decode(moment.view, row.json, row.number)
             key = SERIES_PREFIX + row.name
-            yield row.twin_id, Value(key, value, row.time_us, row.version, values.origin_of(row))
+            origin_row = _correction(moment.view, row) if row.corrected else row
+            source = row.version, values.origin_of(origin_row)
+            last = Value(key, value, row.time_us, *source, corrected_version=row.corrected)
+            yield row.twin_id, last
+
+
+def _correction(view: View, sample: Row[Any]) -> Any:
+    query = select(*(schema.corrections.c[name] for name in _ORIGIN))
+    return view.row(query.filter_by(twin_id=sample.twin_id, version=sample.corrected, position=0))
 
 
 def last_sample_columns(moment: Moment, series: FromClause) -> list[Sql]:
@@ -134,15 +149,30 @@ def last_sample_columns(moment: Moment, series: FromClause) -> list[Sql]:
         else series.c[own].label(name)
         for own, name in (("number", "number"), ("json", "json"), ("latest_us", "time_us"))
     ]
-    # The sample that the series' record names may lie in a block that the mirror lacks.
-    version = moment.sample(
-        series.c.twin_id,
-        series.c.name,
-        lambda sample: case(
-            (~covered | (sample.c.time_us == series.c.latest_us), sample.c.version)
-        ),
-    )
+    version = _of_last_sample(moment, series, lambda sample: sample.c.version)
     return [*columns, version.label("version")]
+
+
+def last_sample_of(moment: Moment, twin_id: Sql, key: str) -> list[Sql]:
+    """Returns `last_sample_columns` for a twin's series, also for one that was withdrawn later."""
+    rows, series = Rows.current(key), key.removeprefix(SERIES_PREFIX)
+    columns = last_sample_columns(moment, rows.table)
+    present: list[Sql] = [rows.of(twin_id, each).scalar_subquery() for each in columns]
+    if sample_values.corrected_height(moment.view) <= moment.view.height:
+        return present
+    exists = rows.of(twin_id, rows.table.c.name).exists()
+    earlier = (moment.sample(twin_id, series, attrgetter(f"c.{each.name}")) for each in columns)
+    return [case((exists, now), else_=then) for now, then in zip(present, earlier, strict=True)]
+
+
+def _of_last_sample(moment: Moment, series: FromClause, pick: Pick) -> Sql:
+    """Returns NULL if the sample that the series' record names lies in a block the mirror lacks."""
+
+    def if_known(sample: FromClause) -> Sql:
+        is_known = ~moment.covers(series) | (sample.c.time_us == series.c.latest_us)
+        return case((is_known, pick(sample)))
+
+    return moment.sample(series.c.twin_id, series.c.name, if_known)
 
 
 def _column(content: Sql | str, name: str) -> Sql:

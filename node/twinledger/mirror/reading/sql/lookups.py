@@ -13,7 +13,7 @@ from sqlalchemy import CTE, FromClause, Select, and_, case, func, null, or_, sel
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
-from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql import rights, sample_values
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.view import View
 
@@ -26,7 +26,7 @@ def clamped(time_us: int) -> int:
     return max(INT_MIN, min(time_us, INT_MAX))
 
 
-def of_series(twin_id: Sql | str, name: Sql | str, table: FromClause = schema.sample_rows) -> Sql:
+def of_series(twin_id: Sql | str, name: Sql | str, table: FromClause) -> Sql:
     """Returns the condition that a row of `sample_rows` is of one series.
 
     Unlike a join, it lets PostgreSQL see that the rows come in order of time.
@@ -57,12 +57,20 @@ class Rows(NamedTuple):
         return cls(table, and_(table.c.path == path, table.c.section == section))
 
     @classmethod
+    def present_at(cls, view: View, key: str) -> Self:
+        """Returns `current`, and rows for series that were withdrawn after the view's height."""
+        if not is_series(key):
+            return cls.current(key)
+        table = sample_values.series_at_height(view, "current")
+        return cls(table, table.c.name == key.removeprefix(SERIES_PREFIX))
+
+    @classmethod
     def logged(cls, view: View, key: str) -> Self:
         """Returns every value that twins had at a property or series, up to the view's height."""
         series = None
         where: Sql = true()
         if is_series(key):
-            table, series = alias(schema.sample_rows, "logged"), key.removeprefix(SERIES_PREFIX)
+            table, series = sample_values.at_height(view, "logged"), key.removeprefix(SERIES_PREFIX)
         else:
             table = alias(schema.changes, "logged")
             is_new = or_(table.c.copied_at_height.is_(None), original_version(table).is_(None))
@@ -155,7 +163,7 @@ class Moment:
 
         It is as it was signed, so it can be an int where the series' record had the equal double.
         """
-        sample = alias(schema.sample_rows, "sample")
+        sample = sample_values.at_height(self.view, "sample")
         rows = Rows(sample, sample.c.height <= self.view.height, name)
         query = rows.of(twin_id, pick(sample))
         if self.time_us is not None:
@@ -186,10 +194,14 @@ class Moment:
     def _value(self, twin_id: Sql, key: str, pick: Pick) -> Sql:
         rows = Rows.current(key, "lookup")
         picked = pick(rows.table)
+        result: Sql = rows.of(twin_id, picked).scalar_subquery()
         if self.from_history and is_series(key):
             earlier = self.sample(twin_id, key.removeprefix(SERIES_PREFIX), pick)
-            picked = case((self.covers(rows.table), picked), else_=earlier)
-        result: Sql = rows.of(twin_id, picked).scalar_subquery()
+            covered = self.covers(rows.table)
+            if sample_values.corrected_height(self.view) > self.view.height:  # its row may be gone
+                result = case((rows.of(twin_id, covered).scalar_subquery(), result), else_=earlier)
+            else:
+                result = rows.of(twin_id, case((covered, picked), else_=earlier)).scalar_subquery()
         if self.from_history and not is_series(key):
             result = self.change(
                 twin_id, key, lambda table: case((table.c.json.is_not(None), pick(table)))
