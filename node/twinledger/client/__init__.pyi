@@ -113,6 +113,7 @@ from twinledger.rule_text import Checked as Checked
 from twinledger.rule_text import InvalidRule as InvalidRule
 from twinledger.twins.access import Ground as Ground
 from twinledger.twins.access_rules import Effect as Effect
+from twinledger.twins.access_rules import FleetRule as FleetRule
 from twinledger.twins.access_rules import Permission as Permission
 from twinledger.twins.access_rules import Rule as Rule
 from twinledger.twins.access_rules import SignOff as SignOff

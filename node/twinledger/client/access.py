@@ -6,12 +6,17 @@ from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Count, Seconds, Time
 from twinledger.arguments.names import KeyName, TwinName
 from twinledger.client import operations
+from twinledger.client.models import Models
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.rule_rights import lineage
 from twinledger.client.sending.sender import Sender
 from twinledger.credentials.identity import Identity
-from twinledger.twins.access_rules import Effect, Permission
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import MemberName, member_of
+from twinledger.twins.access_rules import Effect, FleetRule, Permission, permissions_under
+from twinledger.twins.fleets import fleet_name
 
 
 @checked_methods
@@ -47,6 +52,7 @@ class AccessControl:
 
         The rule ceases to apply at the block time `expires_at`.
         """
+        permissions = await self._known(permissions, timeout_seconds)
         rule = operations.rule(subject, permissions, path=path, expires_at=expires_at)
         operation = operations.put_rule(twin_id, rule, expected_version=expected_version)
         return await self._sender.commit(operation, timeout_seconds, authors)
@@ -68,6 +74,7 @@ class AccessControl:
         A revocation is a rule too: it stays until it expires or is dropped. Revoking READ hides
         nothing from a member that runs a node: its disk holds every value.
         """
+        permissions = await self._known(permissions, timeout_seconds)
         rule = operations.rule(
             subject, permissions, path=path, effect=Effect.REVOKE, expires_at=expires_at
         )
@@ -94,6 +101,80 @@ class AccessControl:
             twin_id, subject, path=path, effect=effect, expected_version=expected_version
         )
         return await self._sender.commit(operation, timeout_seconds, authors)
+
+    async def grant_fleet(
+        self,
+        model: str,
+        subject: str,
+        permissions: Iterable[Permission],
+        *,
+        path: KeyName = "",
+        expires_at: Time | None = None,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Like `grant`, for all present and future twins of a model that your member owns.
+
+        It covers every version and subtype of the model, but no path that a sign-off for
+        ADMINISTER guards. It needs protocol 2 and an admin, and every identity can see it.
+        """
+        rule = operations.rule(subject, permissions, path=path, expires_at=expires_at)
+        return await self._sender.commit(operations.put_fleet_rule(model, rule), timeout_seconds)
+
+    async def revoke_fleet(
+        self,
+        model: str,
+        subject: str,
+        permissions: Iterable[Permission],
+        *,
+        path: KeyName = "",
+        expires_at: Time | None = None,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Like `revoke`, for the twins that `grant_fleet` covers."""
+        rule = operations.rule(
+            subject, permissions, path=path, effect=Effect.REVOKE, expires_at=expires_at
+        )
+        return await self._sender.commit(operations.put_fleet_rule(model, rule), timeout_seconds)
+
+    async def drop_fleet(
+        self,
+        model: str,
+        subject: str,
+        *,
+        path: KeyName = "",
+        effect: Effect = Effect.GRANT,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Removes a rule of `grant_fleet` or `revoke_fleet`.
+
+        Raises:
+            Rejected: NO_SUCH_POLICY_ENTRY among others.
+        """
+        operation = operations.delete_fleet_rule(model, subject, path=path, effect=effect)
+        return await self._sender.commit(operation, timeout_seconds)
+
+    async def fleet_rules(
+        self, model: str = "", *, owner: str = "", timeout_seconds: Seconds | None = None
+    ) -> tuple[FleetRule, ...]:
+        """Returns the fleet rules of `owner`, by default your member.
+
+        With `model` it returns those that cover its twins, also the rules for its ancestors.
+
+        Raises:
+            LedgerError: MEMBER_NOT_FOUND or MODEL_NOT_FOUND.
+        """
+        owner = owner or member_of(self._sender.signer().identity)
+        agreed = await self._reads.consortium(timeout_seconds, allow_uncertified=False)
+        if agreed.consortium.member(MemberName(owner)) is None:
+            raise LedgerError(Code.MEMBER_NOT_FOUND, owner)
+        has_any = agreed.protocol_in_force > 1
+        rules = await self._reads.fleet_rules(owner, timeout_seconds) if has_any else ()
+        wanted = {model}
+        if model != fleet_name(model):
+            models = Models(self._sender, self._reads)
+            records = await models.resolve(model, timeout_seconds=timeout_seconds)
+            wanted = lineage(model, {key: each.model.extends for key, each in records.items()})
+        return tuple(each for each in rules if not model or each.model in wanted)
 
     async def sign_off(
         self,
@@ -182,3 +263,13 @@ class AccessControl:
                 everything.
         """
         return await self._reads.explanation(twin_id, path, identity, timeout_seconds)
+
+    async def _known(
+        self, permissions: Iterable[Permission], timeout_seconds: float | None
+    ) -> list[Permission]:
+        """Takes a list of all permissions for all that the protocol in force has."""
+        listed = [*permissions]
+        if set(listed) != set(Permission):
+            return listed
+        agreed = await self._reads.consortium(timeout_seconds, allow_uncertified=False)
+        return [permissions_under(agreed.protocol_in_force)]

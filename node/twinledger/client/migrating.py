@@ -5,7 +5,7 @@ same checks. Execution knows no units: that none changes under a stored value is
 """
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -21,6 +21,7 @@ from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import PropertyValue
 from twinledger.client.writing.enums import may_have_names, with_enum_values
 from twinledger.client.writing.objects import reshaped
+from twinledger.client.writing.relationships import RelationshipTypes
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
@@ -155,9 +156,15 @@ class Migration:
                 refusals[f"{section}/{path}"] = error
         relationships = self._relationships_after(twin)
         counts = Counter(name for name, _ in relationships)
+        described: dict[tuple[str, str], Mapping[str, PropertyValue]] = {
+            (it.name, it.target_id): it.properties for it in twin.relationships if it.properties
+        }
+        types = RelationshipTypes(model, await self._parts(model.id) if described else {})
         for name, target_id in relationships:
             try:
                 rule = model.relationship_rule(name)
+                for key, value in described.get((name, target_id), {}).items():
+                    types.type_of(name, key).conform(value)
                 if rule.target is not None:
                     rule.check_target(target_id, await self._model_after(target_id))
                 rule.check_count(counts[name])
@@ -185,6 +192,16 @@ class Migration:
         kept += [
             (f"telemetry/{each.name}", each.name, each.value, "rename the series in the new model")
             for each in twin.series
+        ]
+        kept += [
+            (
+                f"{RELATIONSHIPS}/{it.name}/{it.target_id}",
+                it.name,
+                dict(it.properties),
+                "unrelate it",
+            )
+            for it in twin.relationships
+            if it.properties and (it.name, it.target_id) not in self.unrelate
         ]
         return {
             key: f"{inner} is in {before}, and would be read as {after}; {advice}"

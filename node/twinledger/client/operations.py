@@ -193,6 +193,8 @@ def update_twin(
     if observed_at is not None:
         update.observed_at_us = stated_microseconds(observed_at)
     if unless_late:
+        if observed_at is None:
+            raise LedgerError(Code.BAD_CHANGE, "unless_late needs observed_at")
         update.unless_late = True
     return operation
 

@@ -3,7 +3,7 @@
 It serves only to warn. Execution makes the real decision.
 """
 
-from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
 from functools import reduce
@@ -16,6 +16,7 @@ from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.names import MemberName
 from twinledger.twins.access import Access
 from twinledger.twins.access_rules import COMMANDS, EVENTS, RELATIONSHIPS, Permission
+from twinledger.twins.fleets import fleet_name
 from twinledger.twins.policy import NO_POLICY, Policy
 from twinledger.twins.rules.deciding import acting_identity
 from twinledger.twins.rules.definitions import ActionKind, read_definition
@@ -163,4 +164,17 @@ def access_of(policy: TwinPolicy, now_us: int) -> Access:
     """Returns what decides on access under a policy that was read, as a node would."""
     with_rules = reduce(Policy.with_rule, policy.rules, NO_POLICY)
     whole = reduce(Policy.with_sign_off, policy.sign_offs, with_rules)
-    return Access(MemberName(policy.owner), whole, now_us)
+    fleet: dict[str, Policy] = {}
+    for rule in policy.fleet_rules:
+        fleet[rule.model] = fleet.get(rule.model, NO_POLICY).with_rule(rule)
+    return Access(MemberName(policy.owner), whole.with_fleet(fleet, now_us), now_us)
+
+
+def lineage(model: str, parents: Mapping[str, Iterable[str]]) -> set[str]:
+    """Returns the names under which fleet rules cover a model, given what each model extends."""
+    reached, unread = set[str](), [model]
+    while unread:
+        if (model_id := unread.pop()) not in reached:
+            reached.add(model_id)
+            unread += parents.get(model_id, ())
+    return set(map(fleet_name, reached))

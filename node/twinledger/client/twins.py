@@ -36,7 +36,7 @@ from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import Value, microseconds
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_relationship, escape_twin_id
 from twinledger.queries.trace import MAX_TWINS, Direction
 from twinledger.twins.commands import Command
@@ -112,6 +112,7 @@ class Twins:
         desired: Mapping[PathName, Value] | None = None,
         expected_version: int | None = None,
         observed_at: Time | None = None,
+        unless_late: bool = False,
         readers: Iterable[str] | None = None,
         copies: Count = 0,
         timeout_seconds: Seconds | None = None,
@@ -133,10 +134,13 @@ class Twins:
             desired=desired,
             expected_version=expected_version,
             observed_at=observed_at,
+            unless_late=unless_late,
         )
         if readers is None:
             self._opener.private.check(twin_id, operation.update_twin.changes)
             return await self._sender.commit(operation, timeout_seconds)
+        if unless_late:
+            raise LedgerError(Code.BAD_REQUEST, "unless_late is not for private values")
         sources = value_sources(operation.update_twin.changes, self._session.limits)
         terms = Terms(readers, copies, expected_version, observed_at, timeout_seconds)
         puts = await self._stager.stage(twin_id, sources, terms)
@@ -150,13 +154,28 @@ class Twins:
         *,
         expected_version: int | None = None,
         observed_at: Time | None = None,
+        properties: Mapping[str, Value] | None = None,
+        replace: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
-        """Adds the relationship `name` from one twin to another."""
-        operation = operations.relate(
-            source_id, name, target_id, expected_version=expected_version, observed_at=observed_at
+        """Adds the relationship `name` from one twin to another; `properties` need protocol 2.
+
+        With `replace` it must exist, and gets exactly these properties: one transaction removes
+        it and adds it again.
+        """
+        ends = source_id, name, target_id
+        steps = (
+            [operations.unrelate(*ends, observed_at=observed_at, expected_version=expected_version)]
+            if replace
+            else []
         )
-        return await self._sender.commit(operation, timeout_seconds)
+        version = None if replace else expected_version
+        steps.append(
+            operations.relate(
+                *ends, expected_version=version, observed_at=observed_at, properties=properties
+            )
+        )
+        return await self._sender.commit_all(steps, timeout_seconds)
 
     async def unrelate(
         self,

@@ -25,6 +25,7 @@ from twinledger.client.sending.guards import check_positions
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.recording import PER_BLOCK, CauseSearch
 from twinledger.client.writing.times import SERIES
+from twinledger.connectors.lateness import in_order_of_time, keeps_newer, late_rows
 from twinledger.connectors.outcomes import settle
 from twinledger.connectors.problems import Problems
 from twinledger.connectors.readings import Kind, Row
@@ -32,7 +33,7 @@ from twinledger.connectors.screening import Screening
 from twinledger.connectors.store import Pending, Store
 from twinledger.connectors.turns import Group, Turns, by_subject, in_order
 from twinledger.connectors.units import ModelUnits, converted
-from twinledger.ledger.canonical import decode, encode
+from twinledger.ledger.canonical import Timestamp, decode, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 
@@ -75,6 +76,8 @@ class Delivery:
         self._turns = Turns(one_by_one)
         self._units, self._screening = ModelUnits(), Screening()
         self._log_once = lru_cache(_LOGGED_MAX)(partial(_logger.warning, "%s"))
+        self._unless_late = False
+        """Whether this round asks the ledger to keep newer values."""
         self._height = 0
         """A certified height. Whatever is signed now can only be in a later block."""
 
@@ -104,6 +107,7 @@ class Delivery:
         if rows:
             # Else a twin or a right from just before the reading would count as missing.
             await ledger.linearize()
+        self._unless_late = await keeps_newer(ledger, rows)
         if absent := await self._screening.unlisted(ledger, self._turns.strays(rows)):
             await self._reject_unlisted(absent)
             ids = {row.id for row in absent}
@@ -129,26 +133,33 @@ class Delivery:
         limits = session_of(ledger).limits
         rows = await self._in_model_units(ledger, group.rows)
         rows = await self._without_invalid(rows, limits, ledger.now_us)
-        loads = deque(_loads(rows, limits, self._one_by_one))
+        loads_of = partial(_loads, limits=limits, unless_late=self._unless_late)
+        loads = deque(loads_of(rows, one_by_one=self._one_by_one))
         is_searching = group.is_doubtful
         while loads:
             load = loads.popleft()
-            if len(public := await self._without_private(ledger, load.rows)) < len(load.rows):
-                loads.extendleft(reversed([*_loads(public, limits)]))
+            if len(public := await self._screened(ledger, load.rows)) < len(load.rows):
+                loads.extendleft(reversed([*loads_of(public)]))
                 continue
             is_searching |= any(row.kind == Kind.ANSWER for row in load.rows)
             doubt = await self._simulate(ledger, load) if is_searching else None
+            if doubt and doubt.code is Code.VALUE_IS_LATE:
+                doubt = None  # a late reading is discarded, so one node's word is not enough
             # A twin that the identity may write but not read is absent in every simulation.
             if not doubt or doubt.code is Code.TWIN_NOT_FOUND or not _divides(search, load, doubt):
                 is_believed = doubt and self._screening.is_spent
                 rejection = doubt if is_believed else await self._commit(ledger, load, doubt)
                 if rejection is None:
                     continue
+                if rejection.code is Code.VALUE_IS_LATE:  # the next screening finds any others
+                    await self._discard([load.rows.pop(rejection.receipt.failed_operation or 0)])
+                    loads.extendleft(reversed([*loads_of(load.rows)]))
+                    continue
                 is_searching = True
                 if not _divides(search, load, rejection):
                     await self._reject(load.rows, rejection)
                     continue
-            parts = [part for half in _halves(load.rows) for part in _loads(half, limits)]
+            parts = [part for half in _halves(load.rows) for part in loads_of(half)]
             loads.extendleft(reversed(parts))
 
     async def _simulate(self, ledger: Ledger, load: _Load) -> Rejected | None:
@@ -207,6 +218,12 @@ class Delivery:
         for own in by_subject(rows).values():
             self._turns.note_rejected(own[0])
 
+    async def _discard(self, late: Sequence[Row]) -> None:
+        await self._on_disk(self._store.discard, late)
+        for subject, own in by_subject(late).items():
+            detail = f"the latest is of {Timestamp(own[-1].time_us).isoformat()}"
+            self._problems.report(subject, LedgerError(Code.READING_LATE, detail), len(own))
+
     async def _reject_unlisted(self, rows: Sequence[Row]) -> None:
         """Pauses nothing: that would only keep an inventor's readings in the queue."""
         for code, is_property in ((Code.TWIN_NOT_FOUND, False), (Code.PROPERTY_UNSEEN, True)):
@@ -263,12 +280,16 @@ class Delivery:
             await self._reject(of_subject, reason)
         return others
 
-    async def _without_private(self, ledger: Ledger, rows: list[Row]) -> list[Row]:
-        """Sets aside the values of properties that may be private; returns the other rows.
+    async def _screened(self, ledger: Ledger, rows: list[Row]) -> list[Row]:
+        """Sets aside values that may be private, discards late ones, and returns the other rows.
 
         The ledger would reject them too, but in a block, for every member to read.
         """
-        reasons = await self._screening.perhaps_private(ledger, rows)
+        reasons, twins = await self._screening.perhaps_private(ledger, rows)
+        if self._unless_late and (late := late_rows(rows, twins)):
+            await self._discard(late)
+            ids = {row.id for row in late}
+            rows = [row for row in rows if row.id not in ids]
         if not reasons:
             return rows
         for subject, of_subject in by_subject(rows).items():
@@ -313,12 +334,16 @@ def _samples(rows: Sequence[Row]) -> Samples:
     return samples
 
 
-def _loads(rows: Sequence[Row], limits: Limits, one_by_one: bool = False) -> Iterator[_Load]:
+def _loads(
+    rows: Sequence[Row], limits: Limits, one_by_one: bool = False, *, unless_late: bool = False
+) -> Iterator[_Load]:
     """Packs rows into transactions: first the samples, then properties and answers in order."""
     samples = [row for row in rows if row.kind == Kind.SAMPLE]
     for run in _runs_without_repetition(samples) if one_by_one else [samples]:
         yield from _sample_loads(run, limits)
-    others = [(row, row.operation()) for row in rows if row.kind != Kind.SAMPLE]
+    rest = [row for row in rows if row.kind != Kind.SAMPLE]
+    rest = in_order_of_time(rest) if unless_late else rest
+    others = [(row, row.operation(unless_late=unless_late)) for row in rest]
     items = ((str(row.id), Cost.of(each, limits), (row, each)) for row, each in others)
     for packed in Room.of(limits, per_block=PER_BLOCK).pack(items):
         yield _Load([row for row, _ in packed], [each for _, each in packed])

@@ -26,7 +26,7 @@ _COUNTERS: Final = {
     "accepted": "Readings that were stored.",
     "recorded": "Readings that reached the ledger.",
     "repeats": "Readings that were dropped because they came twice.",
-    "discarded": "Rejected readings that are no longer kept.",
+    "discarded": "Late readings, and rejected ones that are no longer kept.",
 }
 
 

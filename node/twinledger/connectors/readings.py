@@ -71,12 +71,14 @@ class Row(NamedTuple):
         head = f"{self.subject} {self.time_us} {self.unit}\0".encode()
         return hashlib.blake2b(head + self.value, digest_size=16).digest()
 
-    def operation(self) -> operations.Operation:
+    def operation(self, *, unless_late: bool = False) -> operations.Operation:
         """Returns the operation of a property or an answer. Samples share theirs."""
         value: Any = decode(self.value)
         if self.kind == Kind.PROPERTY:
             changes = {self.name: value}
-            return operations.update_twin(self.twin, set=changes, observed_at=self.time_us)
+            return operations.update_twin(
+                self.twin, set=changes, observed_at=self.time_us, unless_late=unless_late
+            )
         result, error = value
         return operations.answer_command(self.twin, self.name, self.time_us, result, error=error)
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from contextlib import aclosing
 from typing import Final
 
-from twinledger.client import Ledger, Permission, Section
+from twinledger.client import Ledger, Permission, Section, Twin
 from twinledger.client.content.private_paths import overlap
 from twinledger.connectors.readings import Kind, Row
 from twinledger.ledger.errors import Code, LedgerError
@@ -61,25 +61,32 @@ class Screening:
                     break
         return [row for row in rows if row.twin in absent and row.twin <= last]
 
-    async def perhaps_private(self, ledger: Ledger, rows: Sequence[Row]) -> dict[str, LedgerError]:
-        """Returns the reason for each property among the rows that is not known to be public."""
+    async def perhaps_private(
+        self, ledger: Ledger, rows: Sequence[Row]
+    ) -> tuple[dict[str, LedgerError], dict[str, Twin]]:
+        """Returns the reason for each property that may be private, and the twins that it read."""
+        twins: dict[str, Twin] = {}
         by_twin: dict[str, dict[str, Row]] = {}
         for row in rows:
             if row.kind == Kind.PROPERTY:
                 by_twin.setdefault(row.twin, {})[row.name] = row
         groups, reasons = [[*each.values()] for each in by_twin.values()], {}
         for start in range(0, len(groups), _LOOKUPS_AT_ONCE):
-            lookups = [self._reasons(ledger, each) for each in groups[start:][:_LOOKUPS_AT_ONCE]]
+            lookups = [
+                self._reasons(ledger, each, twins) for each in groups[start:][:_LOOKUPS_AT_ONCE]
+            ]
             for result in await asyncio.gather(*lookups, return_exceptions=True):
                 if isinstance(result, BaseException):
                     raise result
                 reasons.update(result)
-        return reasons
+        return reasons, twins
 
-    async def _reasons(self, ledger: Ledger, rows: Sequence[Row]) -> dict[str, LedgerError]:
-        """Does the same for properties of one twin."""
+    async def _reasons(
+        self, ledger: Ledger, rows: Sequence[Row], twins: dict[str, Twin]
+    ) -> dict[str, LedgerError]:
+        """Does the same for properties of one twin, which it adds to `twins`."""
         reasons, private = {}, await ledger.content.private_paths(rows[0].twin)
-        public = await self._public(ledger, rows[0].twin)
+        public = await self._public(ledger, rows[0].twin, twins)
         for row in rows:
             if any(overlap(f"reported/{row.name}", path) for path in private):
                 detail = f"{row.name} of {row.twin}; nothing was sent"
@@ -90,10 +97,10 @@ class Screening:
                 )
         return reasons
 
-    async def _public(self, ledger: Ledger, twin_id: str) -> set[str]:
+    async def _public(self, ledger: Ledger, twin_id: str, twins: dict[str, Twin]) -> set[str]:
         """Returns the reported properties that have a public value; each saves a question."""
         try:
-            twin = await ledger.twins.get(twin_id)
+            twin = twins[twin_id] = await ledger.twins.get(twin_id)
         except LedgerError as error:
             if error.code in (Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
                 return set()

@@ -83,8 +83,8 @@ class Status:
         recorded: Readings on the ledger.
         repeats: Readings that were dropped because the outbox had had them.
         rejected: Readings that are set aside, and can be retried.
-        discarded: Rejected readings that are gone: the table was full, or a property has a newer
-            value.
+        discarded: Readings that are gone: the table of rejected ones was full, or a property has a
+            newer value.
         problems: The open problems.
     """
 
@@ -342,6 +342,12 @@ class Store:
             for (twin, name), row_id in latest.items():
                 older = "kind = 'property' AND twin = ? AND name = ? AND id < ?"
                 self._count(discarded=self._unreject(older, twin, name, row_id)[0])
+
+    def discard(self, rows: Sequence[Row]) -> None:
+        """Forgets rows that no retry could bring to the ledger."""
+        with self._step():
+            self._dequeue(rows)
+            self._count(discarded=len(rows))
 
     def reject(self, rows: Sequence[Row], error: LedgerError) -> None:
         """Sets rows aside, and forgets the pending transaction if there is one."""

@@ -40,8 +40,8 @@ def omissions(elements: Sequence[Element]) -> Iterator[str]:
     ]
     if properties:
         yield (
-            f"Relationships have properties, which the ledger cannot store: {_some(properties)}."
-            " Make such a connection a twin of its own, with these properties."
+            f"Relationships have properties, which a ledger stores only under protocol 2:"
+            f" {_some(properties)}."
         )
 
 

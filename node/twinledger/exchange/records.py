@@ -57,12 +57,14 @@ class TwinEntry:
 
 
 class RelationshipEntry(NamedTuple):
-    """A relationship from one twin to another."""
+    """A relationship from one twin to another. `is_from_table` is as in `TwinEntry`."""
 
     position: Position
     source: str
     name: str
     target: str
+    properties: Mapping[str, Any] = {}
+    is_from_table: bool = False
 
 
 @dataclass(slots=True)

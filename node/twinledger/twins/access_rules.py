@@ -42,7 +42,15 @@ class Permission(IntFlag):
     ADMINISTER = 16
     COMMAND = 32
     CORRECT = 64
-    """Since protocol 2."""
+    """Since protocol 2. `~` never includes it, so that older programs grant what they did."""
+
+    def __invert__(self) -> Permission:
+        return Permission(~int(self) & (int(Permission.CORRECT) - 1))
+
+
+def permissions_under(protocol: int) -> Permission:
+    """Returns all permissions of a protocol version."""
+    return ~Permission(0) | (Permission.CORRECT if protocol > 1 else Permission(0))
 
 
 class Effect(IntEnum):

@@ -1100,6 +1100,7 @@ class GetAccessResponse(google.protobuf.message.Message):
     SIGN_OFFS_FIELD_NUMBER: builtins.int
     PARTIAL_FIELD_NUMBER: builtins.int
     HEIGHT_FIELD_NUMBER: builtins.int
+    FLEET_RULES_FIELD_NUMBER: builtins.int
     owner: builtins.str
     """The member that owns the twin."""
     partial: builtins.bool
@@ -1114,6 +1115,12 @@ class GetAccessResponse(google.protobuf.message.Message):
     def sign_offs(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[twinledger.v1.access_pb2.SignOff]:
         """Its sign-offs, in the order of path."""
 
+    @property
+    def fleet_rules(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___FleetRule]:
+        """Protocol 2. The owner's fleet rules that apply to the twin, in the order of path, subject,
+        effect and model.
+        """
+
     def __init__(
         self,
         *,
@@ -1122,10 +1129,78 @@ class GetAccessResponse(google.protobuf.message.Message):
         sign_offs: collections.abc.Iterable[twinledger.v1.access_pb2.SignOff] | None = ...,
         partial: builtins.bool = ...,
         height: builtins.int = ...,
+        fleet_rules: collections.abc.Iterable[global___FleetRule] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["height", b"height", "owner", b"owner", "partial", b"partial", "rules", b"rules", "sign_offs", b"sign_offs"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["fleet_rules", b"fleet_rules", "height", b"height", "owner", b"owner", "partial", b"partial", "rules", b"rules", "sign_offs", b"sign_offs"]) -> None: ...
 
 global___GetAccessResponse = GetAccessResponse
+
+@typing.final
+class FleetRule(google.protobuf.message.Message):
+    """A member's access rule for all its twins of a model."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    MODEL_FIELD_NUMBER: builtins.int
+    RULE_FIELD_NUMBER: builtins.int
+    model: builtins.str
+    """A model's id without its version, or a free label."""
+    @property
+    def rule(self) -> twinledger.v1.access_pb2.AccessRule:
+        """The rule."""
+
+    def __init__(
+        self,
+        *,
+        model: builtins.str = ...,
+        rule: twinledger.v1.access_pb2.AccessRule | None = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["rule", b"rule"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["model", b"model", "rule", b"rule"]) -> None: ...
+
+global___FleetRule = FleetRule
+
+@typing.final
+class GetFleetRulesRequest(google.protobuf.message.Message):
+    """Asks for a member's fleet rules."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    MEMBER_FIELD_NUMBER: builtins.int
+    member: builtins.str
+    """The member."""
+    def __init__(
+        self,
+        *,
+        member: builtins.str = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["member", b"member"]) -> None: ...
+
+global___GetFleetRulesRequest = GetFleetRulesRequest
+
+@typing.final
+class GetFleetRulesResponse(google.protobuf.message.Message):
+    """A member's fleet rules."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    RULES_FIELD_NUMBER: builtins.int
+    HEIGHT_FIELD_NUMBER: builtins.int
+    height: builtins.int
+    """The height they were read at."""
+    @property
+    def rules(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___FleetRule]:
+        """In the order of model, path, subject and effect."""
+
+    def __init__(
+        self,
+        *,
+        rules: collections.abc.Iterable[global___FleetRule] | None = ...,
+        height: builtins.int = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["height", b"height", "rules", b"rules"]) -> None: ...
+
+global___GetFleetRulesResponse = GetFleetRulesResponse
 
 @typing.final
 class ExplainAccessRequest(google.protobuf.message.Message):
@@ -1164,12 +1239,15 @@ class AccessDecision(google.protobuf.message.Message):
     GROUND_FIELD_NUMBER: builtins.int
     RULE_FIELD_NUMBER: builtins.int
     SIGN_OFFS_FIELD_NUMBER: builtins.int
+    FLEET_MODEL_FIELD_NUMBER: builtins.int
     permission: twinledger.v1.access_pb2.Permission.ValueType
     """The permission in question."""
     allowed: builtins.bool
     """Whether it is granted."""
     ground: global___Ground.ValueType
     """The reason."""
+    fleet_model: builtins.str
+    """Protocol 2. If `rule` is a fleet rule of the twin's owner: its model, as in FleetRule."""
     @property
     def rule(self) -> twinledger.v1.access_pb2.AccessRule:
         """The rule that decides; absent when none does."""
@@ -1186,9 +1264,10 @@ class AccessDecision(google.protobuf.message.Message):
         ground: global___Ground.ValueType = ...,
         rule: twinledger.v1.access_pb2.AccessRule | None = ...,
         sign_offs: collections.abc.Iterable[twinledger.v1.access_pb2.SignOff] | None = ...,
+        fleet_model: builtins.str = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["rule", b"rule"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["allowed", b"allowed", "ground", b"ground", "permission", b"permission", "rule", b"rule", "sign_offs", b"sign_offs"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["allowed", b"allowed", "fleet_model", b"fleet_model", "ground", b"ground", "permission", b"permission", "rule", b"rule", "sign_offs", b"sign_offs"]) -> None: ...
 
 global___AccessDecision = AccessDecision
 
@@ -1204,7 +1283,9 @@ class ExplainAccessResponse(google.protobuf.message.Message):
     """The height at which they were decided."""
     @property
     def decisions(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___AccessDecision]:
-        """In the order of the permissions' numbers."""
+        """In the order of the permissions' numbers. PERMISSION_CORRECT is among them only under protocol
+        2, and for a caller whose metadata names that version.
+        """
 
     def __init__(
         self,

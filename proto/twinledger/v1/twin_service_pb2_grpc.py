@@ -81,6 +81,11 @@ class TwinServiceStub(object):
                 request_serializer=twinledger_dot_v1_dot_twin__service__pb2.ExplainAccessRequest.SerializeToString,
                 response_deserializer=twinledger_dot_v1_dot_twin__service__pb2.ExplainAccessResponse.FromString,
                 _registered_method=True)
+        self.GetFleetRules = channel.unary_unary(
+                '/twinledger.v1.TwinService/GetFleetRules',
+                request_serializer=twinledger_dot_v1_dot_twin__service__pb2.GetFleetRulesRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_twin__service__pb2.GetFleetRulesResponse.FromString,
+                _registered_method=True)
 
 
 class TwinServiceServicer(object):
@@ -153,6 +158,13 @@ class TwinServiceServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def GetFleetRules(self, request, context):
+        """Protocol 2. A member's access rules for all its twins of a model, which every identity may see.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_TwinServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -200,6 +212,11 @@ def add_TwinServiceServicer_to_server(servicer, server):
                     servicer.ExplainAccess,
                     request_deserializer=twinledger_dot_v1_dot_twin__service__pb2.ExplainAccessRequest.FromString,
                     response_serializer=twinledger_dot_v1_dot_twin__service__pb2.ExplainAccessResponse.SerializeToString,
+            ),
+            'GetFleetRules': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetFleetRules,
+                    request_deserializer=twinledger_dot_v1_dot_twin__service__pb2.GetFleetRulesRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_twin__service__pb2.GetFleetRulesResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -447,6 +464,33 @@ class TwinService(object):
             '/twinledger.v1.TwinService/ExplainAccess',
             twinledger_dot_v1_dot_twin__service__pb2.ExplainAccessRequest.SerializeToString,
             twinledger_dot_v1_dot_twin__service__pb2.ExplainAccessResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetFleetRules(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.TwinService/GetFleetRules',
+            twinledger_dot_v1_dot_twin__service__pb2.GetFleetRulesRequest.SerializeToString,
+            twinledger_dot_v1_dot_twin__service__pb2.GetFleetRulesResponse.FromString,
             options,
             channel_credentials,
             insecure,

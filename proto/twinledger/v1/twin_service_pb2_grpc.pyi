@@ -81,6 +81,12 @@ class TwinServiceStub:
     identity needs the right to administer the whole twin, or to read everything.
     """
 
+    GetFleetRules: grpc.UnaryUnaryMultiCallable[
+        twinledger.v1.twin_service_pb2.GetFleetRulesRequest,
+        twinledger.v1.twin_service_pb2.GetFleetRulesResponse,
+    ]
+    """Protocol 2. A member's access rules for all its twins of a model, which every identity may see."""
+
 class TwinServiceAsyncStub:
     """Reads twins as this node has executed them, as far as the caller may read them. A twin of which
     it may read nothing is reported as not found.
@@ -143,6 +149,12 @@ class TwinServiceAsyncStub:
     """The rule that decides what an identity may do at a path of a twin. Asking about another
     identity needs the right to administer the whole twin, or to read everything.
     """
+
+    GetFleetRules: grpc.aio.UnaryUnaryMultiCallable[
+        twinledger.v1.twin_service_pb2.GetFleetRulesRequest,
+        twinledger.v1.twin_service_pb2.GetFleetRulesResponse,
+    ]
+    """Protocol 2. A member's access rules for all its twins of a model, which every identity may see."""
 
 class TwinServiceServicer(metaclass=abc.ABCMeta):
     """Reads twins as this node has executed them, as far as the caller may read them. A twin of which
@@ -224,5 +236,13 @@ class TwinServiceServicer(metaclass=abc.ABCMeta):
         """The rule that decides what an identity may do at a path of a twin. Asking about another
         identity needs the right to administer the whole twin, or to read everything.
         """
+
+    @abc.abstractmethod
+    def GetFleetRules(
+        self,
+        request: twinledger.v1.twin_service_pb2.GetFleetRulesRequest,
+        context: _ServicerContext,
+    ) -> typing.Union[twinledger.v1.twin_service_pb2.GetFleetRulesResponse, collections.abc.Awaitable[twinledger.v1.twin_service_pb2.GetFleetRulesResponse]]:
+        """Protocol 2. A member's access rules for all its twins of a model, which every identity may see."""
 
 def add_TwinServiceServicer_to_server(servicer: TwinServiceServicer, server: typing.Union[grpc.Server, grpc.aio.Server]) -> None: ...

@@ -448,6 +448,9 @@ class FakeNode(
         )
         return twin_service_pb2.ExplainAccessResponse(decisions=[decision], height=7)
 
+    def GetFleetRules(self, request: Any, context: Any) -> Any:
+        raise NotImplementedError("fleet rules are tested on real nodes")
+
     def GetTotals(self, request: Any, context: Any) -> Any:
         raise NotImplementedError("totals are tested on real nodes")
 

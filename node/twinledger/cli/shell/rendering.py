@@ -20,6 +20,7 @@ from twinledger.ledger.escapes import path_name, relationship_name, twin_name, w
 from twinledger.ledger.untrusted import legible_quote, printable, shortened
 from twinledger.proofs.wording.operations import describe
 from twinledger.proofs.wording.phrases import without_escapes
+from twinledger.twins.fleets import fleet_name
 from twinledger.v1 import access_pb2
 
 _SUMMARY_LENGTH_MAX: Final = 300
@@ -99,6 +100,8 @@ def _operation_text(operation: Operation, full: bool) -> str:
     related = [relationship_name(fields["name"])] if "name" in fields else []
     related += [twin_name(fields[name]) for name in ("target", "successor") if name in fields]
     changes = [_change_text(change, full) for change in fields.get("changes", [])]
+    if "properties" in fields:
+        changes.append(_json_text(fields["properties"], full))
     return " ".join([fields["operation"], *related, *changes])
 
 
@@ -128,13 +131,27 @@ def read_warnings(operations: Iterable[Operation]) -> list[str]:
     return [_STILL_STORED] if any(map(_restricts_reading, operations)) else []
 
 
+def fleet_notes(operation: Operation) -> list[str]:
+    """Returns the sentence that says which twins a new fleet rule covers, if it is one."""
+    if not (model := operation.put_fleet_rule.model):
+        return []
+    kinds = f"the free label {model}"
+    if model != fleet_name(model):
+        kinds = f"any version or subtype of {fleet_name(model)}"
+    note = (
+        f"This covers every twin with {kinds} that your member owns, now or later, except where a"
+        " sign-off for administer guards the path. Every identity can see this rule."
+    )
+    return [note]
+
+
 def _restricts_reading(operation: Operation) -> bool:
-    match operation.WhichOneof("kind"):
-        case "put_access_rule":
-            rule = operation.put_access_rule.rule
+    match kind := operation.WhichOneof("kind") or "":
+        case "put_access_rule" | "put_fleet_rule":
+            rule = getattr(operation, kind).rule
             ends = rule.effect == access_pb2.EFFECT_REVOKE or rule.HasField("expires_at_us")
             return ends and access_pb2.PERMISSION_READ in rule.permissions
-        case "delete_access_rule":  # it does not name the permissions that the grant had
-            return operation.delete_access_rule.effect == access_pb2.EFFECT_GRANT
-        case kind:
+        case "delete_access_rule" | "delete_fleet_rule":  # they do not name the permissions
+            return bool(getattr(operation, kind).effect == access_pb2.EFFECT_GRANT)
+        case _:
             return kind == "transfer_twin"  # the default rules leave the former owner

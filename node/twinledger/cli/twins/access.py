@@ -8,7 +8,7 @@ import click
 from twinledger.cli.shell.arguments import escaping, time_of
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options
-from twinledger.cli.shell.examples import ExampledGroup
+from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
 from twinledger.cli.shell.options import expected_version_option
 from twinledger.cli.shell.output import (
     print_json,
@@ -21,11 +21,13 @@ from twinledger.cli.twins.writing import submits
 from twinledger.client import (
     AccessDecision,
     Effect,
+    FleetRule,
     Ground,
     Operation,
     Permission,
     Rule,
     SignOff,
+    Subject,
     operations,
 )
 from twinledger.ledger.escapes import escape_key, with_own_names
@@ -53,6 +55,29 @@ _UNTIL = click.option(
     help="When it expires: a time like 2027-03-01T08:00Z, or microseconds since 1970.",
 )
 
+_MODEL = click.option(
+    "--model",
+    "fleet",
+    metavar="MODEL",
+    help="Instead of a TWIN: all twins of this model that your member owns, now or later, with all "
+    "versions and subtypes (a fleet rule). It needs protocol 2.",
+)
+
+
+class _ForTwinOrFleet(ExampledCommand):
+    """A command whose first argument, TWIN, is left out with --model."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Fills the position of TWIN with an empty text if --model is given."""
+        fleet = self.make_parser(ctx).parse_args([*args])[0].get("fleet")
+        if not isinstance(fleet, str):
+            return super().parse_args(ctx, args)
+        try:
+            return super().parse_args(ctx, ["", *args])
+        except click.UsageError as error:
+            message = error.format_message().removesuffix(".")
+            raise click.UsageError(f"{message}. With --model, name no TWIN.", ctx) from None
+
 
 @click.group(
     cls=ExampledGroup,
@@ -71,11 +96,30 @@ def access() -> None:
     """
 
 
-@access.command("list", example="twinledger access list pump-7 --devnet D")
+@access.command(
+    "list",
+    cls=_ForTwinOrFleet,
+    example="""
+twinledger access list pump-7 --devnet D
+twinledger access list --model Pump --devnet D
+""",
+)
 @twin_argument
+@click.option(
+    "--model",
+    "fleet",
+    metavar="MODEL",
+    help="Instead of a TWIN: the fleet rules that cover this model, or with '' all of them.",
+)
+@click.option("--owner", default="", metavar="MEMBER", help="With --model: whose. Default: yours.")
 @connection_options
-def list_rules(twin_id: str, connection: Connection) -> None:
-    """Shows a twin's access rules and sign-offs, as far as you may see them."""
+def list_rules(twin_id: str, fleet: str | None, owner: str, connection: Connection) -> None:
+    """Shows a twin's access rules, fleet rules and sign-offs, as far as you may see them."""
+    if fleet is not None:
+        _list_fleet(fleet, owner, connection)
+        return
+    if owner:
+        raise click.UsageError("--owner goes with --model")
     policy = connection.run(lambda ledger: ledger.access.policy(twin_id))
     if wants_json():
         print_json(policy)
@@ -83,10 +127,24 @@ def list_rules(twin_id: str, connection: Connection) -> None:
     print_sentence(f"{twin_id}, owned by {policy.owner}, at height {policy.height}")
     for line in (*map(_rule_text, policy.rules), *map(_sign_off_text, policy.sign_offs)):
         click.echo(f"  {line}")
+    for rule in policy.fleet_rules:
+        click.echo(f"  {_fleet_rule_text(rule)}")
     if policy.partial:
         click.echo("  and more, which you may not see")
-    elif not (policy.rules or policy.sign_offs):
+    elif not (policy.rules or policy.sign_offs or policy.fleet_rules):
         click.echo("  nothing beside the default rules")
+
+
+def _list_fleet(model: str, owner: str, connection: Connection) -> None:
+    rules = connection.run(lambda ledger: ledger.access.fleet_rules(model, owner=owner))
+    if wants_json():
+        print_json({"fleet_rules": rules})
+        return
+    for rule in rules:
+        click.echo(_fleet_rule_text(rule))
+    if not rules:
+        scope = f" for {model}. To list all, pass --model ''" if model else ""
+        print_sentence(f"{owner or 'Your member'} has no fleet rules{scope}.")
 
 
 @access.command(
@@ -132,9 +190,11 @@ def _changes_policy(build: Callable[..., Operation]) -> Callable[..., Any]:
 
 
 @access.command(
+    cls=_ForTwinOrFleet,
     example="""
 twinledger access grant pump-7 member:maintenance read write --path reported/motor --devnet D
 twinledger access grant pump-7 identity:regulator/eve read --until 2027-01-01T00:00Z --devnet D
+twinledger access grant --model 'dtmi:utility:Pack;1' member:maker read --path telemetry/soh
 """,
 )
 @twin_argument
@@ -142,16 +202,35 @@ twinledger access grant pump-7 identity:regulator/eve read --until 2027-01-01T00
 @_PERMISSIONS
 @_PATH
 @_UNTIL
+@_MODEL
 @_changes_policy
-def grant(
-    twin_id: str, permissions: Sequence[str], expected_version: int | None, **terms: Any
-) -> Operation:
+def grant(**arguments: Any) -> Operation:
     """Grants permissions, replacing any earlier grant to this subject at this path."""
-    rule = operations.rule(effect=Effect.GRANT, permissions=_permissions(permissions), **terms)
-    return operations.put_rule(twin_id, rule, expected_version=expected_version)
+    return _put(effect=Effect.GRANT, **arguments)
+
+
+def _put(
+    twin_id: str,
+    fleet: str | None,
+    permissions: Sequence[str],
+    expected_version: int | None,
+    **terms: Any,
+) -> Operation:
+    rule = operations.rule(permissions=_permissions(permissions), **terms)
+    if fleet is None:
+        return operations.put_rule(twin_id, rule, expected_version=expected_version)
+    _check_fleet(terms["subject"], expected_version)
+    return operations.put_fleet_rule(fleet, rule)
+
+
+def _check_fleet(subject: str, expected_version: int | None) -> None:
+    Subject.parse(subject)
+    if expected_version is not None:
+        raise click.UsageError("--expected-version is for a twin; a fleet has no version")
 
 
 @access.command(
+    cls=_ForTwinOrFleet,
     example="twinledger access revoke pump-7 everyone:device write --path desired --devnet D",
 )
 @twin_argument
@@ -159,10 +238,9 @@ def grant(
 @_PERMISSIONS
 @_PATH
 @_UNTIL
+@_MODEL
 @_changes_policy
-def revoke(
-    twin_id: str, permissions: Sequence[str], expected_version: int | None, **terms: Any
-) -> Operation:
+def revoke(**arguments: Any) -> Operation:
     """Revokes permissions that a rule at this path or above it grants.
 
     This adds a rule, which stays in force until it expires or is dropped. To undo a grant and
@@ -170,11 +248,11 @@ def revoke(
 
     Revoking read hides nothing from a member that runs a node: its disk holds every value.
     """
-    rule = operations.rule(effect=Effect.REVOKE, permissions=_permissions(permissions), **terms)
-    return operations.put_rule(twin_id, rule, expected_version=expected_version)
+    return _put(effect=Effect.REVOKE, **arguments)
 
 
 @access.command(
+    cls=_ForTwinOrFleet,
     example="twinledger access drop pump-7 member:maintenance --path reported/motor --devnet D",
 )
 @twin_argument
@@ -187,10 +265,17 @@ def revoke(
     show_default=True,
     help="Whether to drop the rule that grants or the rule that revokes.",
 )
+@_MODEL
 @_changes_policy
-def drop(effect: str, **arguments: Any) -> Operation:
+def drop(
+    twin_id: str, fleet: str | None, effect: str, expected_version: int | None, **terms: Any
+) -> Operation:
     """Removes an access rule: a grant, or with --effect revoke a revocation."""
-    return operations.delete_rule(effect=Effect[effect.upper()], **arguments)
+    terms["effect"] = Effect[effect.upper()]
+    if fleet is None:
+        return operations.delete_rule(twin_id, expected_version=expected_version, **terms)
+    _check_fleet(terms["subject"], expected_version)
+    return operations.delete_fleet_rule(fleet, **terms)
 
 
 @access.command(
@@ -266,6 +351,8 @@ def reason(decision: AccessDecision) -> str:
     """Returns a sentence with the ground or the deciding rule, and any sign-offs that apply."""
     if decision.rule is None:
         sentence = _GROUNDS[decision.ground]
+    elif isinstance(decision.rule, FleetRule):
+        sentence = _fleet_rule_text(decision.rule)
     else:
         kind = "default rule" if decision.ground is Ground.DEFAULT else "rule of the policy"
         sentence = f"{kind}: {_rule_text(decision.rule)}"
@@ -277,6 +364,10 @@ def reason(decision: AccessDecision) -> str:
 def _rule_text(rule: Rule) -> str:
     may = "may" if rule.effect is Effect.GRANT else "may not"
     return f"{rule.subject.text} {may} {_scope_text(rule)}"
+
+
+def _fleet_rule_text(rule: FleetRule) -> str:
+    return f"fleet rule for {rule.model}: {_rule_text(rule)}"
 
 
 def _sign_off_text(demand: SignOff) -> str:

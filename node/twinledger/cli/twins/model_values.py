@@ -1,18 +1,28 @@
 """Units and typed values on the command line, by a twin's model."""
 
 import json
-from collections.abc import Awaitable, Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final, TypeAlias, TypeVar
 
-from twinledger.cli.shell.arguments import value_of
+from twinledger.cli.shell.arguments import assignments, value_of
 from twinledger.cli.shell.numerals import digit_warnings, doubtful_numerals
 from twinledger.cli.shell.sample_files import sample_value
-from twinledger.client import Code, Ledger, LedgerError, Rejected, Section, Timestamp, Twin
+from twinledger.client import (
+    Code,
+    Ledger,
+    LedgerError,
+    PropertyValue,
+    Rejected,
+    Section,
+    Timestamp,
+    Twin,
+)
 from twinledger.client.connection.warning import warn
 from twinledger.client.typed_times import parse_time
 from twinledger.client.writing.enums import enum_values
+from twinledger.client.writing.relationships import RelationshipTypes
 from twinledger.ledger.errors import suppress_codes
 from twinledger.ledger.json_form import value_to_json
 from twinledger.twins.models import CompiledModel, ValueType, compile_model, read_model
@@ -27,6 +37,7 @@ _TYPES: Final[dict[str, Callable[[CompiledModel, str], ValueType | None]]] = {
     "result": lambda model, name: model.command_types(name).response,
 }
 """The arguments that hold one VALUE, for the series or command in the argument `name`."""
+_KEEP_DIGITS: Final = """A text keeps its digits, and needs quotes: '"1.10"'."""
 _Parse: TypeAlias = Callable[[str], Any]
 _Result = TypeVar("_Result")
 
@@ -35,6 +46,7 @@ async def units_of(ledger: Ledger, twin: Twin) -> dict[str, str]:
     """Returns a space and the unit for each property and series that has one, by path."""
     paths = [*(each.path for each in twin.properties), *(each.name for each in twin.series)]
     paths += [each.path.partition("/")[2] for each in twin.opened]
+    paths += [f"{each.name}/{key}" for each in twin.relationships for key in each.properties]
     if not twin.model.startswith(CHECKED_PREFIX) or not paths:
         return {}
     parts = parts_by_path(twin.model, await ledger.models.resolve(twin.model))
@@ -69,8 +81,7 @@ async def warn_of_digits(ledger: Ledger, arguments: Mapping[str, Any]) -> None:
     if is_typed := bool(await registered_model(ledger, arguments)):
         arguments = await fitted_to_model(ledger, arguments)
     for numeral in _doubtful(arguments):
-        advice = """A text keeps its digits, and needs quotes: '"1.10"'."""
-        warn(digit_warnings([numeral], advice, is_quantity=is_typed))
+        warn(digit_warnings([numeral], _KEEP_DIGITS, is_quantity=is_typed))
 
 
 def _doubtful(arguments: Mapping[str, Any]) -> list[str]:
@@ -107,11 +118,7 @@ async def fitted_to_model(
         return meant
     if not arguments.get("model") and not model_id.startswith(CHECKED_PREFIX):
         return meant
-    compiled: dict[str, CompiledModel] = {}
-    records = await ledger.models.resolve(model_id)
-    for key, record in records.items():
-        compiled[key] = compile_model(read_model(record.model), compiled.get)
-    model, parts = compiled[model_id], parts_by_path(model_id, records)
+    model, parts = await _resolved(ledger, model_id)
     for name in _SECTIONS.keys() & arguments:
         meant[name] = tuple(
             _fitted_assignment(model, parts, _SECTIONS[name], each, strict) for each in meant[name]
@@ -120,6 +127,38 @@ async def fitted_to_model(
         type_of = partial(_TYPES[name], model, arguments["name"])
         meant[name] = _fitted(type_of, meant[name], sample_value if name == "sample" else value_of)
     return meant
+
+
+async def relationship_properties(
+    ledger: Ledger, twin_id: str, name: str, texts: Sequence[str]
+) -> dict[str, PropertyValue]:
+    """Returns a relationship's KEY=VALUE in the types that the model of its source gives them.
+
+    The ledger checks them, but stores them as they are signed.
+    """
+    values = assignments(texts)
+    model_id = await registered_model(ledger, {"twin_id": twin_id}) if values else None
+    if model_id is None:
+        await warn_of_digits(ledger, {"model": "", "values": texts})
+        return values
+    model, parts = await _resolved(ledger, model_id)
+    types = RelationshipTypes(model, parts)
+    for key, _, typed in (each.partition("=") for each in texts):
+        named, text = enum_values(values[key], parts, f"{name}/{key}"), typed
+        if named != values[key]:
+            text = json.dumps(value_to_json(named))
+        form = _fitted(partial(types.type_of, name, key), text)
+        warn(digit_warnings(doubtful_numerals(form), _KEEP_DIGITS, is_quantity=True))
+        values[key] = types.type_of(name, key).conform(value_of(form))
+    return values
+
+
+async def _resolved(ledger: Ledger, model_id: str) -> tuple[CompiledModel, dict[str, Part]]:
+    compiled: dict[str, CompiledModel] = {}
+    records = await ledger.models.resolve(model_id)
+    for key, record in records.items():
+        compiled[key] = compile_model(read_model(record.model), compiled.get)
+    return compiled[model_id], parts_by_path(model_id, records)
 
 
 def _fitted_assignment(

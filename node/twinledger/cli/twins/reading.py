@@ -1,5 +1,6 @@
 """The `twinledger twin` commands that read twins."""
 
+from collections.abc import Collection, Mapping
 from contextlib import aclosing
 from typing import Any
 
@@ -163,11 +164,7 @@ def _print_twin(twin: Twin, units: dict[str, str], retired: set[str], full: bool
     _print_properties(twin, units, full)
     if twin.relationships:
         click.echo()
-        rows = [
-            (each.name, each.target_id + (" (retired)" if each.target_id in retired else ""))
-            for each in twin.relationships
-        ]
-        print_table(("RELATIONSHIP", "TARGET"), rows)
+        _print_relationships(twin, retired, units, full)
     if twin.series:
         click.echo()
         print_table(
@@ -187,6 +184,20 @@ def _print_twin(twin: Twin, units: dict[str, str], retired: set[str], full: bool
     if count := sum(each.reference.is_file for each in twin.contents if not each.erased):
         click.echo(f"\nIt has {plural(count, 'file')}: {next_command(Step.LIST_FILES)}")
     print_warnings(problem_warnings(twin.opened))
+
+
+def _print_relationships(
+    twin: Twin, retired: Collection[str], units: Mapping[str, str], full: bool
+) -> None:
+    width, rows = 3 if any(each.properties for each in twin.relationships) else 2, []
+    for each in twin.relationships:
+        values = ", ".join(
+            f"{printable(key)}={value_text(value, full=full)}{units.get(f'{each.name}/{key}', '')}"
+            for key, value in each.properties.items()
+        )
+        target = each.target_id + (" (retired)" if each.target_id in retired else "")
+        rows.append((each.name, target, values or None)[:width])
+    print_table(("RELATIONSHIP", "TARGET", "PROPERTIES")[:width], rows)
 
 
 def _print_properties(twin: Twin, units: dict[str, str], full: bool) -> None:

@@ -29,10 +29,15 @@ from twinledger.cli.shell.options import (
     expected_version_option,
 )
 from twinledger.cli.shell.output import print_warnings, wants_json
-from twinledger.cli.shell.rendering import read_warnings
+from twinledger.cli.shell.rendering import fleet_notes, read_warnings
 from twinledger.cli.shell.sample_files import sample_value
 from twinledger.cli.shell.sending import Sending
-from twinledger.cli.twins.model_values import as_meant, fitted_to_model, warn_of_digits
+from twinledger.cli.twins.model_values import (
+    as_meant,
+    fitted_to_model,
+    relationship_properties,
+    warn_of_digits,
+)
 from twinledger.client import (
     DoesNotFit,
     Ledger,
@@ -96,7 +101,7 @@ def submits(build: Callable[..., Operation]) -> Callable[..., Any]:
             warnings.extend(await _unknown_member_warnings(ledger, operation))
             return await as_meant(ledger, arguments, lambda meant: attempt(build(**meant)))
 
-        print_result(connection.run(send), warnings)
+        print_result(connection.run(send), warnings, notes=fleet_notes(operation))
 
     return submit
 
@@ -118,7 +123,8 @@ async def _unknown_member_warnings(ledger: Ledger, operation: Operation) -> list
 
     The ledger accepts such a rule, since the member may join later; more often it is misspelt.
     """
-    texts = (operation.put_access_rule.rule.subject, *operation.put_sign_off.sign_off.parties)
+    rules = operation.put_access_rule.rule, operation.put_fleet_rule.rule
+    texts = (*(each.subject for each in rules), *operation.put_sign_off.sign_off.parties)
     subjects = [Subject.parse(text) for text in texts if text]
     named = {member_of(each.identity) if each.identity else each.member for each in subjects}
     if not named - {None}:
@@ -245,6 +251,12 @@ twinledger twin set pump-7 price=4200 --for member:maintenance
 )
 @expected_version_option
 @_OBSERVED
+@click.option(
+    "--unless-late",
+    is_flag=True,
+    help="Change nothing if a value that it replaces was observed after --observed-at. It needs "
+    "protocol 2.",
+)
 @dry_run_option
 @writing_options
 def set_properties(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
@@ -262,6 +274,8 @@ def set_properties(*, dry_run: bool, connection: Connection, **typed: Any) -> No
         raise click.UsageError("--for goes with values only, not with --delete or --increment")
     if typed["readers"] and typed["public"]:
         raise click.UsageError("pass either --for or --public")
+    if typed["unless_late"] and typed["observed_at"] is None:
+        raise click.UsageError("--unless-late needs --observed-at")
     _update(typed)  # finds mistakes before any node is asked
     twin_id = typed["twin_id"]
 
@@ -296,6 +310,7 @@ def _update(typed: Mapping[str, Any]) -> Operation:
         desired=assignments(typed["desired"]),
         expected_version=typed["expected_version"],
         observed_at=typed["observed_at"],
+        unless_late=typed["unless_late"],
     )
 
 
@@ -303,6 +318,8 @@ async def _staged(
     ledger: Ledger, typed: Mapping[str, Any], paths: Collection[str], *, dry_run: bool
 ) -> tuple[list[Operation], list[Operation]]:
     """Stages the private values; returns the operations for the public changes, and for those."""
+    if typed["unless_late"]:
+        raise click.UsageError("--unless-late is not for private values")
     private = {
         name: typed[name] if typed["readers"] else private_arguments(typed, name, paths)
         for name in _VALUED
@@ -332,15 +349,38 @@ async def _stage(
     )
 
 
-@exampled_command(example="twinledger twin relate pump-7 feeds tank-1 --devnet D")
+@exampled_command(
+    example="""
+twinledger twin relate pump-7 feeds tank-1 --devnet D
+twinledger twin relate pump-7 feeds tank-1 medium=water length=12.5 --replace --devnet D
+"""
+)
 @click.argument("source")
 @click.argument("name")
 @click.argument("other", metavar="TARGET")
+@click.argument("values", nargs=-1, metavar="[KEY=VALUE]...")
+@click.option("--replace", is_flag=True, help="Give an existing one exactly these properties.")
 @expected_version_option
-@submits
-def relate(source: str, name: str, other: str, expected_version: int | None) -> Operation:
-    """Links one twin to another by a relationship NAME, such as feeds."""
-    return operations.relate(source, name, other, expected_version=expected_version)
+@dry_run_option
+@writing_options
+def relate(*, replace: bool, dry_run: bool, connection: Connection, **typed: Any) -> None:
+    """Links one twin to another by a relationship NAME, such as feeds.
+
+    Each KEY=VALUE is a property of the relationship, which needs protocol 2.
+    """
+    ends, version = (typed["source"], typed["name"], typed["other"]), typed["expected_version"]
+    steps = [operations.unrelate(*ends, expected_version=version)] if replace else []
+    # This finds mistakes before any node is asked.
+    plain = operations.relate(*ends, properties=assignments(typed["values"])).relate
+
+    async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
+        values = await relationship_properties(ledger, plain.source_id, plain.name, typed["values"])
+        added = operations.relate(
+            *ends, expected_version=None if replace else version, properties=values
+        )
+        return await submit_or_simulate(ledger, [*steps, added], dry_run=dry_run)
+
+    print_result(connection.run(send), [])
 
 
 @exampled_command(example="twinledger twin unrelate pump-7 feeds tank-1 --devnet D")

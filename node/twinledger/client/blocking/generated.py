@@ -79,7 +79,7 @@ from twinledger.ledger.roles import Role
 from twinledger.predictions.form import ModelHash, PredictionInput
 from twinledger.queries.trace import MAX_TWINS, Direction
 from twinledger.rule_text import Checked
-from twinledger.twins.access_rules import Effect, Permission
+from twinledger.twins.access_rules import Effect, FleetRule, Permission
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content
 from twinledger.twins.models import ModelRecord
@@ -175,6 +175,7 @@ class SyncTwins:
         desired: Mapping[PathName, Value] | None = None,
         expected_version: int | None = None,
         observed_at: Time | None = None,
+        unless_late: bool = False,
         readers: Iterable[str] | None = None,
         copies: Count = 0,
         timeout_seconds: Seconds | None = None,
@@ -193,6 +194,7 @@ class SyncTwins:
                 desired=desired,
                 expected_version=expected_version,
                 observed_at=observed_at,
+                unless_late=unless_late,
                 readers=readers,
                 copies=copies,
                 timeout_seconds=timeout_seconds,
@@ -207,9 +209,11 @@ class SyncTwins:
         *,
         expected_version: int | None = None,
         observed_at: Time | None = None,
+        properties: Mapping[str, Value] | None = None,
+        replace: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
-        """Adds the relationship `name` from one twin to another.
+        """Adds the relationship `name` from one twin to another; `properties` need protocol 2.
 
         See `Twins.relate`.
         """
@@ -220,6 +224,8 @@ class SyncTwins:
                 target_id,
                 expected_version=expected_version,
                 observed_at=observed_at,
+                properties=properties,
+                replace=replace,
                 timeout_seconds=timeout_seconds,
             )
         )
@@ -1519,6 +1525,86 @@ class SyncAccessControl:
                 authors=authors,
                 timeout_seconds=timeout_seconds,
             )
+        )
+
+    def grant_fleet(
+        self,
+        model: str,
+        subject: str,
+        permissions: Iterable[Permission],
+        *,
+        path: KeyName = "",
+        expires_at: Time | None = None,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Like `grant`, for all present and future twins of a model that your member owns.
+
+        See `AccessControl.grant_fleet`.
+        """
+        return self._thread.run(
+            self._async.grant_fleet(
+                model,
+                subject,
+                permissions,
+                path=path,
+                expires_at=expires_at,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def revoke_fleet(
+        self,
+        model: str,
+        subject: str,
+        permissions: Iterable[Permission],
+        *,
+        path: KeyName = "",
+        expires_at: Time | None = None,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Like `revoke`, for the twins that `grant_fleet` covers.
+
+        See `AccessControl.revoke_fleet`.
+        """
+        return self._thread.run(
+            self._async.revoke_fleet(
+                model,
+                subject,
+                permissions,
+                path=path,
+                expires_at=expires_at,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def drop_fleet(
+        self,
+        model: str,
+        subject: str,
+        *,
+        path: KeyName = "",
+        effect: Effect = Effect.GRANT,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Removes a rule of `grant_fleet` or `revoke_fleet`.
+
+        See `AccessControl.drop_fleet`.
+        """
+        return self._thread.run(
+            self._async.drop_fleet(
+                model, subject, path=path, effect=effect, timeout_seconds=timeout_seconds
+            )
+        )
+
+    def fleet_rules(
+        self, model: str = "", *, owner: str = "", timeout_seconds: Seconds | None = None
+    ) -> tuple[FleetRule, ...]:
+        """Returns the fleet rules of `owner`, by default your member.
+
+        See `AccessControl.fleet_rules`.
+        """
+        return self._thread.run(
+            self._async.fleet_rules(model, owner=owner, timeout_seconds=timeout_seconds)
         )
 
     def sign_off(

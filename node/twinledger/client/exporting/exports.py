@@ -97,6 +97,7 @@ class _Work:
                         used.add(each.twin.model)
                 self._report("Reading twins", done := done + 1, total)
         writer.left_out[Omission.RULES] = await snapshot.rule_count()
+        writer.left_out[Omission.FLEET_RULES] = sum(map(len, snapshot.fleets.values()))
         self._report(_WRITING)
         writer.write_models(with_needed(used if writer.source.prefix else {*used, *models}, models))
         await _in_thread(lambda: writer.write_twins(self._twins()))
@@ -115,7 +116,11 @@ class _Work:
         )
         if not self.writer.admit(exported):
             return
-        relationships = sorted((str(it.name), str(it.target_id)) for it in twin.relationships)
+        relationships = sorted(
+            ExportedRelationship(twin.id, it.name, it.target_id, it.properties)
+            for it in twin.relationships
+        )
+        self.writer.has_relationship_properties |= any(it.properties for it in relationships)
         series = [SeriesSpan(it.name, it.count, it.earliest_us, it.latest_us) for it in twin.series]
         self.spool.add(SpooledTwin(exported, twin.version, relationships, series))
         self.sample_count += sum(each.samples for each in series)
@@ -134,9 +139,9 @@ class _Work:
 
     def _relationships(self) -> Iterator[ExportedRelationship]:
         for entry in self.spool:
-            for name, target in entry.relationships:
-                if target in self.spool:
-                    yield ExportedRelationship(entry.twin.id, name, target)
+            for relationship in entry.relationships:
+                if relationship.target in self.spool:
+                    yield relationship
                 else:
                     self.writer.left_out[Omission.OUTSIDE_RELATIONSHIPS] += 1
 
@@ -204,7 +209,7 @@ def _omissions_of(twin: Twin) -> Counter[Omission]:
 def _policy_omissions(policy: TwinPolicy) -> Counter[Omission]:
     restricts = any(
         rule.effect is Effect.REVOKE and Permission.READ in rule.permissions
-        for rule in policy.rules
+        for rule in (*policy.rules, *policy.fleet_rules)
     )
     return Counter(
         {

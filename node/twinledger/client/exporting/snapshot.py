@@ -19,13 +19,14 @@ from twinledger.client.records.twins import Twin, TwinUpdate
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import twin_name
+from twinledger.twins.access_rules import Effect, FleetRule
 from twinledger.twins.models import read_model
 from twinledger.v1.consortium_service_pb2 import ListModelsRequest, ListRulesRequest
 from twinledger.v1.model_pb2 import Model
 
 
 class TwinAtHeight(NamedTuple):
-    """A twin at the height, and its policy of today unless it is known to have none."""
+    """A twin at the height, and its policy of today unless that is known to restrict nothing."""
 
     twin: Twin
     policy: TwinPolicy | None
@@ -39,6 +40,10 @@ class Snapshot:
         self._past = past
         self._height = height
         self._is_kept = True
+        self.fleets: dict[str, tuple[FleetRule, ...]] = {}
+        """Today's fleet rules of the owners of the twins that were read."""
+        self._protocol = 0
+        self._fleet_lock = asyncio.Lock()
 
     async def models(self) -> dict[str, Model]:
         """Returns the registered models, by id."""
@@ -104,9 +109,19 @@ class Snapshot:
     ) -> TwinAtHeight | None:
         with suppress_codes(Code.TWIN_NOT_YET_CREATED, Code.TWIN_NOT_FOUND):
             twin = await self._twin(twin_id, version)
+            has_policy |= any(it.effect is Effect.REVOKE for it in await self._fleet(twin.owner))
             policy = await self._reads.policy(twin_id, None) if has_policy else None
             return TwinAtHeight(twin, policy)
         return None
+
+    async def _fleet(self, owner: str) -> tuple[FleetRule, ...]:
+        async with self._fleet_lock:
+            if not self._protocol:
+                agreed = await self._reads.consortium(None, allow_uncertified=False)
+                self._protocol = agreed.protocol_in_force
+            if self._protocol > 1 and owner not in self.fleets:
+                self.fleets[owner] = await self._reads.fleet_rules(owner, None)
+        return self.fleets.get(owner, ())
 
     async def _twin(self, twin_id: str, version: int) -> Twin:
         """Returns a twin by the cheapest means that is left. `version` is 0 if it is unknown."""

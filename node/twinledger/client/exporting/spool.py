@@ -8,7 +8,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
-from twinledger.exchange.writers.writer import ExportedTwin
+from twinledger.exchange.writers.writer import ExportedRelationship, ExportedTwin
 
 
 class SeriesSpan(NamedTuple):
@@ -21,11 +21,11 @@ class SeriesSpan(NamedTuple):
 
 
 class SpooledTwin(NamedTuple):
-    """A twin at the export's height, with the name and target of each of its relationships."""
+    """A twin at the export's height, with its relationships and series."""
 
     twin: ExportedTwin
     version: int
-    relationships: list[tuple[str, str]]
+    relationships: list[ExportedRelationship]
     series: list[SeriesSpan]
 
 

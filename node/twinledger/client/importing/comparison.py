@@ -29,6 +29,7 @@ class Write(NamedTuple):
         number: How much it adds.
         twins: The twins that it needs or creates; first the one that it changes.
         position: Where its data stands.
+        removal: The bytes of an operation that comes just before it, in the same transaction.
     """
 
     operation: bytes
@@ -37,6 +38,7 @@ class Write(NamedTuple):
     number: int
     twins: tuple[str, ...]
     position: Position
+    removal: bytes = b""
 
     def message(self) -> Operation:
         """Returns its operation."""
@@ -52,6 +54,9 @@ class Comparison:
         refused_twins: The twins that will not be created or changed.
         creations: The operations that create twins.
         changes: Those that need the twins: updates and relationships.
+        replacements: Those that give existing relationships other properties.
+        protocol: The protocol version in force.
+        compared_at_us: The ledger's time before the twins were read.
         denial: Why the importer's member may not register the new models, if so.
         retirements: Those that come last, since a retired twin takes nothing more.
     """
@@ -75,6 +80,8 @@ class Comparison:
         }
         self.creations: list[Write] = []
         self.changes: list[Write] = []
+        self.replacements: list[Write] = []
+        self.protocol, self.compared_at_us = 1, 0
         self.retirements: list[Write] = []
         self.new: Counter[str] = Counter()
         self.present: Counter[str] = Counter()
@@ -99,10 +106,11 @@ class Comparison:
     def changed_twins(self) -> list[str]:
         """Returns the existing twins whose properties or samples the plan depends on."""
         named = {*self.staging.twins, *(twin_id for twin_id, _ in self.staging.series)}
+        named.update(source for source, _, _ in self.staging.described)
         return [each for each in self.existing if each in named]
 
     def plan(self, writes: list[Write], write: Write) -> None:
-        """Adds an operation to one of the three lists."""
+        """Adds an operation to one of the lists."""
         writes.append(write)
         self.new[write.kind] += write.number
 

@@ -19,17 +19,22 @@ from twinledger.client.connection.session import Session
 from twinledger.client.importing.comparison import Comparison, Write
 from twinledger.client.importing.findings import TWIN_REFUSED, Problems, cause_of
 from twinledger.client.importing.journal import Journal
+from twinledger.client.importing.lateness import LATE, without_late
+from twinledger.client.importing.lookups import for_each
 from twinledger.client.importing.plan import ImportCounts, ImportResult
 from twinledger.client.importing.spool import Spool
 from twinledger.client.importing.staging import Staging
 from twinledger.client.operations import Operation
+from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.twins import Twin
 from twinledger.client.samples import checked_samples, cut_into_batches
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.recording import ABOUT_SAMPLES, fitting_batches
 from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.exchange.records import Position, Refusal
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import path_name, twin_name
 from twinledger.ledger.limits import HOUR_US, Limits
 from twinledger.v1 import telemetry_pb2
 
@@ -81,6 +86,7 @@ def operations_of(writes: _Transaction) -> list[Operation]:
             if isinstance(each, SampleWrite):
                 batches.append(each.batch)
             else:
+                operations += [Operation.FromString(each.removal)] if each.removal else []
                 operations.append(each.message())
         if batches:
             operations.append(Operation())
@@ -159,6 +165,9 @@ class Delivery:
         packed = room._replace(operations=room.operations // size).pack(groups())
         await self.send([*chain.from_iterable(each)] for each in packed)
         await self.send(transactions_of(chain.from_iterable(waiting.values()), limits))
+        pairs = room._replace(operations=max(room.operations // 2, 1))
+        items = enumerate(comparison.replacements)
+        await self.send(pairs.pack((str(number), each.cost, each) for number, each in items))
 
     async def send(self, transactions: Iterable[_Transaction], *, in_order: bool = False) -> None:
         """Sends one phase. After a failure it lets those in flight end, and raises the first."""
@@ -190,6 +199,12 @@ class Delivery:
         try:
             receipt = await self._commit(operations_of(writes))
         except Rejected as rejection:
+            if (
+                rejection.code is Code.VALUE_IS_LATE
+                and (rest := await self._timely(writes)) != writes
+            ):
+                await self._deliver(rest)
+                return
             self._rejection_count += 1
             if not self._skips_rejections or self._rejection_count > _REJECTIONS_MAX:
                 raise
@@ -207,6 +222,26 @@ class Delivery:
                 self._existing.add(each.twins[0])
         self._note(sum(each.number for each in writes))
         self._sender.warn_after(receipt)
+
+    async def _timely(self, writes: _Transaction) -> _Transaction:
+        """Leaves out all values that have become late, after one read of each updated twin."""
+        reads, twins = PlainReads(self._session), dict[str, Twin]()
+
+        async def read(twin_id: str) -> None:
+            twins[twin_id] = await reads.twin(twin_id, self._timeout_seconds)
+
+        await for_each({each.twins[0] for each in writes if each.kind == "properties"}, read)
+        rest: list[Write | SampleWrite] = []
+        for write in writes:
+            if isinstance(write, SampleWrite) or not write.message().update_twin.unless_late:
+                rest.append(write)
+                continue
+            kept, late = without_late(write, twins[write.twins[0]])
+            rest += [kept if late else write] if kept else []
+            for path in late:
+                subject = f"{path_name(path)} of {twin_name(write.twins[0])}"
+                self._leave_out(write._replace(number=1), LATE, subject)
+        return rest
 
     def _drop(self, write: Write | SampleWrite, rejection: Rejected) -> None:
         cause = cause_of(rejection)

@@ -4,6 +4,7 @@ from collections.abc import Hashable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from twinledger.client.writing.enums import enum_values
+from twinledger.client.writing.relationships import RelationshipTypes
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import LedgerError
 from twinledger.twins.models import CompiledModel, ValueType
@@ -15,6 +16,7 @@ class KnownModel(NamedTuple):
 
     compiled: CompiledModel
     parts: Mapping[str, Part]
+    relationships: RelationshipTypes
 
     def fitted(self, value_type: ValueType, path: str, value: Any, is_from_table: bool) -> Any:
         """Returns a value as the ledger will store it, or raises MODEL_VIOLATION."""

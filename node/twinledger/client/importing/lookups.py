@@ -15,6 +15,7 @@ from twinledger.client.reading.twin_lists import READ_AHEAD
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin, TwinSummary
 from twinledger.client.wire import PAGE_SIZE
+from twinledger.client.writing.relationships import RelationshipTypes
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.twins.models import CompiledModel, compile_model, read_model
 from twinledger.twins.models.describing import all_parts
@@ -115,7 +116,7 @@ class ModelLibrary:
         """Returns a model; None for a free label or an unknown id."""
         if model_id not in self._known and (compiled := self._compile(model_id)):
             parts = {each.path: each for each in all_parts(model_id, self._models)}
-            self._known[model_id] = KnownModel(compiled, parts)
+            self._known[model_id] = KnownModel(compiled, parts, RelationshipTypes(compiled, parts))
         return self._known.get(model_id)
 
     def _compile(self, model_id: str) -> CompiledModel | None:

@@ -198,7 +198,7 @@ class ImportResult:
         transactions: The number of transactions that took effect.
         height: The block of the last of them; 0 if there was none.
         rejections: What the ledger rejected although the plan did not foresee it. Only an import
-            with `skip_refused` goes on after that.
+            with `skip_refused` goes on after that, except after a value that has become late.
     """
 
     recorded: ImportCounts

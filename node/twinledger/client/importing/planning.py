@@ -161,7 +161,8 @@ class Planner:
         self, progress: ProgressCallback | None
     ) -> tuple[list[list[Write]], Comparison]:
         staging, reads = self._staging, self._reads
-        agreed = (await reads.consortium(self._seconds, allow_uncertified=False)).consortium
+        state = await reads.consortium(self._seconds, allow_uncertified=False)
+        agreed, now_us = state.consortium, self._session.time.now_us
         changed = {*staging.twins, *(twin_id for twin_id, _ in staging.series)}
         changed.update(source for source, _, _ in staging.relationships)
         named = changed.union(target for _, _, target in staging.relationships)
@@ -176,6 +177,7 @@ class Planner:
         comparison = Comparison(
             staging, agreed.limits, self._request.choices.on_conflict, existing, library
         )
+        comparison.protocol, comparison.compared_at_us = state.protocol_in_force, now_us
         new = await self._new_models(comparison, models, agreed)
         entries = staging.twins | self._implied_twins(comparison)
         labels = {entry.model for of_twin in entries.values() for entry in of_twin}

@@ -1,25 +1,33 @@
 """Decides which relationships to add, and foresees the limits that they would exceed."""
 
 from collections import Counter
-from typing import Final
+from collections.abc import Mapping
+from typing import Any, Final, TypeAlias
 
 from twinledger.client.connection.session import Session
 from twinledger.client.importing.comparison import Comparison, Write
-from twinledger.client.importing.findings import TWIN_REFUSED
+from twinledger.client.importing.findings import TWIN_REFUSED, cause_of, value_text
+from twinledger.client.importing.fitting import identity
 from twinledger.client.importing.lookups import whole
 from twinledger.client.operations import Operation
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.client.sending.guards import check_positions
 from twinledger.client.sending.packing import Cost
+from twinledger.client.wire import to_message
 from twinledger.exchange.records import Position
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import relationship_name, twin_name
+from twinledger.ledger.untrusted import excerpt
 from twinledger.queries.trace import MAX_TWINS, Direction
+from twinledger.v1.operation_pb2 import Unrelate
 
 _HUBS_MAX: Final = 20
 """For so many existing targets, those that gain the most, the incoming relationships are read."""
 _RAISE: Final = "a vote can raise max_relationships"
+_NOT_STORED: Final = "properties of relationships"
+_Key: TypeAlias = tuple[str, str, str]
 
 
 class RelationshipComparison:
@@ -27,39 +35,98 @@ class RelationshipComparison:
 
     def __init__(self, comparison: Comparison) -> None:
         self._comparison = comparison
-        self._stored: set[tuple[str, str, str]] = {
-            (twin.id, each.name, each.target_id)
+        self._stored: dict[tuple[str, str, str], Mapping[str, Any]] = {
+            (twin.id, each.name, each.target_id): each.properties
             for twin in filter(None, map(whole, comparison.existing.values()))
             for each in twin.relationships
         }
         self._outgoing = Counter(source for source, _, _ in self._stored)
         self._named = Counter((source, name) for source, name, _ in self._stored)
         # Only those of this import are known to count towards this member's share of a target.
-        wanted = self._stored.intersection(comparison.staging.relationships)
+        wanted = self._stored.keys() & comparison.staging.relationships.keys()
         self._incoming = Counter(target for _, _, target in wanted)
         self._gains = Counter[str]()
 
     def add(self, source: str, name: str, target: str, position: Position) -> None:
         """Plans one relationship, or refuses it."""
-        comparison = self._comparison
-        if (source, name, target) in self._stored:
-            comparison.present["relationships"] += 1
-            return
-        if cause := self._fault_of_ends(source, target) or self._fault(source, name, target):
-            cells = [twin_name(source), relationship_name(name), twin_name(target)]
-            comparison.refuse(position, cause, " ".join(cells), cells)
-            return
+        comparison, key = self._comparison, (source, name, target)
+        cause = detail = ""
+        try:
+            if key in self._stored:
+                cause = self._update(key, position)
+            elif not (cause := self._fault_of_ends(source, target) or self._fault(*key)):
+                self._create(key, position)
+        except LedgerError as error:
+            is_general = error.code is Code.MODEL_VIOLATION  # its detail never has the value
+            cause, detail = (error.detail, "") if is_general else (cause_of(error), error.detail)
+        if cause:
+            text = " ".join(_cells(key)) + (detail and f": {detail}")
+            comparison.refuse(position, cause, text, _cells(key))
+
+    def _create(self, key: _Key, position: Position) -> None:
+        comparison, (source, name, target) = self._comparison, key
+        write = self._write(key, self._properties(key), position)
         self._outgoing[source] += 1
         self._named[source, name] += 1
         self._incoming[target] += 1
         if target in comparison.existing:
             self._gains[target] += 1
+        comparison.plan(comparison.changes, write)
+
+    def _update(self, key: _Key, position: Position) -> str:
+        """Plans the properties that a stored relationship lacks; returns why it cannot, if so."""
+        comparison, stored, changed = self._comparison, self._stored[key], {}
+        for name, value in self._properties(key).items():
+            if name in stored and identity(stored[name]) == identity(value):
+                continue
+            if name not in stored or comparison.conflict(
+                position,
+                "the relationship's property has another value in the ledger",
+                f"{excerpt(name)} of {' '.join(_cells(key))} is {value_text(stored[name])},"
+                f" not {value_text(value)}",
+            ):
+                changed[name] = value
+        if not changed:
+            comparison.present["relationships"] += 1
+            return ""
+        if cause := self._fault_of_ends(key[0], key[2]):
+            return cause
+        write = self._write(key, {**stored, **changed}, position)
+        removal = Operation(unrelate=Unrelate(source_id=key[0], name=key[1], target_id=key[2]))
+        cost = Cost(*map(sum, zip(write.cost, Cost.of(removal, comparison.limits), strict=True)))
+        write = write._replace(cost=cost, removal=removal.SerializeToString())
+        comparison.plan(comparison.replacements, write)
+        return ""
+
+    def _properties(self, key: _Key) -> dict[str, Any]:
+        """Returns the files' properties as the source's model takes them; none under protocol 1."""
+        comparison, values = self._comparison, dict[str, Any]()
+        entries = comparison.staging.described.get(key, ())
+        if entries and comparison.protocol == 1:
+            comparison.losses[_NOT_STORED] += sum(len(each.properties) for each in entries)
+            return {}
+        model = comparison.model_of(key[0]) if entries and key[0] in comparison.models else None
+        for entry in entries:
+            for name, written in entry.properties.items():
+                value = written
+                if model is not None:
+                    value_type = model.relationships.type_of(key[1], name)
+                    value = model.fitted(value_type, f"{key[1]}/{name}", value, entry.is_from_table)
+                check_positions(value)
+                if identity(values.setdefault(name, value)) != identity(value):
+                    raise LedgerError(
+                        Code.BAD_VALUE, f"{excerpt(name)} has two values in the import"
+                    )
+        return values
+
+    def _write(self, key: _Key, properties: dict[str, Any], position: Position) -> Write:
         operation = Operation()
         relate = operation.relate
-        relate.source_id, relate.name, relate.target_id = source, name, target
-        raw, cost = operation.SerializeToString(), Cost.of(operation, comparison.limits)
-        write = Write(raw, cost, "relationships", 1, (source, target), position)
-        comparison.plan(comparison.changes, write)
+        relate.source_id, relate.name, relate.target_id = key
+        if properties:
+            relate.properties.CopyFrom(to_message(properties))
+        raw, cost = operation.SerializeToString(), Cost.of(operation, self._comparison.limits)
+        return Write(raw, cost, "relationships", 1, (key[0], key[2]), position)
 
     def _fault_of_ends(self, source: str, target: str) -> str:
         comparison = self._comparison
@@ -106,3 +173,7 @@ class RelationshipComparison:
                         f"{twin_name(target)} is the target of {count:,} relationships or more, and"
                         f" gains {gain:,}. One member may add {limit:,}; {_RAISE}."
                     )
+
+
+def _cells(key: _Key) -> list[str]:
+    return [twin_name(key[0]), relationship_name(key[1]), twin_name(key[2])]

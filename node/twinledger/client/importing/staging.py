@@ -60,6 +60,7 @@ class Staging:
         twins: The entries of each twin. A twin may stand in several rows or files.
         refused_twins: The twins that have a refused entry.
         relationships: The position of each source, name and target.
+        described: The entries of those that have properties.
         series: The series, by twin and path.
         files: The names of the files with samples; an `Hour` has their numbers.
         sample_count: The number of samples in the spool.
@@ -73,6 +74,7 @@ class Staging:
         self.twins: dict[str, list[TwinEntry]] = {}
         self.refused_twins: set[str] = set()
         self.relationships: dict[tuple[str, str, str], Position] = {}
+        self.described: dict[tuple[str, str, str], list[RelationshipEntry]] = {}
         self.series: dict[tuple[str, str], StagedSeries] = {}
         self.files: list[str] = []
         self.sample_count: int = 0
@@ -151,9 +153,11 @@ class Staging:
             name = names.relationship(escapes.escape_relationship(entry.name))
             target = names.twin_id(escapes.escape_twin_id(entry.target))
         except LedgerError as error:
-            self._refuse(Refusal(entry.position, cause_of(error), error.detail, entry[1:]))
+            self._refuse(Refusal(entry.position, cause_of(error), error.detail, entry[1:4]))
         else:
             self.relationships.setdefault((source, name, target), entry.position)
+            if entry.properties:
+                self.described.setdefault((source, name, target), []).append(entry)
 
     def _add_samples(self, run: SampleRun) -> None:
         try:

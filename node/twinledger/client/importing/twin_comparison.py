@@ -6,6 +6,7 @@ from typing import Any, Final, TypeAlias
 from twinledger.client.importing.comparison import Comparison, Write
 from twinledger.client.importing.findings import cause_of, value_text
 from twinledger.client.importing.fitting import identity
+from twinledger.client.importing.lateness import date_update
 from twinledger.client.importing.lookups import whole
 from twinledger.client.operations import Change, Operation
 from twinledger.client.records.twins import Twin
@@ -164,6 +165,8 @@ class TwinComparison:
         _add_changes(operation.update_twin.changes, dict(items))
         if twin is not None:
             (operation,) = reshaped([operation], twin_id, twin)
+            if self._comparison.protocol > 1:
+                date_update(operation, twin, self._comparison.compared_at_us)
         write = self._write(operation, "properties", len(items), (twin_id,), entry)
         if self._room.share(write.cost) <= 1:
             yield write

@@ -19,7 +19,7 @@ from twinledger.client.reading.single_node import (
     read_proposals,
     read_twin,
 )
-from twinledger.client.records.access import Explanation, TwinPolicy
+from twinledger.client.records.access import Explanation, TwinPolicy, fleet_rule_of
 from twinledger.client.records.chain import Block, Head
 from twinledger.client.records.consortium import (
     ConsortiumState,
@@ -35,10 +35,12 @@ from twinledger.client.records.twins import (
     totals_from_message,
 )
 from twinledger.consortium.governance.proposals import Proposal
+from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.claims import StateClaim
+from twinledger.twins.access_rules import FleetRule
 from twinledger.twins.models import ModelRecord
 from twinledger.twins.series.range_totals import Totals
 from twinledger.v1 import consortium_service_pb2, ledger_service_pb2, twin_service_pb2
@@ -200,6 +202,18 @@ class PlainReads:
 
         async def attempt(node: RemoteNode, seconds: float) -> TwinPolicy:
             return TwinPolicy.from_message(await node.twins.GetAccess(request, timeout=seconds))
+
+        return await self._session.read(attempt, timeout_seconds)
+
+    async def fleet_rules(
+        self, member: str, timeout_seconds: float | None
+    ) -> tuple[FleetRule, ...]:
+        """Returns a member's fleet rules."""
+        request = twin_service_pb2.GetFleetRulesRequest(member=member)
+
+        async def attempt(node: RemoteNode, seconds: float) -> tuple[FleetRule, ...]:
+            answer = await node.twins.GetFleetRules(request, timeout=seconds)
+            return tuple(fleet_rule_of(each.model, each.rule) for each in answer.rules)
 
         return await self._session.read(attempt, timeout_seconds)
 

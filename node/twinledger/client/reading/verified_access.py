@@ -6,18 +6,32 @@ everything.
 """
 
 from collections.abc import Sequence
+from typing import Final, NamedTuple
 
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.light_client import LightClient
 from twinledger.client.records.access import AccessDecision, Explanation, TwinPolicy
 from twinledger.consortium import identities, members
+from twinledger.consortium.governance.protocol import PROTOCOL_KEY, Protocol
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.twins.access import READ_ALL, Access
-from twinledger.twins.access_rules import Permission, read_path
+from twinledger.twins.access_rules import FleetRule, Permission, permissions_under, read_path
+from twinledger.twins.fleets import decode_fleet, fleet_key, fleet_rules
+from twinledger.twins.models.records import CHECKED_PREFIX, compiled_key, decode_compiled
 from twinledger.twins.policy import NO_POLICY, Policy, policy_key
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import twin_key
+
+_OWNERS_MAX: Final = 4
+"""How often a twin is read, until the same proof also has its owner's fleet rules."""
+
+
+class _ProvenAccess(NamedTuple):
+    access: Access
+    height: int
+    consortium: members.Consortium
+    protocol: int
 
 
 async def policy(
@@ -31,12 +45,23 @@ async def policy(
     proven = await _access(light, twin_id, timeout_seconds)
     if proven is None:
         return None
-    access, height, _ = proven
-    return TwinPolicy(access.owner, access.policy.rules, access.policy.sign_offs, False, height)
+    owner, whole = proven.access.owner, proven.access.policy
+    return TwinPolicy(owner, whole.rules, whole.sign_offs, False, proven.height, whole.fleet_rules)
+
+
+async def fleet(
+    light: LightClient, member: str, timeout_seconds: float | None
+) -> tuple[FleetRule, ...] | None:
+    """Returns a member's fleet rules; None if their absence is not proven to this caller."""
+    key = fleet_key(names.member(member))
+    if proven := await state_unless_denied(light, [key], timeout_seconds):
+        raw = proven[0][key]
+        return fleet_rules(decode_fleet(raw)) if raw else ()
+    return None
 
 
 async def without_policy(light: LightClient, twin_ids: Sequence[str]) -> set[str]:
-    """Returns the twins that have no policy; none if their absence is not proven to this caller."""
+    """Returns the twins without an own policy; none if that is not proven to this caller."""
     keys = {policy_key(names.twin_id(each)): each for each in twin_ids}
     values, _ = await state_unless_denied(light, [*keys], None) or ({}, 0)
     return {keys[key] for key, raw in values.items() if raw is None}
@@ -58,7 +83,7 @@ async def explanation(
     proven = await _access(light, twin_id, timeout_seconds)
     if proven is None:
         return None
-    access, height, consortium = proven
+    access, height, consortium, protocol = proven
     path = read_path(path, consortium.limits.max_path_depth)
     key = identities.identity_key(name)
     values, _ = await light.state([key], timeout_seconds, min_height=height)
@@ -66,7 +91,8 @@ async def explanation(
     if raw is None:
         raise LedgerError(Code.IDENTITY_NOT_FOUND, name)
     record = identities.IdentityRecord.decode(name, raw).within(consortium)
-    return Explanation(tuple(_decision(access, record, each, path) for each in Permission), height)
+    decisions = (_decision(access, record, each, path) for each in permissions_under(protocol))
+    return Explanation(tuple(decisions), height)
 
 
 def _caller(session: Session) -> str:
@@ -75,20 +101,42 @@ def _caller(session: Session) -> str:
 
 async def _access(
     light: LightClient, twin_id: str, timeout_seconds: float | None
-) -> tuple[Access, int, members.Consortium] | None:
+) -> _ProvenAccess | None:
     checked = names.twin_id(twin_id)
-    keys = [twin_key(checked), policy_key(checked), members.CONSORTIUM_KEY]
-    proven = await state_unless_denied(light, keys, timeout_seconds)
-    if proven is None:
-        return None
-    values, height = proven
-    raw_twin, raw_policy, consortium = (values[key] for key in keys)
-    if raw_twin is None:
-        raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
-    rules = NO_POLICY if raw_policy is None else Policy.decode(raw_policy)
-    owner = TwinRecord.decode(checked, raw_twin).owner
-    access = Access(owner, rules, light.session.time.now_us)
-    return access, height, members.Consortium.decode(consortium or b"")
+    keys = [twin_key(checked), policy_key(checked), members.CONSORTIUM_KEY, PROTOCOL_KEY]
+    for _ in range(_OWNERS_MAX):
+        proven = await state_unless_denied(light, keys, timeout_seconds)
+        if proven is None:
+            return None
+        values, height = proven
+        raw_twin, raw_policy, consortium, raw_protocol = (values[key] for key in keys[:4])
+        if raw_twin is None:
+            raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
+        twin, now_us = TwinRecord.decode(checked, raw_twin), light.session.time.now_us
+        version = 1 if raw_protocol is None else Protocol.decode(raw_protocol).at(height + 1)
+        if version > 1 and fleet_key(twin.owner) not in values:
+            keys[4:] = [fleet_key(twin.owner)]  # all must be of one height
+            continue
+        rules = NO_POLICY if raw_policy is None else Policy.decode(raw_policy)
+        if raw_fleet := values.get(fleet_key(twin.owner)):
+            shared = await _for_model(light, raw_fleet, twin.model, height, timeout_seconds)
+            rules = rules.with_fleet(shared, now_us)
+        agreed = members.Consortium.decode(consortium or b"")
+        return _ProvenAccess(Access(twin.owner, rules, now_us), height, agreed, version)
+    raise LedgerError(Code.VERSION_MISMATCH, f"the owner of {twin_id} keeps changing")
+
+
+async def _for_model(
+    light: LightClient, raw_fleet: bytes, model: str, height: int, timeout_seconds: float | None
+) -> dict[str, Policy]:
+    """Returns those rules in a member's record that are for a model. Models never change."""
+    rules = decode_fleet(raw_fleet)
+    if model.startswith(CHECKED_PREFIX):
+        key = compiled_key(model)
+        values, _ = await light.state([key], timeout_seconds, min_height=height)
+        compiled = decode_compiled(model, values[key] or b"")
+        return {name: each for name, each in rules.items() if compiled.is_a(name)}
+    return {name: each for name, each in rules.items() if name == model}
 
 
 async def twin_version(

@@ -64,6 +64,7 @@ from twinledger.ledger.names import IdentityName
 from twinledger.ledger.names import twin_id as check_twin_id
 from twinledger.ledger.receipt import FAILURE_KINDS
 from twinledger.proofs.claims import TwinClaim
+from twinledger.twins.access_rules import FleetRule
 from twinledger.twins.models import ModelRecord
 from twinledger.twins.series.range_totals import Totals, combined, covering_keys, of_periods
 from twinledger.v1 import consortium_service_pb2, twin_service_pb2
@@ -309,6 +310,13 @@ class VerifiedReads:
         """Returns a twin's policy; it is unproven if this identity may not see all of it."""
         proven = await verified_access.policy(self._light, twin_id, timeout_seconds)
         return proven or await self._plain.policy(twin_id, timeout_seconds)
+
+    async def fleet_rules(
+        self, member: str, timeout_seconds: float | None
+    ) -> tuple[FleetRule, ...]:
+        """Returns a member's fleet rules. That it has none may be unproven, as for a policy."""
+        proven = await verified_access.fleet(self._light, member, timeout_seconds)
+        return await self._plain.fleet_rules(member, timeout_seconds) if proven is None else proven
 
     async def without_policy(self, twin_ids: Sequence[str]) -> set[str]:
         """Returns those of many twins that are proven to have no policy, which may be none."""

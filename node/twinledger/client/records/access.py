@@ -1,10 +1,20 @@
 """A twin's policy and the explanation of an access decision, as reads return them."""
 
 from dataclasses import dataclass
+from typing import Any
 
+from twinledger.ledger import names
+from twinledger.ledger.json_form import record_to_json
 from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.twins.access import Ground
-from twinledger.twins.access_rules import Permission, Rule, SignOff, read_rule, read_sign_off
+from twinledger.twins.access_rules import (
+    FleetRule,
+    Permission,
+    Rule,
+    SignOff,
+    read_rule,
+    read_sign_off,
+)
 from twinledger.v1 import access_pb2, twin_service_pb2
 
 
@@ -18,6 +28,7 @@ class TwinPolicy:
         sign_offs: Ordered by path.
         partial: Whether the policy has further entries that the caller may not see.
         height: The height at which it was read.
+        fleet_rules: The owner's rules for the twin's model that apply to it as well.
     """
 
     owner: str
@@ -25,6 +36,11 @@ class TwinPolicy:
     sign_offs: tuple[SignOff, ...]
     partial: bool
     height: int
+    fleet_rules: tuple[FleetRule, ...] = ()
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, which has `fleet_rules` only if there are some."""
+        return record_to_json(self, without=() if self.fleet_rules else ("fleet_rules",))
 
     @classmethod
     def from_message(cls, message: twin_service_pb2.GetAccessResponse) -> "TwinPolicy":
@@ -35,7 +51,13 @@ class TwinPolicy:
             tuple(read_sign_off(each, WIDEST_LIMITS) for each in message.sign_offs),
             message.partial,
             message.height,
+            tuple(fleet_rule_of(each.model, each.rule) for each in message.fleet_rules),
         )
+
+
+def fleet_rule_of(model: str, message: access_pb2.AccessRule) -> FleetRule:
+    """Converts the protobuf message of a rule for a model."""
+    return FleetRule.of(read_rule(message, WIDEST_LIMITS), names.model(model))
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +68,7 @@ class AccessDecision:
         permission: The permission in question.
         allowed: Whether the identity has it.
         ground: The reason for the decision.
-        rule: The deciding rule; None if no rule decides.
+        rule: The deciding rule, which may be a `FleetRule`; None if no rule decides.
         sign_offs: The sign-offs that are required in addition.
     """
 
@@ -61,11 +83,12 @@ class AccessDecision:
         """Converts the protobuf message."""
         permission = access_pb2.Permission.Name(message.permission).removeprefix("PERMISSION_")
         ground = twin_service_pb2.Ground.Name(message.ground).removeprefix("GROUND_")
+        rule = read_rule(message.rule, WIDEST_LIMITS) if message.HasField("rule") else None
         return cls(
             Permission[permission],
             message.allowed,
             Ground[ground],
-            read_rule(message.rule, WIDEST_LIMITS) if message.HasField("rule") else None,
+            fleet_rule_of(message.fleet_model, message.rule) if message.fleet_model else rule,
             tuple(read_sign_off(each, WIDEST_LIMITS) for each in message.sign_offs),
         )
 

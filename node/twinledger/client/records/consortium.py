@@ -51,6 +51,11 @@ class ConsortiumState:
         return cls(consortium, protocol, message.height, (node,))
 
     @property
+    def protocol_in_force(self) -> int:
+        """The protocol version of the next block."""
+        return (self.protocol or GENESIS_PROTOCOL).at(self.height + 1)
+
+    @property
     def basis(self) -> str:
         """A phrase for people that says whether this state is certified, or who reported it."""
         if not self.reported_by:

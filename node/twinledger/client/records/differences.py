@@ -30,10 +30,11 @@ class Difference:
         key: The part: `owner`, `model`, `retired`, `successor`, or a key as in proofs, such as
             `reported/flow`, `relationship/feeds/tank-1` or `telemetry/temperature`.
         kind: Whether it was added, removed or changed.
-        before: Its value in the first state; None if it was added. A relationship's is True; a
-            series' is a map of its `count` and its latest sample's `time` and `value`; a request's
-            one of its `value` and, once it is answered, its `result` or `error`; that of
-            `content/PATH` one of its `commitment` and `readers`, or else of `erased_through`.
+        before: Its value in the first state; None if it was added. A relationship's is a map of its
+            properties, or True if it has none; a series' is a map of its `count` and its latest
+            sample's `time` and `value`; a request's one of its `value` and, once it is answered,
+            its `result` or `error`; that of `content/PATH` one of its `commitment` and `readers`,
+            or else of `erased_through`.
         after: Its value in the second state; None if it was removed.
     """
 
@@ -99,7 +100,8 @@ def _keys_and_values(twin: Twin) -> Iterator[tuple[str, PropertyValue]]:
     }
     yield from ((key, value) for key, value in own.items() if value)
     yield from ((f"{each.section}/{each.path}", each.value) for each in twin.properties)
-    yield from ((f"relationship/{each.name}/{each.target_id}", True) for each in twin.relationships)
+    for link in twin.relationships:
+        yield f"relationship/{link.name}/{link.target_id}", dict(link.properties) or True
     for series in twin.series:
         key, time = series_leaf_key(series.name), Timestamp(series.latest_us)
         yield key, {"count": series.count, "time": time, "value": series.value}

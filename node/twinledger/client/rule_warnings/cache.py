@@ -12,11 +12,12 @@ from twinledger.client.reading import twin_requests
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.records.twins import Twin
-from twinledger.client.rule_rights import SAMPLED_TWINS, needs_of
+from twinledger.client.rule_rights import SAMPLED_TWINS, lineage, needs_of
 from twinledger.client.rule_warnings.rule_checking import all_rules
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import from_node
 from twinledger.queries.trace import Direction
+from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.rules.definitions import read_definition
 
 _REMEMBERED_MAX: Final = 10_000
@@ -68,6 +69,7 @@ class RuleCache:
         self._parents: dict[str, Sequence[str]] = {}
         self._read_at = self._failed_at = self._expired_at = -math.inf
         self._lock = asyncio.Lock()
+        self._protocol = 1
 
     def is_fresh(self, age_seconds: float) -> bool:
         """Returns whether the rules were read, or given up on, at most so long ago."""
@@ -154,6 +156,19 @@ class RuleCache:
             latest_us = {each.name: each.latest_us for each in twin.series}
             writing = self.writing[twin_id] = Writing(rules, latest_us)
         return writing
+
+    async def has_fleet_rules(self) -> bool:
+        """Returns whether the protocol in force has fleet rules."""
+        if self._protocol == 1:
+            agreed = await self.reads.consortium(None, allow_uncertified=True)
+            self._protocol = agreed.protocol_in_force
+        return self._protocol > 1
+
+    async def fleet_names(self, model: str) -> set[str]:
+        """Returns the names under which fleet rules cover the twins of a model or free label."""
+        return lineage(
+            model, await self.ancestry([model] if model.startswith(CHECKED_PREFIX) else [])
+        )
 
     async def ancestry(self, model_ids: Iterable[str]) -> Mapping[str, Sequence[str]]:
         """Returns what some models and their ancestors extend. Each registered one is read once."""

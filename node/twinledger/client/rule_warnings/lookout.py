@@ -12,7 +12,7 @@ from twinledger.client.operations import Operation
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.rules import RuleRecord
-from twinledger.client.rule_warnings import new_data, rule_changes, targets, twin_changes
+from twinledger.client.rule_warnings import fleets, new_data, rule_changes, targets, twin_changes
 from twinledger.client.rule_warnings.cache import RuleCache
 from twinledger.client.rule_warnings.rights import Outlook
 from twinledger.client.sending.sender import Sender
@@ -36,7 +36,8 @@ _EXAMINED: Final = (
     _IN_STREAMS
     | _ENDING_RULES
     | {"add_rule", "register_model", "propose"}
-    | {"put_access_rule", "delete_access_rule", "put_sign_off"}
+    | {"put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off"}
+    | {"put_fleet_rule", "delete_fleet_rule"}
 )
 _RULE_EVENTS: Final = (EventKind.RULE_ACCEPTED, EventKind.RULE_DISABLED)
 _TWIN_EVENTS: Final = (EventKind.TWIN_CREATED, EventKind.TWIN_MIGRATED, EventKind.TWIN_TRANSFERRED)
@@ -102,6 +103,7 @@ class Lookout:
         warnings = await rule_changes.of_rules(cache, member, operations, now_us)
         for twin_id in filter(None, dict.fromkeys(map(twin_changes.affected_twin, examined))):
             warnings += await twin_changes.of_twin(cache, twin_id, operations, now_us)
+        warnings += await fleets.of_operations(cache, member, operations, now_us)
         for removed in filter(None, (each.propose.remove_member.member for each in examined)):
             warnings += rule_changes.of_removal(cache, removed)
         if models := [e.register_model.model for e in examined if e.HasField("register_model")]:

@@ -4,24 +4,47 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from twinledger.client.operations import Operation
-from twinledger.client.records.access import TwinPolicy
+from twinledger.client.operations import Operation, put_fleet_rule
+from twinledger.client.operations import rule as access_rule
+from twinledger.client.records.access import TwinPolicy, fleet_rule_of
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.records.twins import Twin
-from twinledger.client.rule_rights import MissingRight, missing_rights, visible_policy
+from twinledger.client.rule_rights import (
+    MissingRight,
+    access_of,
+    missing_rights,
+    needs_of,
+    visible_policy,
+)
 from twinledger.client.rule_warnings.cache import RuleCache, harmless, relationships_of
 from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.json_form import to_json
 from twinledger.ledger.limits import WIDEST_LIMITS
-from twinledger.twins.access_rules import Permission, read_rule, read_sign_off
+from twinledger.proofs.wording.phrases import listing
+from twinledger.twins.access_rules import (
+    Effect,
+    FleetRule,
+    Permission,
+    PolicyPath,
+    Subject,
+    read_rule,
+    read_sign_off,
+)
+from twinledger.twins.fleets import fleet_name
+from twinledger.twins.rules.deciding import acting_identity
 from twinledger.twins.rules.definitions import overlap, read_definition
 
 _SPELLED_OUT_MAX: Final = 8
 
 
 class Outlook:
-    """The twins' owners and policies as they would be after some operations."""
+    """The twins' owners and policies as they would be after some operations of a member."""
 
-    def __init__(self, cache: RuleCache, now_us: int, operations: Sequence[Operation] = ()) -> None:
+    def __init__(
+        self, cache: RuleCache, now_us: int, operations: Sequence[Operation] = (), member: str = ""
+    ) -> None:
+        self._member = member
+        self._fleets: dict[str, list[FleetRule]] = {}
         self._cache = cache
         self._now_us = now_us
         self._operations = operations
@@ -41,18 +64,101 @@ class Outlook:
             if len(targets) > 1:
                 warnings.append(f"{failure}, which has several {name}: it can follow only one.")
             elif targets and rule.member != twin.owner:
-                policy = await self._policy(targets[0])
+                policy = await self.policy(targets[0])
                 if policy is not None and policy.owner != twin.owner:
                     reason = f"its {name}, {targets[0]}, has another owner, and no grant helps"
                     warnings.append(f"{failure}: {reason}.")
-        missing = await missing_rights([twin], rule.id, rule.definition, self._policy, self._now_us)
+        missing = await missing_rights([twin], rule.id, rule.definition, self.policy, self._now_us)
         return warnings + [_missing_text(rule, each, self._policies) for each in missing]
 
-    async def _policy(self, twin_id: str) -> TwinPolicy | None:
+    async def fleet_grants(self, owner: str, rule: RuleRecord) -> list[FleetRule]:
+        """Returns the fleet grants that a rule for a model needs on an owner's future twins."""
+        caller, model = acting_identity(rule.id), rule.definition.model
+        shared = await self._fleet(owner, model)
+        access = access_of(TwinPolicy(owner, (), (), False, 0, shared), self._now_us)
+        subject = Subject.parse(f"member:{rule.member}:operator")
+        grants = {  # a grant replaces the earlier one
+            each.path: each.permissions
+            for each in shared
+            if (each.model, each.subject, each.effect) == (fleet_name(model), subject, Effect.GRANT)
+        }
+        lacking: dict[PolicyPath, Permission] = {}
+        for need in needs_of(rule.definition):
+            path, decision = (
+                PolicyPath(need.path),
+                access.decide(caller, need.permission, need.path),
+            )
+            is_revoked = decision.rule is not None and decision.rule.path == path
+            if not (need.relationship or decision.allowed or is_revoked):
+                lacking[path] = lacking.get(path, grants.get(path, Permission(0))) | need.permission
+        return [
+            FleetRule(path, subject, Effect.GRANT, permissions, None, model)
+            for path, permissions in lacking.items()
+        ]
+
+    def with_grants(self, owner: str, grants: Iterable[FleetRule]) -> "Outlook":
+        """Returns the outlook if the owner also made some fleet grants."""
+        puts = [
+            put_fleet_rule(it.model, access_rule(it.subject.text, [it.permissions], path=it.path))
+            for it in grants
+        ]
+        return Outlook(self._cache, self._now_us, [*self._operations, *puts], owner)
+
+    async def policy(self, twin_id: str) -> TwinPolicy | None:
+        """Returns a twin's policy; None if the twin is hidden from the caller."""
         if twin_id not in self._policies:
             policy = await visible_policy(self._cache.reads, twin_id)
-            self._policies[twin_id] = policy and _changed(policy, twin_id, self._operations)
+            if policy and self._operations:
+                policy = await self._with_fleet(
+                    _changed(policy, twin_id, self._operations), twin_id
+                )
+            self._policies[twin_id] = policy
         return self._policies[twin_id]
+
+    async def _with_fleet(self, policy: TwinPolicy, twin_id: str) -> TwinPolicy:
+        """Returns a changed policy with the fleet rules that apply to its twin then."""
+        if not await self._cache.has_fleet_rules():
+            return policy
+        shared: tuple[FleetRule, ...] = ()
+        if await self._fleet(policy.owner) and (twin := await self._cache.twin(twin_id)):
+            migrations = (each.migrate_twin for each in reversed(self._operations))
+            model = next((it.model for it in migrations if it.twin_id == twin_id), twin.model)
+            shared = await self._fleet(policy.owner, model) if model else ()
+        access = access_of(replace(policy, fleet_rules=shared), self._now_us)
+        return replace(policy, fleet_rules=access.policy.fleet_rules)
+
+    async def _fleet(self, owner: str, model: str = "") -> tuple[FleetRule, ...]:
+        """Returns an owner's fleet rules; with `model` only those that cover it."""
+        if owner not in self._fleets:
+            rules = await self._cache.reads.fleet_rules(owner, None)
+            own = self._operations if owner == self._member else ()
+            self._fleets[owner] = _changed_fleet(rules, own)
+        names = await self._cache.fleet_names(model) if self._fleets[owner] else set()
+        return tuple(each for each in self._fleets[owner] if not model or each.model in names)
+
+
+def fleet_advice(rule: RuleRecord, grant: FleetRule) -> str:
+    """Returns the warning that a rule needs one of its `Outlook.fleet_grants`."""
+    words = to_json(grant.permissions)
+    command = Step.GRANT_FLEET.inline(
+        model=harmless(grant.model), subject=grant.subject.text, permission=words, path=grant.path
+    )
+    return (
+        f"{rule.id} needs the permission {listing(words)} at {grant.path} of each twin of"
+        f" {harmless(grant.model)}. Without it, {_effect(rule, grant.permissions).lower()}."
+        f" To grant it for all of yours, also future ones: {command}"
+    )
+
+
+def _changed_fleet(rules: Iterable[FleetRule], operations: Iterable[Operation]) -> list[FleetRule]:
+    by_key = {(it.model, str(it.path), it.subject.text, int(it.effect)): it for it in rules}
+    for each in operations:
+        if each.HasField("put_fleet_rule"):
+            new = fleet_rule_of(fleet_name(each.put_fleet_rule.model), each.put_fleet_rule.rule)
+            by_key[new.model, new.path, new.subject.text, new.effect] = new
+        elif (drop := each.delete_fleet_rule).model:
+            by_key.pop((fleet_name(drop.model), drop.path, drop.subject, drop.effect), None)
+    return [*by_key.values()]
 
 
 def first_few(warnings: Sequence[str]) -> list[str]:
@@ -91,8 +197,7 @@ def _missing_text(
         text += ", as far as you may see its policy"
     if right.sign_off:
         return f"{text}: that needs a sign-off, for which a rule never counts."
-    rejects = rule.kind == "require" and right.permission is Permission.READ
-    effect = "It will reject updates and samples, also valid ones" if rejects else "It will fail"
+    effect = _effect(rule, right.permission)
     grant = Step.GRANT_ACCESS.inline(
         twin=twin_id,
         subject=f"member:{rule.member}:operator",
@@ -100,3 +205,8 @@ def _missing_text(
         path=right.path,
     )
     return f"{text}. {effect}. To grant it to that member's operators and rules: {grant}"
+
+
+def _effect(rule: RuleRecord, lacking: Permission) -> str:
+    rejects = rule.kind == "require" and Permission.READ in lacking
+    return "It will reject updates and samples, also valid ones" if rejects else "It will fail"

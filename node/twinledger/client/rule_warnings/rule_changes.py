@@ -8,7 +8,7 @@ from twinledger.client.records.rules import RuleRecord
 from twinledger.client.rule_rights import SAMPLED_TWINS, sampled_twins
 from twinledger.client.rule_warnings import rule_checking
 from twinledger.client.rule_warnings.cache import RuleCache, harmless
-from twinledger.client.rule_warnings.rights import Outlook, first_few
+from twinledger.client.rule_warnings.rights import Outlook, first_few, fleet_advice
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.transaction import TransactionId
 from twinledger.rule_text import InvalidRule
@@ -41,7 +41,7 @@ async def of_rules(
                 page = await cache.reads.rule_page(request, None)
                 accepted += [version for version in page.versions if version.version == number]
     warnings = [text for rule in added.values() for text in await _pitfalls(cache, rule, None)]
-    outlook = Outlook(cache, now_us, operations)
+    outlook = Outlook(cache, now_us, operations, member)
     for rule in accepted:
         warnings += await of_acceptance(cache, member, rule, outlook, accepted)
     return warnings
@@ -66,10 +66,15 @@ async def of_acceptance(
                     f"Accepting {rule.id} ends {old.id} for {_scope(old)}, because a member has one"
                     " version of a rule. To keep both, give the new one another name."
                 )
+    has_fleet = bool(rule.definition.model) and await cache.has_fleet_rules()
+    if has_fleet and (grants := await outlook.fleet_grants(member, rule)):
+        warnings += first_few([fleet_advice(rule, each) for each in grants])
+        outlook = outlook.with_grants(member, grants)  # only what those leave is said of each twin
     twins = await sampled_twins(cache.reads, rule.definition, member, None)
     obstacles = [text for twin in twins for text in await outlook.obstacles(rule, twin)]
     warnings += first_few(obstacles)
-    if rule.definition.model and rule.member != member and (obstacles or rule.kind == "require"):
+    is_for_each = rule.definition.model and rule.member != member and not has_fleet
+    if is_for_each and (obstacles or rule.kind == "require"):
         effect = "rejects valid data" if rule.kind == "require" else "fails"
         warnings.append(
             f"Each twin has a policy of its own, so each needs its own grants to {rule.member},"

@@ -9,7 +9,7 @@ from twinledger.client.records.rules import RuleRecord
 from twinledger.client.records.twins import Twin
 from twinledger.client.rule_warnings import rule_checking
 from twinledger.client.rule_warnings.cache import RuleCache, harmless
-from twinledger.client.rule_warnings.rights import Outlook, first_few
+from twinledger.client.rule_warnings.rights import Outlook, first_few, fleet_advice
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.rule_text.coverage import same_effect
 from twinledger.v1 import access_pb2
@@ -70,6 +70,11 @@ async def of_twin(
                 was_bound = rule in cache.binding(before)
                 earlier = await present.obstacles(rule, before) if was_bound else []
                 obstacles += [each for each in found if each not in earlier]
+    if obstacles and later != standing and await cache.has_fleet_rules():
+        for rule in (each for each in new if each.definition.model):
+            warnings += [
+                fleet_advice(rule, it) for it in await future.fleet_grants(later.owner, rule)
+            ]
     return warnings + first_few(obstacles)
 
 

@@ -60,6 +60,9 @@ def named_values(operation: Operation) -> list[tuple[str, Value]]:
             return [(each.series, it) for each in operation.record.batches for it in each.values]
         case "send_command" | "raise_event":
             return [(getattr(operation, kind).name, getattr(operation, kind).value)]
+        case "relate":
+            entries = operation.relate.properties.map_value.entries
+            return [(f"{operation.relate.name}/{each.key}", each.value) for each in entries]
         case "answer_command":
             return [(operation.answer_command.name, operation.answer_command.result)]
     return []

@@ -28,6 +28,9 @@ def with_enum_values(operation: Operation, parts: Mapping[str, Part]) -> Operati
         _replace(message.value, parts, message.name)
     elif kind == "answer_command":
         _replace(message.result, parts, message.name, is_answer=True)
+    elif kind == "relate":
+        for path, value in named_values(result):
+            _replace(value, parts, path)
     elif kind == "record":
         del message.batches[:]
         for batch in operation.record.batches:

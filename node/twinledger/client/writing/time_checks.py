@@ -23,6 +23,7 @@ from twinledger.client.writing.times import (
     BOTH_COUNT,
     SERIES,
     TwinKey,
+    guarded_parts,
     replaced_times,
     stated_times,
     subject,
@@ -81,12 +82,13 @@ class TimeChecks:
         if len(self._known) > _PARTS_MAX:
             self._known.clear()
         created = {each.create_twin.twin_id for each in operations}
+        guarded = guarded_parts(operations)
         texts: dict[TwinKey, str | None] = {}
         unsure: dict[str, dict[TwinKey, list[int]]] = {}
         for part, times_us in times.items():
             known = self._known.setdefault(part, _Known())
-            texts[part] = time_warning(part, times_us, known.recent_us)
-            if part[0] not in created and self._needs_read(known, times_us):
+            texts[part] = time_warning(part, times_us, () if part in guarded else known.recent_us)
+            if part[0] not in created and part not in guarded and self._needs_read(known, times_us):
                 unsure.setdefault(part[0], {})[part] = times_us
                 if not dry_run:
                     known.read_at = time.monotonic()  # also if it fails, or a stream would crawl

@@ -39,6 +39,11 @@ def stated_times(operations: Iterable[Operation]) -> dict[TwinKey, list[int]]:
     return times
 
 
+def guarded_parts(operations: Iterable[Operation]) -> set[TwinKey]:
+    """Returns the properties for which the ledger itself refuses a late value."""
+    return {*stated_times(each for each in operations if each.update_twin.unless_late)}
+
+
 def replaced_times(path: str, stored: Iterable[tuple[str, int]]) -> list[int]:
     """Returns the times of those stored values that lie at, above or below a path."""
     return [

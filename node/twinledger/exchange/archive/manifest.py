@@ -9,7 +9,8 @@ from typing import Any, Final
 from twinledger.ledger.canonical import Timestamp
 
 FORMAT_NAME: Final = "twinledger archive"
-VERSION: Final = 1
+VERSION: Final = 2
+"""Version 2 adds properties of relationships. An archive without any has version 1."""
 MANIFEST: Final = "manifest.json"
 TWINS: Final = "twins.jsonl"
 RELATIONSHIPS: Final = "relationships.jsonl"
@@ -38,6 +39,7 @@ class Omission(Enum):
     READ_RESTRICTIONS = "twins whose access rules restrict reading", _OPENED
     UNSEEN_POLICIES = "twins with hidden access rules, which may restrict reading", _OPENED
     ACCESS_RULES = "access rules", _NOT_CARRIED
+    FLEET_RULES = "fleet rules of the twins' owners", _NOT_CARRIED
     SIGN_OFFS = "sign-offs", _NOT_CARRIED
     RULES = "rules that act by themselves", _NOT_CARRIED
     PRIVATE_VALUES = "private values", "an import would make them public"

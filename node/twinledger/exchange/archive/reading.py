@@ -97,7 +97,7 @@ class _Archive:
         with _faults_at(position):
             self._manifest = json_form.parse(raw.decode("utf-8-sig"))
             version = _field(self._manifest, "version", int)
-        if version != manifest.VERSION:
+        if version not in range(1, manifest.VERSION + 1):
             detail = (
                 f"{name} is an archive of version {version}, and this program reads version"
                 f" {manifest.VERSION}; import it with a newer release"
@@ -243,6 +243,5 @@ def _values(entry: Any, section: str) -> Mapping[str, Any]:
 
 
 def _relationship(position: Position, entry: Any) -> RelationshipEntry:
-    return RelationshipEntry(
-        position, *[_field(entry, key, str) for key in ("source", "name", "target")]
-    )
+    source, name, target = (_field(entry, key, str) for key in ("source", "name", "target"))
+    return RelationshipEntry(position, source, name, target, _values(entry, "properties"))

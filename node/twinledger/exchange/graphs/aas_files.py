@@ -57,7 +57,6 @@ _UNSTORED: Final = {
     "administration": "AAS version records",
     "derivedFrom": "AAS references to the shell that another is derived from",
     "externalSubjectId": "AAS subjects of asset ids (access rules are not carried over)",
-    "annotations": "properties of relationships",
 }
 """The plan's label for each AAS attribute that is not imported. A list counts by its items."""
 _READ_OF_A_MIRROR: Final = ("displayName", "extensions")
@@ -67,7 +66,7 @@ _ATTRIBUTES: Final = frozenset(
     modelType id idShort kind assetInformation submodels submodelElements value valueType min max
     contentType first second statements entityType globalAssetId specificAssetIds orderRelevant
     typeValueListElement valueTypeListElement observed state direction messageTopic messageBroker
-    lastUpdate minInterval maxInterval inputVariables outputVariables inoutputVariables
+    lastUpdate minInterval maxInterval inputVariables outputVariables inoutputVariables annotations
     """.split()  # noqa: SIM905
 ).union(_UNSTORED)
 """Those of shells, submodels and elements. BaSyx passes over any other in silence."""

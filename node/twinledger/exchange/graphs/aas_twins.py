@@ -55,7 +55,7 @@ def twins_of(
     notes = []
     if any(each.kind is model.ModellingKind.TEMPLATE for each in submodels.values()):
         notes.append(Note(f"{position}: it has submodel templates, whose values are only examples"))
-    return [*notes, *reader.twins, *dict.fromkeys(reader.relationships), *loss_records(losses)]
+    return [*notes, *reader.twins, *reader.relationships, *loss_records(losses)]
 
 
 def _twin_id(identifier: str) -> str:
@@ -72,7 +72,8 @@ class _Reader:
 
     def __init__(self, position: Position, losses: Counter[str]) -> None:
         self.twins: list[Record] = []
-        self.relationships: list[RelationshipEntry] = []
+        self.relationships: list[Record] = []
+        self._related: set[tuple[str, str, str]] = set()
         self._position, self._losses = position, losses
         self._elements = 0
         self._is_of_mirror = False
@@ -129,7 +130,7 @@ class _Reader:
         self._count_element()
         if section == "relationship":
             name, _, target = path.partition("/")
-            self.relationships.append(RelationshipEntry(self._position, twin, name, target))
+            self._add_relationship(element, twin, name, target)
         elif section == "telemetry":
             self._losses["last samples of series"] += 1
         elif isinstance(element, model.UniqueIdShortNamespace):
@@ -199,9 +200,20 @@ class _Reader:
             if end and [key.type for key in end.key] == [model.KeyTypes.ASSET_ADMINISTRATION_SHELL]
         ]
         if ends[1:]:
-            self.relationships.append(RelationshipEntry(self._position, ends[0], name, ends[1]))
+            self._add_relationship(element, ends[0], name, ends[1])
         else:
             self._losses["AAS relationships whose ends are not both shells"] += 1
+
+    def _add_relationship(self, element: Any, source: str, name: str, target: str) -> None:
+        """Adds a relationship, with its annotations as properties."""
+        properties = Properties(self._position, source, self._losses, DEFAULT_LIMITS)
+        for key, value in self._collection(getattr(element, "annotation", ())).items():
+            properties.put_entry(key, value)
+        if properties.values or (source, name, target) not in self._related:
+            self._related.add((source, name, target))
+            entry = RelationshipEntry(self._position, source, name, target, properties.values)
+            self.relationships.append(entry)
+        self.relationships += properties.refusals
 
 
 def _is_mixed_list(collection: model.SubmodelElementCollection) -> bool:

@@ -54,13 +54,24 @@ class AzureGraph:
                 properties.put((key,), value)
         return [TwinEntry(position, twin, model, properties.values), *properties.refusals]
 
-    def relationship(self, position: Position, source: str, name: str, target: str) -> list[Record]:
-        """Returns a relationship, unless the file has had it before."""
+    def relationship(
+        self,
+        position: Position,
+        source: str,
+        name: str,
+        target: str,
+        values: Iterable[tuple[str, Any]] = (),
+    ) -> list[Record]:
+        """Returns a relationship and the refusals of its values, unless the file has had it."""
         if (ends := (source, name, target)) in self._relationships:
             self.losses["relationships that repeat another's source, name and target"] += 1
             return []
         self._relationships.add(ends)
-        return [RelationshipEntry(position, source, name, target)]
+        properties = Properties(position, source, self.losses)
+        for key, value in values:
+            properties.put_entry(key, value)
+        entry = RelationshipEntry(position, source, name, target, properties.values)
+        return [entry, *properties.refusals]
 
     def item(self, position: Position, item: Any) -> list[Record]:
         """Returns the records of a twin or relationship in JSON."""
@@ -81,9 +92,8 @@ class AzureGraph:
         if not (isinstance(source, str) and isinstance(name, str) and isinstance(target, str)):
             cause = "a relationship has no text as its source, $relationshipName or $targetId"
             return [Refusal(position, cause, _shown(keys))]
-        if not _OF_RELATIONSHIPS.issuperset(keys):
-            self.losses["properties of relationships"] += len(keys.keys() - _OF_RELATIONSHIPS)
-        return self.relationship(position, source, name, target)
+        values = [item for item in keys.items() if item[0] not in _OF_RELATIONSHIPS]
+        return self.relationship(position, source, name, target, values)
 
 
 def read_export(values: Iterable[tuple[Position, Any]]) -> Iterator[Record]:

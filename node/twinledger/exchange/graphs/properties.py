@@ -23,7 +23,7 @@ class _UnfitError(Exception):
 
 
 class Properties:
-    """One section of one twin.
+    """One section of one twin, or the properties of one of its relationships.
 
     Attributes:
         values: By their paths, which are escaped already.
@@ -51,6 +51,14 @@ class Properties:
             cause, *more = error.args
             where = f"{'/'.join(map(excerpt, keys))} of {excerpt(self._twin)}"
             self.refusals.append(Refusal(self._position, cause, ": ".join([where, *more])))
+
+    def put_entry(self, key: str, value: Any) -> None:
+        """Adds a property of a relationship. Its key is no path, and so is not escaped."""
+        try:
+            self.values |= self._storable({key: value}, self._limits.max_value_depth)
+        except _UnfitError as error:
+            where = f"{excerpt(key)} of a relationship of {excerpt(self._twin)}"
+            self.refusals.append(Refusal(self._position, error.args[0], where))
 
     def _free_path(self, keys: tuple[str, ...]) -> str:
         path = _path(keys)

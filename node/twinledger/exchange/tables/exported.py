@@ -51,6 +51,9 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 
 ABOUT: Final = "about.json"
+DESCRIBED_COLUMNS: Final = ("source", "name", "target", "properties")
+"""The header of a table of relationships that has their properties."""
+_NO_OBJECT: Final = "the properties of a relationship are not a JSON object"
 _TABLES: Final = ("twins", "relationships", "samples")
 _SHEET: Final = re.compile(r"(twins|relationships|samples)( \d+)?")
 _DESCRIPTION_BYTES_MAX: Final = 2**20
@@ -142,8 +145,8 @@ def _origin(
 def _records(table: Table) -> Iterator[Record]:
     if is_exported_register(table.header):
         return exported_twins(table)
-    if tuple(table.header) == ("source", "name", "target"):
-        return _relationships(table)
+    if tuple(table.header) in (DESCRIBED_COLUMNS[:3], DESCRIBED_COLUMNS):
+        return exported_relationships(table)
     if tuple(table.header) == ("time", "twin", "series", "value"):
         return _samples(table)
     detail = f"{table.name} no longer has the header that the export wrote; import it on its own"
@@ -192,14 +195,24 @@ def _value(cell: Any, table: Table) -> Any:
     return json_value(cell) if cell == "null" or kind_of(cell) is not Kind.WORD else cell
 
 
-def _relationships(table: Table) -> Iterator[Record]:
+def exported_relationships(table: Table) -> Iterator[Record]:
+    """Yields the relationships of a table that an export wrote."""
     for block in table.blocks():
         yield from table.misfits(block)
         for row in map(block.row, range(len(block.lines))):
-            if all(names := [*map(name_in, row[1])]):
-                yield RelationshipEntry(Position(table.name, row[0]), *names)
-            else:
+            (source, name, target), cell = map(name_in, row[1][:3]), (*row[1], "")[3]
+            try:
+                properties = {} if cell == "" else _value(cell, table)
+            except LedgerError as error:
+                yield table.refusal(row, BAD_JSON, error.detail)
+                continue
+            if not (source and name and target):
                 yield table.refusal(row, INCOMPLETE)
+            elif not isinstance(properties, dict):
+                yield table.refusal(row, _NO_OBJECT)
+            else:
+                position = Position(table.name, row[0])
+                yield RelationshipEntry(position, source, name, target, properties)
 
 
 def _samples(table: Table) -> Iterator[Record]:

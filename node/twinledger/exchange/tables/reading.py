@@ -6,7 +6,11 @@ from typing import TYPE_CHECKING, Final
 
 from twinledger.exchange.records import Record
 from twinledger.exchange.tables.delimited import open_delimited
-from twinledger.exchange.tables.exported import exported_twins
+from twinledger.exchange.tables.exported import (
+    DESCRIBED_COLUMNS,
+    exported_relationships,
+    exported_twins,
+)
 from twinledger.exchange.tables.header import is_exported_register, names_relationships
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.registers import (
@@ -83,6 +87,8 @@ def _records(table: Table, mapping: TableMapping) -> Iterator[Record]:
         raise LedgerError(Code.BAD_REQUEST, detail)
     if is_exported_register(table.header) and not given.keys() - {"id", "sheet"}:
         return exported_twins(table)
+    if tuple(table.header) == DESCRIBED_COLUMNS and not given.keys() - {"sheet"}:
+        return exported_relationships(table)
     if of_registers and not mapping.id:
         detail = f"{table.name}: {of_registers[0]} is for a register of twins: add --id COL"
         raise LedgerError(Code.FILE_AMBIGUOUS, detail)

@@ -1,7 +1,7 @@
 """Turns tables without times into records: registers of twins, relationships, and tags."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Final
 
 from twinledger.exchange.records import Loss, Note, Position, Record, RelationshipEntry, TwinEntry
@@ -101,14 +101,7 @@ class RegisterReader:
         self._relations = [_relation(columns, each) for each in mapping.relate]
         self._properties = columns.take_rest(columns.take_chosen())
         columns.check_names(self._properties)
-        self._forced: dict[int, Kind] = {}
-        for option, kind, names in (
-            ("--number", Kind.NUMBER, mapping.number),
-            ("--text", Kind.WORD, mapping.text),
-        ):
-            for name in names:
-                indexes = self._properties if name == "*" else [table.index(name, option)]
-                self._forced |= dict.fromkeys(indexes, kind)
+        self._forced = _forced_kinds(table, mapping, self._properties)
         self._names = _Names(table, mapping, doubts)
         self._values = ValueReader(
             table, mapping, Style.REGISTER, doubts, self._all_cells, self._subject
@@ -174,9 +167,7 @@ class RegisterReader:
 
     def _column(self, index: int, cells: Sequence[Any]) -> list[Any]:
         is_typed = self._table.has_typed_columns and index not in self._forced
-        if is_typed and all(type(each) is str for each in cells):
-            return [each or GAP for each in cells]
-        return self._values.read(index, cells)[0]
+        return _column(self._values, index, cells, is_typed=is_typed)
 
     def _twin(self, row: Row, values: dict[int, Any]) -> Iterator[Record]:
         table, (line, cells) = self._table, row
@@ -200,6 +191,58 @@ class RegisterReader:
                 yield RelationshipEntry(position, twin, name, target)
 
 
+def _forced_kinds(table: Table, mapping: TableMapping, columns: Iterable[int]) -> dict[int, Kind]:
+    """Returns the columns that --number and --text name; `*` stands for all of `columns`."""
+    forced: dict[int, Kind] = {}
+    for option, kind, names in (
+        ("--number", Kind.NUMBER, mapping.number),
+        ("--text", Kind.WORD, mapping.text),
+    ):
+        for name in names:
+            forced |= dict.fromkeys(columns if name == "*" else [table.index(name, option)], kind)
+    return forced
+
+
+class _PropertyColumns:
+    """The columns of a table of relationships that --column names, which hold their properties."""
+
+    def __init__(
+        self, table: Table, mapping: TableMapping, columns: Columns, doubts: Doubts
+    ) -> None:
+        self._table = table
+        self._names = columns.take_chosen()
+        columns.check_names(self._names)
+        self._forced = _forced_kinds(table, mapping, self._names) if self._names else {}
+        self.reader = ValueReader(
+            table, mapping, Style.REGISTER, doubts, self._all_cells, self._subject
+        )
+
+    def _subject(self, column: int) -> Subject:
+        return Subject(self._table.label(column), self._forced.get(column))
+
+    def _all_cells(self) -> Iterator[tuple[int, Sequence[int], Sequence[Any]]]:
+        for block in self._table.blocks():
+            yield from ((each, block.lines, block.columns[each]) for each in self._names)
+
+    def read(self, block: Block) -> list[dict[str, Any]]:
+        """Returns the values of each row by name, without gaps. A value may be a `Fault`."""
+        rows: list[dict[str, Any]] = [{} for _ in block.lines]
+        for index, name in self._names.items():
+            cells = block.columns[index]
+            is_typed = self._table.has_typed_columns and index not in self._forced
+            values = _column(self.reader, index, cells, is_typed=is_typed)
+            for row, value in zip(rows, values, strict=True):
+                if value is not GAP:
+                    row[name] = value
+        return rows
+
+
+def _column(reader: ValueReader, index: int, cells: Sequence[Any], *, is_typed: bool) -> list[Any]:
+    if is_typed and all(type(each) is str for each in cells):
+        return [each or GAP for each in cells]
+    return reader.read(index, cells)[0]
+
+
 def _relation(columns: Columns, text: str) -> tuple[str, int]:
     name, _, column = text.partition("=")
     if not name or not column:
@@ -220,23 +263,33 @@ def relationship_records(table: Table, mapping: TableMapping) -> Iterator[Record
         if kind is None:
             doubts.add("the relationships have no name: add --name-column or --relationship")
     names, example = _Names(table, mapping, doubts), None
+    described = _PropertyColumns(table, mapping, columns, doubts)
     for block in table.blocks():
         yield from table.misfits(block)
         yield from unused_cells(table, block, columns.free)
-        for line, cells in map(block.row, range(len(block.lines))):
+        for index, values in enumerate(described.read(block)):
+            line, cells = block.row(index)
             start, targets = names.one(cells[source]), names.targets(cells[target], line)
             name = ("" if kind is None else names.one(cells[kind])) or mapping.relationship
             doubts.stop_if_any()
             if not (start and name and targets):
                 yield table.refusal((line, cells), INCOMPLETE)
                 continue
-            example = example or f"line {line} is read as   {start}   {name}   {targets[0]}"
-            for each in targets:
-                yield RelationshipEntry(Position(table.name, line), start, name, each)
-    yield from map(Note, table.summary(()))
+            if faults := [key for key, value in values.items() if type(value) is Fault]:
+                yield table.refusal((line, cells), values[faults[0]].cause, quoted(faults[0]))
+                continue
+            if not example:
+                texts = [f"{key} = {cell_text(value, True)}" for key, value in values.items()]
+                example = "   ".join([f"line {line} is read as", start, name, targets[0], *texts])
+            entry = RelationshipEntry(
+                Position(table.name, line), start, name, "", values, bool(values)
+            )
+            yield from (entry._replace(target=each) for each in targets)
+    yield from map(Note, table.summary(described.reader.remarks))
     if example:
         yield Note(printable(example, 200))
-    yield from (Note(f"{table.name}: {each}") for each in (*table.notes, *columns.notes))
+    for note in (*table.notes, *columns.notes, *described.reader.notes):
+        yield Note(f"{table.name}: {note}")
 
 
 def read_tags(table: Table) -> dict[str, tuple[str, str]]:

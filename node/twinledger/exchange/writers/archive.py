@@ -74,7 +74,14 @@ class ArchiveWriter(Writer):
         """Writes a line for each relationship."""
         self._write(manifest.RELATIONSHIPS, "", 0)
         for each in relationships:
-            self._write(manifest.RELATIONSHIPS, _compact(each._asdict()) + "\n")
+            entry: dict[str, Any] = {
+                "source": each.source,
+                "name": each.name,
+                "target": each.target,
+            }
+            if values := each.properties:
+                entry["properties"] = {key: value_to_json(values[key]) for key in sorted(values)}
+            self._write(manifest.RELATIONSHIPS, _compact(entry) + "\n")
             self.counts["relationships"] += 1
 
     def write_samples(self, hours: Iterable[HourOfSamples]) -> None:
@@ -97,7 +104,7 @@ class ArchiveWriter(Writer):
         """Writes the manifest, and makes sure that no reader takes the file for a zip bomb."""
         content = {
             "format": manifest.FORMAT_NAME,
-            "version": manifest.VERSION,
+            "version": manifest.VERSION if self.has_relationship_properties else 1,
             "description": _DESCRIPTION,
             **self.description(),
             "files": self._files,

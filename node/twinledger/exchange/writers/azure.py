@@ -72,7 +72,7 @@ class AzureWriter(Writer):
 
     def write_relationships(self, relationships: Iterable[ExportedRelationship]) -> None:
         """Writes the relationships, each with an id that is the same in every export."""
-        for source, name, target in relationships:
+        for source, name, target, properties in relationships:
             if "." in name:
                 self.left_out[Omission.COMPONENT_RELATIONSHIPS] += 1
                 continue
@@ -83,6 +83,11 @@ class AzureWriter(Writer):
                 "$targetId": target,
                 "$relationshipName": name,
             }
+            for key in sorted(properties):
+                try:
+                    entry[key] = _plain(properties[key])
+                except _UnfitError:
+                    self.left_out[Omission.UNFIT_VALUES] += 1
             self._write("Relationships", entry)
             self.counts["relationships"] += 1
 

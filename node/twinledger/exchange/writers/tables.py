@@ -81,10 +81,13 @@ class TableWriter(Writer):
             self.counts["twins"] += 1
 
     def write_relationships(self, relationships: Iterable[ExportedRelationship]) -> None:
-        """Writes the table `relationships`."""
-        self.begin_table("relationships", ExportedRelationship._fields)
-        for source, name, target in relationships:
-            self.write_row([twin_name(source), relationship_name(name), twin_name(target)])
+        """Writes the table `relationships`. If there are properties, a column has them as JSON."""
+        width = 4 if self.has_relationship_properties else 3
+        self.begin_table("relationships", ExportedRelationship._fields[:width])
+        for source, name, target, properties in relationships:
+            cells: list[Cell] = [twin_name(source), relationship_name(name), twin_name(target)]
+            cells.append(Value(dict(properties)) if properties else "")
+            self.write_row(cells[:width])
             self.counts["relationships"] += 1
 
     def write_samples(self, hours: Iterable[HourOfSamples]) -> None:

@@ -32,6 +32,7 @@ class ExportedRelationship(NamedTuple):
     source: str
     name: str
     target: str
+    properties: Mapping[str, CanonicalValue] = {}
 
 
 class HourOfSamples(NamedTuple):
@@ -51,6 +52,7 @@ class Writer(ABC):
         source: The state that is exported.
         counts: How many models, twins, relationships, samples and updates it has written.
         left_out: What the export lacks. The caller adds to it too.
+        has_relationship_properties: Whether a relationship has any. The caller sets it.
         open_files: What must be closed, whether or not the export is finished.
     """
 
@@ -64,6 +66,7 @@ class Writer(ABC):
             ("models", "twins", "relationships", "samples", "updates"), 0
         )
         self.left_out: Counter[Omission] = Counter()
+        self.has_relationship_properties: bool = False
         self.open_files: ExitStack = ExitStack()
 
     def begin(self, models: Mapping[str, Model]) -> None:  # noqa: B027 - most need no models yet

@@ -134,6 +134,12 @@ CONNECTORS: dict[Code, Entry] = {
         "Check the device's clock. Its readings are recorded with the times that it gives them.",
         STATE,
     ),
+    Code.READING_LATE: Entry(
+        "A reading was discarded, because its property already has a value that was observed later",
+        "Nothing is left to do after a backlog. If it goes on, check the device's clock. To keep "
+        "every value, record them as a series.",
+        STATE,
+    ),
     Code.TIME_DOUBTFUL: Entry(
         "A reading was recorded, though its time is late, repeated or in 1970",
         "Check the device's clock, and that only one connector sends its readings. Record values "

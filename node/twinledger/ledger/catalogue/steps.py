@@ -40,6 +40,7 @@ class Step(Enum):
     LIST_MODELS = "model list --profile PROFILE"
     SHOW_MODEL = "model show MODEL --profile PROFILE"
     GRANT_ACCESS = "access grant TWIN SUBJECT PERMISSION --path PATH --profile PROFILE"
+    GRANT_FLEET = "access grant --model MODEL SUBJECT PERMISSION --path PATH --profile PROFILE"
 
     LIST_FILES = "twin files TWIN --profile PROFILE"
     SHARE_CONTENT = "twin share TWIN CONTENT_NAME SUBJECT --profile PROFILE"

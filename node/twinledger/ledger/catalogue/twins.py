@@ -102,7 +102,7 @@ TWINS: dict[Code, Entry] = {
     Code.VALUE_IS_LATE: Entry(
         "The twin already has a value that was observed later",
         "Nothing was changed, so the newer value stays. To replace it anyway, send the update "
-        "without asking to keep newer values.",
+        "without --unless-late (in a program: unless_late).",
         STATE,
     ),
     Code.INCREMENT_OVERFLOW: Entry(
@@ -119,7 +119,7 @@ TWINS: dict[Code, Entry] = {
     ),
     Code.RELATIONSHIP_EXISTS: Entry(
         "The twins already have this relationship",
-        "Nothing is left to do.",
+        "Nothing is left to do, unless it is to get other properties: then add --replace.",
         EXISTS,
     ),
     Code.RELATIONSHIP_NOT_FOUND: Entry(
@@ -169,8 +169,9 @@ TWINS: dict[Code, Entry] = {
         INVALID,
     ),
     Code.NO_SUCH_POLICY_ENTRY: Entry(
-        "The twin's policy has no such access rule or sign-off",
-        "List the policy to see its rules; those that expired are dropped with its next change.",
+        "There is no such access rule or sign-off",
+        "List the policy to see its rules; those that expired are dropped with its next change. To "
+        "drop a fleet rule, name its model with --model instead of a twin.",
         MISSING,
     ),
     Code.POLICY_TOO_LARGE: Entry(

@@ -5,10 +5,8 @@ from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from math import inf
-from typing import Any, ClassVar, Final, NamedTuple, cast
+from typing import Any, ClassVar, Final, NamedTuple
 
-from twinledger.consortium.identities import IdentityRecord, find_identity
-from twinledger.consortium.members import load_consortium
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
@@ -23,7 +21,7 @@ from twinledger.node.calls.methods import (
 )
 from twinledger.node.calls.readers import ReaderThreads, read_each, serialized
 from twinledger.node.ordering.commit_notifier import CommitNotifier
-from twinledger.node.services import older_clients
+from twinledger.node.services import older_clients, policies
 from twinledger.node.services.rendering import summary_message, totals_message, twin_message
 from twinledger.node.services.updates import Sendable, Updates
 from twinledger.node.services.watchers import Watcher, Watchers
@@ -33,15 +31,12 @@ from twinledger.storage.chain.past import PastLeaves
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
-from twinledger.twins.access import Access, Ground
-from twinledger.twins.access_rules import WHOLE_TWIN, Permission, Rule, SignOff, read_path
 from twinledger.twins.reading import load_twin, relationships
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.series.range_totals import combined, covering_keys, of_periods
 from twinledger.twins.state_keys import TWINS, twin_key
 from twinledger.twins.state_kinds import leaf_records
 from twinledger.twins.visibility import Visibility
-from twinledger.v1 import access_pb2
 from twinledger.v1 import twin_service_pb2 as pb
 
 _MAX_WATCHED: Final = 100
@@ -52,13 +47,6 @@ _BLOCKS_AT_ONCE: Final = 16
 """The blocks examined for a watcher in one turn at the reader threads."""
 _CURSOR_EVERY_S: Final = 10.0
 """The longest silence of a watch while only blocks without updates for it arrive."""
-_GROUNDS: Final = {
-    Ground.OWNER_ADMIN: pb.GROUND_OWNER_ADMIN,
-    Ground.READS_ALL: pb.GROUND_READS_ALL,
-    Ground.RULE: pb.GROUND_RULE,
-    Ground.DEFAULT: pb.GROUND_DEFAULT,
-    Ground.CLOSED: pb.GROUND_CLOSED,
-}
 _DEFAULT_DEPTH: Final = 10
 _DIRECTIONS: Final = {
     pb.DIRECTION_DOWNSTREAM: Direction.DOWNSTREAM,
@@ -240,7 +228,7 @@ class TwinService:
     def get_access(self, request: pb.GetAccessRequest, caller: Caller) -> pb.GetAccessResponse:
         """Returns a twin's policy."""
         with self.chain.snapshot() as state:
-            return _policy(_for_access(caller, state, request.twin_id), request)
+            return policies.policy(_for_access(caller, state, request.twin_id), request)
 
     @rpc(Audience.PER_CALLER, FIELDS)
     def explain_access(
@@ -248,7 +236,14 @@ class TwinService:
     ) -> pb.ExplainAccessResponse:
         """Returns which rule decides what an identity may do."""
         with self.chain.snapshot() as state:
-            return _explain(_for_access(caller, state, request.twin_id), request)
+            visibility = _for_access(caller, state, request.twin_id)
+            return policies.explain(visibility, request, caller.protocol)
+
+    @rpc(Audience.IDENTITIES, FIELDS)
+    def get_fleet_rules(self, request: pb.GetFleetRulesRequest) -> pb.GetFleetRulesResponse:
+        """Returns a member's fleet rules."""
+        with self.chain.snapshot() as state:
+            return policies.fleet(state, request)
 
     def _start(self, request: pb.WatchRequest) -> _Position:
         if not request.HasField("after"):
@@ -345,96 +340,6 @@ def _matches(twin: TwinRecord, request: pb.ListTwinsRequest) -> bool:
         and (not request.model or twin.model == request.model)
         and not (request.only_active and twin.retired)
     )
-
-
-def _policy(
-    visibility: Visibility[ChainReader], request: pb.GetAccessRequest
-) -> pb.GetAccessResponse:
-    """Returns as much of a twin's policy as the caller may see."""
-    twin = visibility.load(names.twin_id(request.twin_id))
-    rules, sign_offs, is_partial = visibility.policy(twin)
-    return pb.GetAccessResponse(
-        owner=twin.owner,
-        rules=[_rule_message(rule) for rule in rules],
-        sign_offs=[_sign_off_message(each) for each in sign_offs],
-        partial=is_partial,
-        height=visibility.state.applied_height or 0,
-    )
-
-
-def _explain(
-    visibility: Visibility[ChainReader], request: pb.ExplainAccessRequest
-) -> pb.ExplainAccessResponse:
-    """Returns what an identity may do at a path, and the rule that decides each.
-
-    Raises:
-        LedgerError: TWIN_NOT_FOUND, BAD_POLICY_PATH, IDENTITY_NOT_FOUND or ACCESS_DENIED.
-    """
-    twin = visibility.load(names.twin_id(request.twin_id))
-    path = read_path(request.path, load_consortium(visibility.state).limits.max_path_depth)
-    access = visibility.access(twin)
-    subject = _subject(visibility, access, request.identity)
-    return pb.ExplainAccessResponse(
-        decisions=[_decision(access, subject, permission, path) for permission in Permission],
-        height=visibility.state.applied_height or 0,
-    )
-
-
-def _subject(visibility: Visibility[ChainReader], access: Access, identity: str) -> IdentityRecord:
-    if identity in ("", visibility.reader.identity):
-        return visibility.reader
-    may_ask = access.decide(visibility.reader, Permission.ADMINISTER, WHOLE_TWIN).allowed
-    if not (visibility.whole or may_ask):
-        raise LedgerError(Code.ACCESS_DENIED, "it is for those who administer the twin")
-    record = find_identity(visibility.state, names.identity(identity))
-    if record is None:
-        raise LedgerError(Code.IDENTITY_NOT_FOUND, identity)
-    return record
-
-
-def _decision(
-    access: Access, subject: IdentityRecord, permission: Permission, path: str
-) -> pb.AccessDecision:
-    decision = access.decide(subject, permission, path)
-    message = pb.AccessDecision(
-        permission=_number(permission),
-        allowed=decision.allowed and not subject.revoked,
-        ground=_GROUNDS[decision.ground],
-        sign_offs=[_sign_off_message(each) for each in access.sign_offs(permission, path)],
-    )
-    if decision.rule is not None:
-        message.rule.CopyFrom(_rule_message(decision.rule))
-    return message
-
-
-def _rule_message(rule: Rule) -> access_pb2.AccessRule:
-    """Renders a rule."""
-    return access_pb2.AccessRule(
-        path=rule.path,
-        subject=rule.subject.text,
-        effect=cast("Any", int(rule.effect)),
-        permissions=_numbers(rule.permissions),
-        expires_at_us=rule.expires_at_us,
-    )
-
-
-def _sign_off_message(sign_off: SignOff) -> access_pb2.SignOff:
-    """Renders a sign-off."""
-    return access_pb2.SignOff(
-        path=sign_off.path,
-        permissions=_numbers(sign_off.permissions),
-        required=sign_off.required,
-        parties=[party.text for party in sign_off.parties],
-        expires_at_us=sign_off.expires_at_us,
-    )
-
-
-def _numbers(permissions: Permission) -> Any:
-    return [_number(permission) for permission in permissions]
-
-
-def _number(permission: Permission) -> Any:
-    return access_pb2.Permission.Value(f"PERMISSION_{permission.name}")
 
 
 def _trace(chain: ChainStore, request: pb.TraceRequest, caller: Caller) -> pb.TraceResponse:

@@ -69,7 +69,10 @@ def _no_property(twin_id: str, key: str) -> str:
 
 
 def _link(twin_id: str, leaf: dict[str, Any]) -> str:
-    return f"a {link_phrase(twin_id, leaf['name'], leaf['target'])}"
+    link = f"a {link_phrase(twin_id, leaf['name'], leaf['target'])}"
+    if "properties" not in leaf:
+        return link
+    return f"{link} with the properties {value(value_from_json(leaf['properties']))}"
 
 
 def _no_link(twin_id: str, key: str) -> str:

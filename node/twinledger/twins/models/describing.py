@@ -41,7 +41,9 @@ class Part(NamedTuple):
         if self.kind == "relationship":
             most = content.relationship.max_multiplicity
             target = shortened(content.relationship.target, 128) or "any twin"
-            return f"to {target}, at most {most}" if most else f"to {target}"
+            fields = [self._field(each, nested=False) for each in content.relationship.properties]
+            text = f"to {target}, at most {most}" if most else f"to {target}"
+            return f"{text}, with {{{_listed(fields)}}}" if fields else text
         if self.kind == "command":
             ends = (("takes", content.command.request), ("returns", content.command.response))
             texts = [f"{verb} {self._field(end, nested=False)}" for verb, end in ends if end.name]
@@ -56,6 +58,11 @@ class Part(NamedTuple):
     def quantity_at(self, keys: Sequence[str | int]) -> model_pb2.Quantity:
         """Returns the schema and unit at some keys and indexes in its values; empty if none."""
         quantity = self._quantity
+        if self.kind == "relationship" and keys:  # the first key names one of its properties
+            named = (
+                it.quantity for it in self.content.relationship.properties if it.name == keys[0]
+            )
+            quantity, keys = next(named, quantity), keys[1:]
         for key in keys:
             if not quantity.schema.HasField("complex"):
                 return model_pb2.Quantity()

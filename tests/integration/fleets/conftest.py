@@ -1,0 +1,28 @@
+from collections.abc import Iterator
+
+import pytest
+
+from tests.support.nodes.previewing import Site
+from tests.support.nodes.single_node import SingleNode
+from twinledger.client import SyncLedger
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    with SingleNode(tmp_path_factory.mktemp("site")) as node:
+        upgraded = Site(node)
+        upgraded.upgrade()
+        yield upgraded
+
+
+@pytest.fixture
+def old_site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    """One of its own, under protocol 1."""
+    with SingleNode(tmp_path_factory.mktemp("old")) as node:
+        yield Site(node)
+
+
+@pytest.fixture
+def ledger(site: Site) -> Iterator[SyncLedger]:
+    with site.sync() as connected:
+        yield connected
