@@ -11,11 +11,17 @@ from tests.support.cli.user import User
 from tests.support.ledger.refusals import refused
 from tests.support.nodes.previewing import BIG_PACK, PACK, Site
 from tests.support.nodes.single_node import code_of
-from twinledger.client import Code, Cursor, FleetRule, Identity, Permission, Role, SyncLedger, proofs
+from twinledger.client import (
+    Code,
+    Cursor,
+    FleetRule,
+    Identity,
+    Permission,
+    Role,
+    SyncLedger,
+)
 from twinledger.client.connection.warning import redirected
-from twinledger.consortium.members import CONSORTIUM_KEY
 from twinledger.ledger.catalogue.steps import Step
-from twinledger.v1 import access_pb2
 from twinledger.v1 import twin_service_pb2 as pb
 from twinledger.v1.twin_service_pb2_grpc import TwinServiceStub
 

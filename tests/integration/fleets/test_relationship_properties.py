@@ -39,7 +39,9 @@ def test_the_command_line_types_shows_proves_and_replaces_them(
     assert "with {length: double, code: string" in site.type("model", "show", BIG_PACK)
     key = "relationship/feeds/cli-b"
     site.type("twin", "prove", "cli-a", "--property", key, "--out", tmp_path / "link.proof")
-    output = User().type("verify", tmp_path / "link.proof", "--chain-id", site.profile.chain_id.hex())
+    output = User().type(
+        "verify", tmp_path / "link.proof", "--chain-id", site.profile.chain_id.hex()
+    )
     assert "with the properties" in " ".join(output.split())
     site.fail("--replace", *relate, "length=11")
     assert '{"length": 11.0}' in site.type(*relate, "length=11", "--replace", "--dry-run")

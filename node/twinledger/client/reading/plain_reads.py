@@ -35,7 +35,6 @@ from twinledger.client.records.twins import (
     totals_from_message,
 )
 from twinledger.consortium.governance.proposals import Proposal
-from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.bundle import Bundle
