@@ -234,7 +234,7 @@ def test_a_model_with_properties_of_a_relationship_is_told_that_they_are_not_sto
     model = {"@context": "dtmi:dtdl:context;3", "@id": "dtmi:utility:Duct;1", "@type": "Interface"}
     file = write_lines("duct.json", {**model, "contents": [feeds]})
     for verb in ("check", "add"):
-        assert "cannot store: feeds.medium" in run("model", verb, file).stderr
+        assert "under protocol 2: feeds.medium" in run("model", verb, file).stderr
 
 
 def test_another_value_for_a_recorded_time_stops_until_an_option_decides(run: Run) -> None:

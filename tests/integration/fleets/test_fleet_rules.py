@@ -20,6 +20,7 @@ from twinledger.client import (
     Role,
     SyncLedger,
 )
+from twinledger.client.connection import read_tokens
 from twinledger.client.connection.warning import redirected
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.v1 import twin_service_pb2 as pb
@@ -125,13 +126,18 @@ def test_a_rule_that_may_not_read_a_fleet_is_granted_that_once_as_advised(
 
 
 def test_a_client_of_the_first_release_gets_six_decisions_or_an_error(
-    site: Site, ledger: SyncLedger
+    site: Site, ledger: SyncLedger, monkeypatch: pytest.MonkeyPatch
 ):
     ledger.twins.create("old", model=PACK)
-    stub, request = TwinServiceStub(site.node.channel), pb.ExplainAccessRequest(twin_id="old")
-    assert [each.permission for each in stub.ExplainAccess(request).decisions] == [1, 2, 3, 4, 5, 6]
+    request = pb.ExplainAccessRequest(twin_id="old")
+    with monkeypatch.context() as patch:
+        patch.setattr(read_tokens, "_PROTOCOL", ("unknown", "1"))
+        stub = TwinServiceStub(site.node.channel_as(site.node.admin))
+        decisions = stub.ExplainAccess(request).decisions
+    assert [each.permission for each in decisions] == [1, 2, 3, 4, 5, 6]
     ledger.access.grant_fleet(PACK, "everyone", [Permission.WRITE, Permission.CORRECT])
-    with pytest.raises(grpc.RpcError) as failure:
+    with monkeypatch.context() as patch, pytest.raises(grpc.RpcError) as failure:  # noqa: PT012
+        patch.setattr(read_tokens, "_PROTOCOL", ("unknown", "1"))
         stub.ExplainAccess(request)
     assert code_of(failure.value) == "PROTOCOL_UNKNOWN"
     for trust in ((), ("--unverified",)):

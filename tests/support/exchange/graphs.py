@@ -20,7 +20,8 @@ class Graph:
         self.records = list(read_graph(path, path.name))
         self.entries = self._all(records.TwinEntry)
         self.twins = {each.id: (each.model, each.reported) for each in self.entries}
-        self.relationships = [each[1:] for each in self._all(records.RelationshipEntry)]
+        self.relationships = [each[1:4] for each in self._all(records.RelationshipEntry)]
+        self.described = [each.properties for each in self._all(records.RelationshipEntry)]
         self.models = [json.loads(each.content) for each in self._all(records.ModelDocument)]
         self.refusals = self._all(records.Refusal)
         self.notes = [each.text for each in self._all(records.Note)]

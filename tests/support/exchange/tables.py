@@ -35,7 +35,7 @@ class Reading:
                 case records.TwinEntry():
                     reading.twins[each.id] = each
                 case records.RelationshipEntry():
-                    reading.relationships.append(each[1:])
+                    reading.relationships.append(each[1:4])
                 case records.Refusal():
                     reading.refusals.append(each)
                 case records.Loss():

@@ -267,6 +267,8 @@ def test_a_change_of_a_twin_takes_the_arguments_of_its_operation(
     *shared, timeout = inspect.signature(call).parameters.values()
     if method in ("create", "update"):  # these two can make their values private instead
         assert [shared.pop().name, shared.pop().name] == ["copies", "readers"]
+    if method == "relate":  # it can remove the relationship first
+        assert shared.pop().name == "replace"
     assert shared == [*inspect.signature(builder).parameters.values()]
     assert timeout.name == "timeout_seconds"
 

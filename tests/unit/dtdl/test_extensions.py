@@ -33,7 +33,7 @@ def test_each_kind_of_omission_is_listed_once_for_all_models() -> None:
     assert overrides.startswith(f"A unit's override is not applied: a in {PUMP}, b in ")
     assert "and 3 more" in overrides
     assert notes.endswith(f"note in {PUMP}, note in {MOTOR}.")
-    assert f"cannot store: feeds.medium in {PUMP}, feeds.medium in {MOTOR}." in properties
+    assert f"protocol 2: feeds.medium in {PUMP}, feeds.medium in {MOTOR}." in properties
     assert parse_json(interface(prop())).omissions == ()
 
 

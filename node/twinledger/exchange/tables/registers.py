@@ -210,7 +210,9 @@ class _PropertyColumns:
         self, table: Table, mapping: TableMapping, columns: Columns, doubts: Doubts
     ) -> None:
         self._table = table
-        self._names = columns.take_chosen()
+        named = (it for text in mapping.column for it in (text, text.partition("=")[0]))
+        is_meant = any(table.find(each) is not None for each in named)  # else for another file
+        self._names = columns.take_chosen() if is_meant else {}
         columns.check_names(self._names)
         self._forced = _forced_kinds(table, mapping, self._names) if self._names else {}
         self.reader = ValueReader(

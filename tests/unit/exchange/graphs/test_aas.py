@@ -144,6 +144,15 @@ def test_a_shell_is_a_twin_with_its_submodels_and_relationships(tmp_path: Path):
     assert graph.losses == {"submodels that a shell names and the file lacks": 1}
 
 
+def test_the_annotations_of_a_relationship_are_its_properties(tmp_path: Path):
+    first, second = (reference("AssetAdministrationShell", each) for each in ("urn:a", "urn:b"))
+    ends = {"first": first, "second": second, "annotations": [prop("length", "12")]}
+    submodels = [submodel(element("AnnotatedRelationshipElement", "feeds", **ends))]
+    shells = [shell("urn:a", "urn:s")]
+    graph = Graph(saved(tmp_path, {"assetAdministrationShells": shells, "submodels": submodels}))
+    assert (graph.described, graph.losses) == ([{"length": 12}], {})
+
+
 def test_what_a_twin_cannot_hold_is_counted_even_if_it_breaks_the_standard(tmp_path: Path):
     elements = (
         prop("n", qualifiers=[{"type": "twice"}] * 2, description=[{"text": ""}], valeu="2"),

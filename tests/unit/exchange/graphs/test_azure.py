@@ -39,14 +39,16 @@ def test_a_real_export_is_read_whole(name: str):
 
 
 @needs_real_files
-def test_a_real_import_job_is_read_whole_but_for_the_properties_of_relationships():
+def test_a_real_import_job_is_read_whole_with_the_properties_of_relationships():
     (path,) = (REAL / "adt-ndjson").glob("*.ndjson")
     items, graph = [*map(json.loads, path.read_text().splitlines())], Graph(path)
     assert graph.models == items[3:13]
     assert graph.twins == expected_twins(items[14:24])
     assert [each.position.line for each in graph.entries] == [*range(15, 25)]
     assert graph.relationships == [(f"twin{n}", "has", f"twin{(n + 1) % 10}") for n in range(10)]
-    assert (graph.refusals, graph.losses) == ([], {"properties of relationships": 20})
+    assert (graph.refusals, graph.losses) == ([], {})
+    values = {"relationshipProperty1": "propertyValue1", "relationshipProperty2": 10}
+    assert graph.described == [values] * 10
 
 
 @needs_real_files

@@ -81,7 +81,7 @@ def export(
         admitted = [*filter(writer.admit, twins)]
         writer.write_models(MODELS)
         writer.write_twins(admitted)
-        writer.write_relationships(map(ExportedRelationship._make, relationships))
+        writer.write_relationships(ExportedRelationship(*each) for each in relationships)
         if hours:
             writer.write_samples(hours)
         writer.finish()
