@@ -169,7 +169,7 @@ PROVEN: dict[str, Read] = {
 
 UNPROVEN: dict[str, str] = {
     "LedgerService.Simulate": "what would happen is on no ledger; the SDK says it is unproven",
-    "ConsortiumService.ListApprovals": "each record is then proven: approvals/test_sdk.py",
+    "ConsortiumService.ListApprovals": "each record is then proven: approvals/test_lies.py",
     "ConsortiumService.PreviewApproval": "its record is proven too; the rest is like Simulate",
     "LedgerService.GetReadHeight": "a height to wait for; a lie delays a read, or makes it older",
     "TwinService.GetTwins": "only a client that trusts its node asks; others use ProveTwins",

@@ -34,6 +34,7 @@ GUIDES = [
     DOCS / name
     for name in (
         "aas.md",
+        "approvals.md",
         "cli.md",
         "commands.md",
         "connectors/mqtt.md",

@@ -159,8 +159,8 @@ def _admin_demands(asker: IdentityRecord, kind: str, message: Any) -> Iterator[S
         rights = {permission for permission, _ in _rights(kind, message)}
         roles = () if Permission.ADMINISTER in rights else KEEPERS
     elif identity := getattr(message, "identity", ""):
-        member = names.member_of(identity)
-        roles = Role if kind == "rotate_key" and identity == asker.identity else ()
+        member = names.member_of(IdentityName(identity))
+        roles = set(Role) if kind == "rotate_key" and identity == asker.identity else ()
     elif node_id := getattr(message, "node_id", ""):
         member = names.owner_of(node_id)
     if asker.role not in roles or getattr(message, "everywhere", False):

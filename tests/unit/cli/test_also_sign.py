@@ -17,7 +17,7 @@ WITHOUT_TRANSACTIONS = """
     twin get, twin history, twin list, twin prove, twin samples, twin totals, twin trace,
     twin watch, token, tx prove, tx status, verify
 """
-WITH_THEIR_OWN_SIGNERS = "connect, demo, devnet"
+WITH_THEIR_OWN_SIGNERS = "approval, connect, demo, devnet"
 
 
 def test_a_command_takes_further_signers_unless_it_is_listed_as_needing_none() -> None:
@@ -38,6 +38,14 @@ def test_a_command_that_sends_nothing_does_not_ask_for_signers() -> None:
         commands = [each for path, each in LEAVES.items() if path[: len(start)] == start]
         assert commands, words
         assert not any("--also-sign" in options_of(each) for each in commands), words
+
+
+def test_a_command_that_takes_further_signers_can_ask_for_approval_instead() -> None:
+    for path, command in LEAVES.items():
+        names = [name for each in command.params for name in each.opts]
+        if "--also-sign" in names and path != ("tx", "sign"):
+            shared = ("--ask", "--reason", "--approver", "--expires")
+            assert [names.count(each) for each in shared] == [1, 1, 1, 1], path
 
 
 def options_of(command: click.Command) -> set[str]:

@@ -134,7 +134,7 @@ def test_the_advice_for_an_error_has_the_users_profile_and_the_parser_accepts_it
     commands = commands_in(output)
     assert len(commands) == CATALOGUE[code].next_step.count("`twinledger ")
     for words in commands:
-        understand(words)
+        understand(["1" if word == "NUMBER" else word for word in words])
         step = step_of(words)
         assert step is not None
         assert (str(awkward) in words) == ("PROFILE" in step.placeholders)

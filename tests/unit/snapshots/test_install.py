@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from scripts.benchmark.chain import ADMIN, BLOCK_US, TIME_US, Chain
+from tests.support.execution.chain import signer
 from tests.support.ledger.refusals import refused
 from tests.support.storage.snapshot_files import MANIFEST, Records, flip, installed, remade, written
 from tests.support.storage.snapshots import snapshot_of
@@ -16,16 +17,18 @@ from tests.support.twins.build import model, relationship
 from twinledger.client import operations as op
 from twinledger.client.operations import propose
 from twinledger.consensus import Configuration, EntryKind, Index, NodeId
-from twinledger.consortium.governance.changes import ChangeRules
+from twinledger.consortium.governance.changes import ChangeProtocol, ChangeRules
 from twinledger.consortium.governance.plan import ground_of
 from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.members import load_consortium
+from twinledger.execution.results import Execution
 from twinledger.ledger.block import encode_body
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.limits import RANGES
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.transaction import sign
+from twinledger.ledger.roles import Role
+from twinledger.ledger.transaction import Signer, sign
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.records import (
     UpdateLocation,
@@ -47,6 +50,7 @@ from twinledger.storage.snapshots.format import (
     read_chunks,
 )
 from twinledger.storage.snapshots.install import _batches
+from twinledger.twins.approvals import approval_key, find_approval
 from twinledger.v1.operation_pb2 import Operation
 
 
@@ -122,6 +126,34 @@ def test_the_installed_chain_enforces_models_and_their_multiplicities(tmp_path: 
     other = replace(chain, stores=replace(chain.stores, chain=fresh))
     (refusal,) = other.execute(chain.stores.log.entry(Index(chain.height))).refusals
     assert "maxMultiplicity is 1" in refusal.detail
+    fresh.close()
+    chain.close()
+
+
+def test_the_refusal_of_a_deferred_approval_is_installed(tmp_path: Path) -> None:
+    chain, anna = Chain.create(tmp_path / "data"), signer("utility/anna")
+
+    def append(*operations: Operation, by: Signer = ADMIN) -> Execution:
+        time_us = TIME_US + (chain.height + 1) * BLOCK_US
+        chain_id, salt = chain.genesis.chain_id, bytes(16)
+        body = encode_body(time_us, [sign(chain_id, [by], operations, time_us + 10**6, salt)])
+        return chain.extend([(EntryKind.BLOCK, body)])[0]
+
+    state = chain.stores.chain
+    ground = ground_of(load_consortium(state), load_protocol(state))
+    append(propose(ground, ChangeProtocol(2, chain.height + 2)))
+    append(
+        op.admit_identity(anna.identity, anna.key.public_key, Role.OPERATOR),
+        op.ask_approval([op.retire_twin("absent")], ["member:utility"], "worn"),
+    )
+    approval = find_approval(state, 1)
+    assert approval is not None
+    (refusal,) = append(op.approve(1, approval.hash), by=anna).refusals
+    fresh = installed(tmp_path / "chain", snapshot_of(chain), chain)
+    assert (refusal.code, fresh.get(approval_key(1))) == (
+        "TWIN_NOT_FOUND",
+        state.get(approval_key(1)),
+    )
     fresh.close()
     chain.close()
 

@@ -28,6 +28,8 @@ def remember_options(ctx: click.Context) -> None:
     options = {each.opts[0]: ctx.params.get(each.name or "") for each in ctx.command.params}
     if ctx.parent is not None and ctx.parent.command.name == "devnet":
         options["--devnet"] = options.get("--dir")
+    if ctx.parent is not None and ctx.parent.command.name == "approval":
+        options["approval"] = options.get("number")
     if not options.get("--devnet") and not options.get("--profile"):
         options["--devnet"] = os.environ.get(DEVNET_VARIABLE)
         options["--profile"] = os.environ.get(PROFILE_VARIABLE)
@@ -69,6 +71,7 @@ def _own_values() -> dict[str, object]:
         "node": node,
         "node_toml": own.get("--config") or _devnet_config(devnet, node),
         "identity": meta.get(_IDENTITY),
+        "number": own.get("approval"),
         "twin": own.get("twin_id"),
         "content_name": own.get("name"),
         "transaction_id": own.get("transaction_id"),

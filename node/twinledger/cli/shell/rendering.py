@@ -8,6 +8,7 @@ import click
 
 from twinledger.cli.shell.output import COLUMN_WIDTH_MAX, print_table
 from twinledger.client import (
+    ApprovalRun,
     Difference,
     DifferenceKind,
     OpenedContent,
@@ -17,6 +18,7 @@ from twinledger.client import (
 )
 from twinledger.ledger import json_form
 from twinledger.ledger.escapes import path_name, relationship_name, twin_name, with_own_names
+from twinledger.ledger.receipt import Firing
 from twinledger.ledger.untrusted import legible_quote, printable, shortened
 from twinledger.proofs.wording.operations import describe
 from twinledger.proofs.wording.phrases import without_escapes
@@ -42,7 +44,8 @@ def event_lines(receipt: TransactionReceipt) -> list[str]:
     """Returns a line for each event; effects are indented below their rule or approval."""
     texts = (f"  {each}" if each.effect else str(each) for each in receipt.events)
     lines = [with_own_names(printable(each), legible_quote) for each in texts]
-    for cause in (*receipt.approvals, *receipt.firings):
+    causes: list[ApprovalRun | Firing] = [*receipt.approvals, *receipt.firings]
+    for cause in causes:
         if cause.code:
             reason = f"{cause.code}: {cause.detail}" if cause.detail else cause.code
             lines[cause.position] += f" ({reason})"

@@ -28,6 +28,7 @@ from twinledger.client.sending.asking import (
     AskingTerms,
     asking,
     nothing_to_ask,
+    refuse_if_asking,
 )
 from twinledger.client.sending.sender import Sender, rejected
 from twinledger.ledger.errors import Code, LedgerError
@@ -81,6 +82,7 @@ class Approvals:
                 APPROVAL_TOO_LARGE or PROTOCOL_TOO_OLD, before anything is sent.
         """
         terms = AskingTerms(reason, tuple(approvers), expires_seconds, dry_run, timeout_seconds)
+        refuse_if_asking("it is about an approval itself")
         return await self._asker.ask(operations, terms)
 
     async def ask_for(

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from functools import partial
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from twinledger.client import operations
 from twinledger.client.connection.attempts import Deadline
@@ -27,6 +27,9 @@ from twinledger.proofs.wording.phrases import moment
 from twinledger.twins.approvals import LIFETIME_US_MAX
 from twinledger.twins.operations.registry import read_operation
 from twinledger.v1 import consortium_service_pb2 as pb
+from twinledger.v1.operation_pb2 import AskApproval
+
+_PARTY_BYTES: Final = 144
 
 
 class _Checked(NamedTuple):
@@ -105,13 +108,13 @@ class Asker:
         # A preview has each waiting operation by itself, and a transaction may gain parties.
         room = room._replace(
             operations=room.operations - len(draft.ask_approval.operations) + 1,
-            size=room.size - 140 * limits.max_authors,
+            size=room.size - _PARTY_BYTES * limits.max_authors,
         )
         return list(room.pack((str(n), Cost.of(each, limits), each) for n, each in items))
 
     async def _refuse_private(self, waiting: Sequence[Operation], seconds: float | None) -> None:
         """Raises PROPERTY_IS_PRIVATE, also for an erased path, which a direct write could free."""
-        paths = PlainValues([Operation(ask_approval={"operations": waiting})]).paths
+        paths = PlainValues([_asking_for(waiting)]).paths
         for twin_id in dict.fromkeys(twin_id for twin_id, _ in paths):
             for private in await self._contents.private_paths(twin_id, timeout_seconds=seconds):
                 if any(twin == twin_id and overlap(path, private) for twin, path in paths):
@@ -125,12 +128,11 @@ class Asker:
 
         async def attempt(sent: Sequence[Operation]) -> _Checked:
             answer = await self._preview(sent, terms)
-            receipt = ApprovalPreview.from_message(answer).simulation
-            if receipt is not None and not receipt.receipt.committed:
-                code = receipt.receipt.code
-                lacks_others = answer.simulated_alone and code in SIGNATURES_MISSING
+            simulation = ApprovalPreview.from_message(answer).simulation
+            if simulation is not None and not (receipt := simulation.receipt).committed:
+                lacks_others = answer.simulated_alone and receipt.code in SIGNATURES_MISSING
                 if not (lacks_others and answer.parties) and is_whole:
-                    error = rejected(receipt.receipt)
+                    error = rejected(receipt)
                     if answer.parties and not answer.simulated_alone:
                         error.detail += f"; that is with {', '.join(answer.parties)} approving"
                     error.detail = printable(f"{error.detail}. No approval was asked for")
@@ -151,8 +153,7 @@ class Asker:
 
         async def attempt(node: RemoteNode, seconds: float) -> pb.PreviewApprovalResponse:
             deadline = Deadline(seconds)
-            whole = Operation(ask_approval={"operations": changes})
-            node = await self._sender.disclosure.simulator(node, [whole], seconds)
+            node = await self._sender.disclosure.simulator(node, [_asking_for(changes)], seconds)
             answer: pb.PreviewApprovalResponse
             answer = await node.consortium.PreviewApproval(question, timeout=deadline.remaining)
             if terms.approvers:  # no node may change whom the asker has named
@@ -160,6 +161,11 @@ class Asker:
             return answer
 
         return await self._session.read(attempt, terms.timeout_seconds)
+
+
+def _asking_for(changes: Sequence[Operation]) -> Operation:
+    """Wraps operations for the checks of disclosure, so that no erasure among them frees a path."""
+    return Operation(ask_approval=AskApproval(operations=changes))
 
 
 def _split(changes: Sequence[Operation]) -> tuple[list[Operation], list[Operation]]:

@@ -13,6 +13,7 @@ from twinledger.consortium.members import load_consortium
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.state import StateView
+from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.wire import read_message
 from twinledger.node.calls.methods import page_size
 from twinledger.node.calls.readers import check_read
@@ -206,7 +207,7 @@ def _draft(
     if len(parties) >= limits.max_authors:
         detail = f"it would ask {len(parties)} parties; name at most {limits.max_authors - 1}"
         raise LedgerError(Code.BAD_APPROVAL, detail)
-    origin = Origin(b"", (asker.identity,), None, visibility.time_us, 0, 0)
+    origin = Origin(TransactionId(b""), (asker.identity,), None, visibility.time_us, 0, 0)
     return ApprovalRecord(
         number=0,
         asked=Answer(True, asker.public_key, "", origin),
