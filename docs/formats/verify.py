@@ -679,11 +679,13 @@ TOTALS_KEY = (
     rf"totals/(?P<series>{TWIN_ID}(/[A-Za-z0-9_.-]{{1,64}}){{1,16}})"
     r"/(?P<period>[0-9]{4}-[0-9]{2}(-[0-9]{2}(T[0-9]{2})?)?)"
 )
+CORRECTION_KEY = TOTALS_KEY.replace("totals/", "correction/") + r"/#[1-9][0-9]*"
 # How the keys of the state tree begin.
 STATE_KEY = (
-    rb"(consortium|configuration|protocol|proposals)\Z|(identity|proposal|recovery|evidence"
-    rb"|endorsement|own-changes|dead-node|dead-key|dead-member|model|compiled|twin|policy|totals"
-    rb"|command-list|content-version|rule|rule-version|acceptance|accepted|fired)/"
+    rb"(consortium|configuration|protocol|proposals|approvals)\Z|(identity|proposal|recovery"
+    rb"|evidence|endorsement|own-changes|dead-node|dead-key|dead-member|model|compiled|twin|policy"
+    rb"|totals|command-list|content-version|rule|rule-version|acceptance|accepted|fired"
+    rb"|correction|recount|fleet|relationship-types|approval|open-approvals)/"
 )
 
 
@@ -707,7 +709,7 @@ def read_receipt(raw):
 
 @reading("PROOF_TRANSACTION")
 def effect_ids(leaf):
-    """Returns the ids of the effects of rules in a receipt's leaf."""
+    """Returns the ids of the effects of rules and approvals in a receipt's leaf."""
     return [event[3] for event in read_value(leaf)[0][3] if len(event) == 4]
 
 
@@ -884,11 +886,19 @@ def totals_of(claim):
     """Describes a claim's totals, if any. They must be one series' periods, without a gap."""
     if not any(each["key"].startswith(b"totals/") for each in claim.get("values", ())):
         return []
-    keys = [re.fullmatch(TOTALS_KEY, each["key"].decode()) for each in claim["values"]]
+    periods = [each for each in claim["values"] if not each["key"].startswith(b"correction/")]
+    keys = [re.fullmatch(TOTALS_KEY, each["key"].decode()) for each in periods]
     spans = [span_of(key["period"]) for key in keys]
     need(len({key["series"] for key in keys}) == 1, "PROOF_STATE")
     need(all(one[1] == other[0] for one, other in zip(spans, spans[1:])), "PROOF_STATE")
-    records = [read_value(each["value"])[0] for each in claim["values"] if each["value"]]
+    records = [read_value(each["value"])[0] for each in periods if each["value"]]
+    need(all(len(record) in (9, 11) for record in records), "PROOF_STATE")
+    corrected, details = sum(record[9] for record in records if len(record) == 11), []
+    for each in claim["values"][: -len(periods)]:  # their keys are sorted before those of totals
+        key = re.fullmatch(CORRECTION_KEY, each["key"].decode())
+        is_within = spans[0][0] <= span_of(key["period"])[0] < spans[-1][1]
+        need(key["series"] == keys[0]["series"] and is_within and each["value"], "PROOF_STATE")
+        details += changes_of(read_value(each["value"])[0])
     numeric, total = [record for record in records if record[2]], 0.0
     for record in numeric:
         total += record[5]
@@ -898,6 +908,19 @@ def totals_of(claim):
         f"min {min((record[3] for record in numeric), default=None)}",
         f"max {max((record[4] for record in numeric), default=None)}",
         f"sum {total}",
+        f"corrected {corrected}",
+        *details,
+        *([f"{corrected - len(details)} not detailed"] if corrected > len(details) else []),
+    ]
+
+
+def changes_of(correction):
+    """Describes each change of a correction: the sample's time, its values, who, when and why."""
+    origin, reason = correction["origin"], correction["reason"]
+    cause = f"by {origin['authors']!a} at {origin['block_time'][1]} because {reason!a}"
+    return [
+        f"sample {time_us} from {old!a} to {ascii(new[0]) if new else 'withdrawn'} {cause}"
+        for time_us, old, *new in correction["changes"]
     ]
 
 

@@ -9,7 +9,7 @@ from twinledger.arguments.forms import FiniteSeconds, Seconds, Time
 from twinledger.arguments.names import PathName, TwinName
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
-from twinledger.client.reading.recorded_samples import read_samples
+from twinledger.client.reading.series.recorded_samples import read_samples
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Pairs, samples_by_series

@@ -21,7 +21,7 @@ from twinledger.client.operations import Change
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import warn_if_no_series
 from twinledger.client.reading.past import Moment, Past, if_created
-from twinledger.client.reading.recorded_samples import corrections_between, read_samples
+from twinledger.client.reading.series.recorded_samples import corrections_between, read_samples
 from twinledger.client.reading.twin_lists import Listing, whole_twins
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.differences import TwinDiff, differences

@@ -15,6 +15,8 @@ from tests.support.client.fake_node import Refusal
 from tests.support.ledger.refusals import refused
 from tests.support.nodes.lying_node import METHODS, LyingNode, honest, nothing, trusting
 from tests.support.nodes.single_node import SingleNode
+from tests.support.proofs.verdicts import REFERENCE, reference_verdict, verdict
+from tests.support.twins.dtdl import content, interface
 from twinledger.cli.root import root
 from twinledger.client import (
     Code,
@@ -25,10 +27,12 @@ from twinledger.client import (
     Timestamp,
     connect,
     connect_sync,
+    Role,
+    operations,
     proofs,
 )
 from twinledger.client.correcting.recounting import Recounting
-from twinledger.client.reading.recorded_samples import read_samples
+from twinledger.client.reading.series.recorded_samples import read_samples
 from twinledger.devnet.preview import vote_for_newest
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, Limits
 
@@ -41,6 +45,7 @@ _numbers = count()
 
 @dataclass(frozen=True)
 class World:
+    node: SingleNode
     liar: LyingNode
     admin: Identity
     folder: Path
@@ -66,7 +71,9 @@ class World:
         return result
 
     def prune(self) -> None:
-        self.liar.refuse = lambda method, _: Refusal("PRUNED") if method == "GetHistory" else None
+        self.liar.refuse = lambda method, _: (
+            Refusal("PRUNED") if method.endswith("GetHistory") else None
+        )
 
 
 @pytest.fixture(scope="module")
@@ -74,7 +81,7 @@ def shared_world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
     folder = tmp_path_factory.mktemp("corrections")
     limits = Limits(max_transaction_bytes=32_768)
     with SingleNode(folder, limits=limits) as node, LyingNode(node, METHODS) as liar:
-        world = World(liar, Identity(node.admin.identity, node.key), folder)
+        world = World(node, liar, Identity(node.admin.identity, node.key), folder)
         world.admin.save(folder / "key")
         replace(trusting(liar), key=folder / "key").save(folder / "profile.toml")
 
@@ -217,7 +224,7 @@ def test_a_node_cannot_hide_the_old_value_of_a_corrected_sample(world: World) ->
     world.ledger.twins.correct(pack, "soh", NEW_YEAR + QUARTER, 21, reason="r")
 
     def lie(method: str, response: Any) -> Any:
-        if method == "GetHistory":
+        if method.endswith("GetHistory"):
             response.updates[0].operation.record.batches[0].ints[1] = 21
         return response
 
@@ -253,6 +260,9 @@ def test_a_proof_of_totals_shows_their_corrections_and_checks_the_corrected_samp
     pack = world.twin()
     world.ledger.twins.correct(pack, "soh", NEW_YEAR + QUARTER, 21, reason="decimal slip")
     world.ledger.twins.correct(pack, "soh", SLIP[2][0], 6, reason="elsewhere")
+    world.ledger.twins.correct(other := world.twin(), "soh", NEW_YEAR, 1, reason="elsewhere")
+    of_other_twin = f"correction/{other}/soh/2026-01-01T00/#1".encode()
+    world.ledger.twins.totals(other, "soh", NEW_YEAR, NEW_YEAR + HOUR_US)  # it is certified now
     question = proofs.totals(pack, "soh", NEW_YEAR, NEW_YEAR + DAY_US, hourly=True)
     proof = world.ledger.prove(question)
     first, _, second = proof.proven.summary[:3]
@@ -264,9 +274,14 @@ def test_a_proof_of_totals_shows_their_corrections_and_checks_the_corrected_samp
     assert "no details of 1 of them" in bare.proven.summary[0]
 
     foreign = f"correction/{pack}/soh/2026-02-10T00/#1".encode()
-    for key in (foreign, f"correction/{pack}/soh/2026-01-01T00/#2".encode()):
-        with refused(Code.PROOF_STATE, "is no correction of its totals"):
-            world.ledger.prove(proofs.state([*question.fields["keys"], key]))
+    for key in (foreign, f"correction/{pack}/soh/2026-01-01T00/#2".encode(), of_other_twin):
+        request = proofs.state([*question.fields["keys"], key]).to_message(0)
+        raw, chain_id = world.node.ledger.Prove(request).bundle, world.ledger.chain_id
+        assert verdict(raw, chain_id, None) == reference_verdict(raw, chain_id, None) == "PROOF_STATE"
+
+    assert REFERENCE.about(bare.raw).endswith("sum 41.0, corrected 1, 1 not detailed")
+    assert f"corrected 1, sample {NEW_YEAR + QUARTER} from 2100 to 21 by" in REFERENCE.about(proof.raw)
+    assert reference_verdict(proof.raw, world.ledger.chain_id, None) == "PROVEN"
 
     proof.save(tmp_path / "p")
     for value, code in ((21, 0), (2100, 1)):
@@ -275,3 +290,110 @@ def test_a_proof_of_totals_shows_their_corrections_and_checks_the_corrected_samp
         result = CliRunner().invoke(root, ["verify", str(tmp_path / "p"), *chain])
         assert result.exit_code == code, result.output
     assert "the ledger has 1 sample corrected" in result.output
+
+
+def test_the_independent_verifier_knows_the_records_of_protocol_2(world: World) -> None:
+    hour = "pack/soh/2026-01-01T00"
+    keys = [f"correction/{hour}/#1", f"recount/{hour}/#utility/admin", "fleet/utility", "approvals"]
+    keys += ["approval/0000000001", "open-approvals/utility", "relationship-types/dtmi:a:B;1"]
+    proof = world.ledger.prove(proofs.state(map(str.encode, keys)))
+    assert reference_verdict(proof.raw, world.ledger.chain_id, None) == "PROVEN"
+
+
+def test_the_work_of_a_rule_that_fired_on_the_wrong_value_is_named(
+    world: World, tmp_path: Path
+) -> None:
+    (tmp_path / "high.rule").write_text(
+        'rule high\nfor model "Cell"\nwhen telemetry.soh > 100\n'
+        'then\n  create "WorkOrder" related by concerns with reading = telemetry.soh\n'
+    )
+    world.run("rule", "add", tmp_path / "high.rule")
+    pack = world.twin(SLIP[:1], model="Cell")
+    (receipt,) = world.ledger.twins.record(pack, {"soh": SLIP[1:2]})
+    order = receipt.firings[0].events[0].subject
+
+    assert world.ledger.twins.correct(pack, "soh", NEW_YEAR, 19, reason="r").firings == ()
+    result = world.run("twin", "correct", pack, "soh", "2026-01-01T00:15Z", 21, "--reason", "r")
+    assert f"utility/high@1 fired when the old value was recorded, and created {order}" in result.stderr
+
+
+def test_values_are_typed_by_the_model_and_a_changed_unit_is_announced(world: World) -> None:
+    for version, unit in ((1, "metre"), (2, "foot")):
+        length = content(["Telemetry", "Length"], "soh", schema="double", unit=unit)
+        code = content("Telemetry", "code", schema="string")
+        model_id, context = f"dtmi:utility:Rod;{version}", "dtmi:dtdl:context;2"
+        world.ledger.models.add(interface(length, code, model_id=model_id, context=context))
+    rod = world.twin(model="dtmi:utility:Rod;1")
+    world.ledger.twins.record(rod, {"code": [(NEW_YEAR, "70")]})
+    world.run("twin", "correct", rod, "code", "2026-01-01T00:00Z", 71, "--old", 70, "--reason", "r")
+    assert world.ledger.twins.samples(rod, "code").values == ["71"]
+    with refused(Code.MODEL_VIOLATION):
+        world.ledger.twins.correct(rod, "soh", NEW_YEAR, "long", reason="r")
+
+    world.ledger.submit(operations.Operation(migrate_twin={"twin_id": rod, "model": model_id}))
+    with pytest.warns(LedgerWarning, match="was in metre .* is in foot"):
+        world.ledger.twins.correct(rod, "soh", NEW_YEAR, 3, reason="r")
+
+
+WRONG = "time,soh\n2026-01-01T00:00Z,20\n2026-01-01T00:15Z,2100\n2026-02-10T00:00Z,5\n"
+RIGHT = WRONG.replace("2100", "21") + "2026-01-01T00:30Z,7\n"
+
+
+def importing(command_name: str, pack: str, folder: Path) -> tuple[object, ...]:
+    if command_name == "import":
+        return "import", "-", "--twin", pack, "--yes", "--refused", folder / "refused.csv"
+    return "twin", "record", pack, "soh", "--csv", "-"
+
+
+@pytest.mark.parametrize("command_name", ["import", "record"])
+def test_a_file_corrects_its_conflicts_once_and_brings_no_withdrawn_sample_back(
+    world: World, tmp_path: Path, command_name: str
+) -> None:
+    pack = world.twin()
+    command = importing(command_name, pack, tmp_path)
+    assert "--correct --reason" in world.run(*command, text=RIGHT, code=1).output
+    correcting = *command, "--correct", "--reason", "recalibrated"
+    assert "from 2100 to 21" in world.run(*correcting, "--dry-run", text=RIGHT).stdout
+    assert world.samples(pack) == SLIP
+    for _ in range(2):
+        world.run(*correcting, text=RIGHT)
+        assert [value for _, value in world.samples(pack)] == [20, 21, 5, 7]
+    assert [each.reason for each in world.ledger.twins.corrections(pack, "soh")] == ["recalibrated"]
+
+    world.ledger.twins.withdraw(pack, "soh", SLIP[2][0], reason="unplugged")
+    assert "withdrawn" in world.run(*correcting, text=RIGHT, code=1).output
+    world.run(*command, "--on-conflict", "skip", text=RIGHT)
+    assert [value for _, value in world.samples(pack)] == [20, 21, 7]
+
+
+def test_an_export_has_the_corrected_samples_and_counts_the_corrections(
+    world: World, tmp_path: Path
+) -> None:
+    world.ledger.twins.create("site-1")
+    world.ledger.twins.record("site-1", {"soh": [*SLIP, (NEW_YEAR + HOUR_US, 9)]})
+    changes = SampleChange(*SLIP[1], 21), SampleChange(NEW_YEAR + HOUR_US, 9, withdrawn=True)
+    world.ledger.twins.correct_many("site-1", "soh", changes, reason="r")
+    export = world.ledger.export(tmp_path / "a.zip", prefix="site-", samples=True, history=True)
+
+    assert export.samples == 3
+    assert {each.kind: each.number for each in export.left_out}["corrected_values"] == 2
+    plan = world.ledger.imports.plan(tmp_path / "a.zip")
+    assert (plan.new.total, plan.present.samples, plan.conflicts) == (0, 3, ())
+
+
+def test_a_device_may_not_correct_and_presents_no_dense_hour_in_vain(world: World) -> None:
+    pack, device = world.twin(dense(3000)), Identity.generate("utility/gatecommand_name")
+    world.ledger.submit(operations.admit_identity(device.name, device.public_key, Role.DEVICE))
+    height = world.ledger.linearize()
+    with connect_sync(**world.options(identity=device)) as ledger, refused(Code.ACCESS_DENIED):
+        ledger.twins.correct(pack, "soh", NEW_YEAR, 9.0, reason="r")
+    assert world.ledger.linearize() == height
+
+
+@pytest.mark.full
+def test_more_changes_than_one_correction_holds_are_divided(world: World) -> None:
+    pack = world.twin(dense(300))
+    changes = [SampleChange(time_us, value, -value) for time_us, value in dense(300)]
+    world.ledger.twins.correct_many(pack, "soh", changes, reason="the sign was wrong")
+    assert world.samples(pack) == [(time_us, -value) for time_us, value in dense(300)]
+    assert len(world.ledger.twins.corrections(pack, "soh")) > 1

@@ -14,6 +14,7 @@ WITHOUT_TRANSACTIONS = """
     node check, node setup,
     node token, node transfer-leadership, prediction list, prediction score, rule check,
     rule list, rule show, rule try, sim, twin commands, twin diff, twin fetch, twin files,
+    twin corrections,
     twin get, twin history, twin list, twin prove, twin samples, twin totals, twin trace,
     twin watch, token, tx prove, tx status, verify
 """

@@ -30,6 +30,7 @@ twinledger import historian.parquet --tags tags.csv --quality Quality --good Goo
 twinledger import assets.xlsx --id Tag --model-column Type --relate locatedIn=Room
 twinledger import ontology/ graph.xlsx --dry-run
 twinledger import site.zip --yes
+twinledger import logger.csv --twin pump-7 --correct --reason "recalibrated"
 """,
 )
 @click.argument("files", nargs=-1, required=True, type=click.Path(allow_dash=True))
@@ -43,6 +44,8 @@ twinledger import site.zip --yes
     help="For another value at the same time or path: stop, skip it, or write it. Writing replaces"
     " a property, and adds a second sample.",
 )
+@click.option("--correct", is_flag=True, help="Correct the samples whose time has another value.")
+@click.option("--reason", default="", metavar="TEXT", help="With --correct: why.")
 @click.option("--skip-refused", is_flag=True, help="Import the rest if some rows are refused.")
 @click.option("--create-missing", is_flag=True, help="Create twins that only relationships name.")
 @click.option(
@@ -75,6 +78,8 @@ def import_files(
     refuse_if_asking("an import is many transactions")
     if not (yes or dry_run) and (wants_json() or "-" in files):
         raise click.UsageError("it cannot ask with --json or with -; add --yes or --dry-run")
+    if choices["correct"] != bool(choices["reason"]):
+        raise click.UsageError("--correct and --reason TEXT need each other")
     sources = [sys.stdin.buffer if each == "-" else each for each in files]
     with progress_bar() as progress:
         options = choices | mapping.given()

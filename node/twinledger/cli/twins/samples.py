@@ -1,9 +1,8 @@
 """`twinledger twin record` and `twin samples`: the samples of a series, to and from CSV."""
 
-import json
 import time
 from collections import Counter
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass
 from functools import partial
@@ -11,6 +10,7 @@ from pathlib import Path
 from typing import Any, Final
 
 import click
+from twinledger.client.sending.asking import asking_terms, refuse_if_asking
 
 from twinledger.cli.shell.arguments import time_of
 from twinledger.cli.shell.completion import twin_argument
@@ -35,27 +35,29 @@ from twinledger.cli.shell.sample_files import (
     sample_value,
 )
 from twinledger.cli.shell.table_options import series_options
+from twinledger.cli.twins.corrections import print_corrected
+from twinledger.cli.twins.file_comparison import compared, conflict_error, recorded_before
 from twinledger.cli.twins.model_values import as_meant, registered_model
 from twinledger.cli.twins.sample_types import check_readable, fitted_file, with_recorded_words
 from twinledger.cli.twins.totals import explain_emptiness
 from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
 from twinledger.client import (
+    Corrected,
     Ledger,
     PropertyValue,
     RecordingError,
+    SampleChange,
     Samples,
     Simulation,
     Timestamp,
     TransactionReceipt,
     operations,
 )
-from twinledger.client.connection.warning import redirected
 from twinledger.client.samples import check_not_ahead
-from twinledger.exchange.tables.cells import cell_text
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import escape_path, path_name, twin_name
-from twinledger.ledger.json_form import value_to_json
+from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
 
@@ -71,6 +73,7 @@ class _Recorded:
     conflicts: int = 0
     file: SampleFile | None = None
     simulation: Simulation | None = None
+    corrected: Corrected | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,6 +84,7 @@ class _Sending:
     on_conflict: str
     one_by_one: bool
     dry_run: bool
+    correction_reason: str
 
 
 @exampled_command(
@@ -110,6 +114,8 @@ twinledger twin record pump-7 temperature --csv logger.csv --column Temp --zone 
     show_default=True,
     help="What to do if a time already has another value. With write, both count.",
 )
+@click.option("--correct", is_flag=True, help="Correct the samples whose time has another value.")
+@click.option("--reason", default="", metavar="TEXT", help="With --correct or --ask: why.")
 @click.option(
     "--one-by-one",
     is_flag=True,
@@ -126,6 +132,8 @@ def record(
     text: bool,
     force: bool,
     on_conflict: str,
+    correct: bool,
+    reason: str,
     one_by_one: bool,
     mapping: TableMapping,
     dry_run: bool,
@@ -138,18 +146,19 @@ def record(
     like SERIES is taken. Gaps are left out. Nothing is sent unless every other line is valid.
 
     Samples that the series already has are skipped, so an import can be repeated or resumed.
-    Another value for a recorded time corrects nothing: both would count, so it stops the command.
+    Another value for a recorded time stops the command, unless --correct makes it a correction.
     A dry run takes as many samples as fit one transaction.
     """
     if (value is None) == (file is None):
         raise click.UsageError("give either a VALUE, such as 73.9, or --csv FILE")
     if file is None and mapping.given():
         raise click.UsageError("the options for tables need --csv FILE")
+    _check_correct(correct, reason, compares=file is not None and not force)
     series = escape_path(series)
     source = None if file is None else read_source(file, mapping, path_name(series), as_text=text)
     if source:
         check_readable(source)
-    sending = _Sending(force, on_conflict, one_by_one, dry_run)
+    sending = _Sending(force, on_conflict, one_by_one, dry_run, reason if correct else "")
     typed = {"twin_id": twin_id, "name": series, "sample": value}
     warnings: list[str] = []
 
@@ -176,6 +185,13 @@ def record(
     _print_result(printable(f"{twin_name(twin_id)}'s {path_name(series)}"), result, warnings)
 
 
+def _check_correct(correct: bool, reason: str, *, compares: bool) -> None:
+    if correct != bool(reason) and (correct or not asking_terms()):
+        raise click.UsageError("--correct and --reason TEXT need each other")
+    if correct and not compares:
+        raise click.UsageError("--correct needs --csv FILE, and takes no --force")
+
+
 async def _digit_warnings(
     ledger: Ledger, typed: Mapping[str, Any], texts: Sequence[str], values: Sequence[PropertyValue]
 ) -> list[str]:
@@ -186,18 +202,26 @@ async def _digit_warnings(
 
 def _print_result(subject: str, result: _Recorded, warnings: Sequence[str]) -> None:
     samples, receipts, content = result.samples, result.receipts, result.file
+    if result.corrected and not wants_json():
+        print_corrected(subject, result.corrected)
     if result.simulation is not None:
-        print_simulation(result.simulation, warnings)
+        more = {"corrected": result.corrected} if result.corrected else {}
+        if wants_json():
+            print_json(to_json(result.simulation) | more | warnings_json(warnings))
+        else:
+            print_simulation(result.simulation, warnings)
         if content and not wants_json():
             _print_reading(content)
         return
-    skipped = len(content.lines) - len(samples) - result.conflicts if content else 0
+    changed = len(samples) + (len(result.corrected.changes) if result.corrected else 0)
+    skipped = len(content.lines) - changed - result.conflicts if content else 0
     zoneless = content is not None and content.zoneless
     if wants_json():
         counts = {"recorded": len(samples), "skipped": skipped, "assumed_utc": zoneless}
         left_out = {"gaps": content.gaps if content else 0, "conflicts": result.conflicts}
         lists = {"notes": content.notes if content else [], "receipts": list(receipts)}
-        print_json({**counts, **left_out, **lists, **warnings_json(warnings)})
+        more = {"corrected": result.corrected} if result.corrected else {}
+        print_json({**counts, **left_out, **lists, **more, **warnings_json(warnings)})
         return
     if samples:
         first, last = (Timestamp(end(samples.times_us)).isoformat() for end in (min, max))
@@ -252,23 +276,21 @@ async def _import(
     except LedgerError as error:
         line = file.lines[file.times_us.index(latest_us)]
         raise LedgerError(error.code, f"{file.name}, line {line}: {error.detail}") from None
-    known = Samples() if sending.force else await _recorded_before(ledger, twin_id, series, file)
-    file = with_recorded_words(file, source, known)
-    indexes, others = _compared(file, known)
-    conflicts = [each for each in indexes if file.times_us[each] in others]
-    if conflicts and sending.on_conflict == "stop":
-        conflict = _conflict(file, conflicts, others)
-        if not sending.dry_run:
-            raise conflict
-        click.echo(f"Without --dry-run this would stop: {conflict.detail}.", err=True)
-    if sending.on_conflict == "skip":
-        indexes = [each for each in indexes if file.times_us[each] not in others]
-    left_out = len(conflicts) if sending.on_conflict == "skip" else 0
+    file, indexes, changes, left_out = await _lacking(
+        ledger, twin_id, series, source, file, sending
+    )
     samples = Samples([file.times_us[i] for i in indexes], [file.values[i] for i in indexes])
+    corrected = None
+    if changes and samples:
+        refuse_if_asking("the file has both new samples and corrections")
+    if changes:
+        corrected = await ledger.twins.correct_many(
+            twin_id, series, changes, reason=sending.correction_reason, dry_run=sending.dry_run
+        )
     if sending.dry_run and samples:
         first = samples[:1] if sending.one_by_one else samples
         simulation = await ledger.simulate(operations.record(twin_id, {series: first}))
-        return _Recorded(samples, [], left_out, file, simulation)
+        return _Recorded(samples, [], left_out, file, simulation, corrected)
     try:
         receipts = await ledger.twins.record(
             twin_id, {series: samples}, one_by_one=sending.one_by_one
@@ -287,61 +309,34 @@ async def _import(
         elif left < len(file.lines):
             error.detail += f" The lines before it are recorded. {_RESUME}"
         raise
-    return _Recorded(samples, receipts, left_out, file)
+    return _Recorded(samples, receipts, left_out, file, None, corrected)
 
 
-def _conflict(
-    file: SampleFile, conflicts: Sequence[int], others: Mapping[int, PropertyValue]
-) -> LedgerError:
-    count, first = len({file.times_us[each] for each in conflicts}), conflicts[0]
-    time_us = file.times_us[first]
-    new, old = (printable(cell_text(it, True), 60) for it in (file.values[first], others[time_us]))
-    detail = (
-        f"{plural(count, 'time already has', 'times already have')} another value. Line"
-        f" {file.lines[first]} of {file.name} has {new} for {Timestamp(time_us).isoformat()}, where"
-        f" {old} is recorded. A sample cannot be replaced, so both would count"
+async def _lacking(
+    ledger: Ledger,
+    twin_id: str,
+    series: str,
+    source: SampleSource,
+    file: SampleFile,
+    sending: _Sending,
+) -> tuple[SampleFile, list[int], list[SampleChange], int]:
+    """Returns the file as it is read now, its lines to add, corrections and conflicts."""
+    known, withdrawn = Samples(), set[bytes]()
+    if not sending.force:
+        known, withdrawn = await recorded_before(ledger, twin_id, series, file)
+    file = with_recorded_words(file, source, known)
+    indexes, changes, conflicts = compared(
+        file, known, withdrawn, corrects=bool(sending.correction_reason)
     )
-    return LedgerError(Code.IMPORT_CONFLICT, detail)
-
-
-async def _recorded_before(ledger: Ledger, twin_id: str, series: str, file: SampleFile) -> Samples:
-    """Returns the samples that the series has in the file's span of time."""
-    await ledger.linearize()  # an interrupted import may have used another node
-    try:
-        with redirected(lambda _: None):  # that the series is new is no news here
-            return await ledger.twins.samples(
-                twin_id, series, min(file.times_us), max(file.times_us) + 1
-            )
-    except LedgerError as error:
-        if error.code is Code.PRUNED:
-            error.detail += ". Nothing was sent. With --force, every line counts as new"
-        elif error.code in (Code.ACCESS_DENIED, Code.TWIN_NOT_FOUND):
-            error.detail += ". Nothing was sent. Whoever may write but not read needs --force"
-        raise
-
-
-def _compared(file: SampleFile, known: Samples) -> tuple[list[int], dict[int, PropertyValue]]:
-    """Returns the indexes of the samples to record, and by time the known values that no line has.
-
-    Each known sample stands for one line. A file may have two values for one time, so a resumed
-    import meets times that are already recorded, without any conflict.
-    """
-    counts = Counter(_identity(*sample) for sample in known)
-    indexes = []
-    for index, sample in enumerate(map(_identity, file.times_us, file.values)):
-        if counts.get(sample):
-            counts[sample] -= 1
-        else:
-            indexes.append(index)
-    in_file = set(map(_identity, file.times_us, file.values)) if indexes and known else set()
-    others = {at: value for at, value in known if _identity(at, value) not in in_file}
-    return indexes, others
-
-
-def _identity(time_us: int, value: PropertyValue) -> Hashable:
-    """Returns what two equal samples share: 5 equals 5.0, but not true."""
-    is_number = type(value) in (int, float)
-    return time_us, value if is_number else json.dumps(value_to_json(value), sort_keys=True)
+    if conflicts and sending.on_conflict == "stop":
+        conflict = conflict_error(file, conflicts)
+        if not sending.dry_run:
+            raise conflict
+        click.echo(f"Without --dry-run this would stop: {conflict.detail}.", err=True)
+    if sending.on_conflict == "skip":
+        indexes = [each for each in indexes if each not in conflicts]
+    left_out = len(conflicts) if sending.on_conflict == "skip" else 0
+    return file, indexes, changes, left_out
 
 
 @exampled_command(

@@ -1,7 +1,7 @@
 """Checks which samples a caller wants changed, and corrects them hour after hour."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final, NamedTuple
 
@@ -15,7 +15,7 @@ from twinledger.client.correcting.recounting import OUTDATED, Recounting, in_cor
 from twinledger.client.models import Models
 from twinledger.client.operations import Operation
 from twinledger.client.reading.best_effort import warn_if_no_series
-from twinledger.client.reading.corrected_hours import hour_of
+from twinledger.client.reading.series.corrected_hours import hour_of
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
@@ -79,6 +79,8 @@ class SeriesCorrector:
     copy: Samples | None = None
     authors: Sequence[Identity] = ()
     timeout_seconds: float | None = None
+    on_corrected: Callable[[int, Sequence[TransactionReceipt]], None] | None = None
+    """Gets the number of changes and the receipts of each correction, as soon as it is made."""
 
     async def run(self, wanted: Iterable[Wanted], *, dry_run: bool = False) -> Corrected:
         """Checks all changes against their hours, and then submits or simulates them."""
@@ -211,5 +213,7 @@ class SeriesCorrector:
                     hour = hour_text(recounting.hour.totals.from_us)
                     error.detail += f" (it stopped at {hour}, after {plural(done, 'change')})"
                 raise
+            if self.on_corrected is not None:
+                self.on_corrected(len(recounting.changes), recounting.receipts)
             done, previous = done + len(recounting.changes), recounting
         return tuple(it for each in recountings for it in each.receipts)

@@ -7,7 +7,7 @@ from typing import Final
 from twinledger.client import proofs
 from twinledger.client.connection.session import Session
 from twinledger.client.proofs import Proof, Question
-from twinledger.client.reading.corrected_hours import read_corrections
+from twinledger.client.reading.series.corrected_hours import read_corrections
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.proofs.checking.totals import totals_in
 from twinledger.proofs.visibility import MAX_ASKED

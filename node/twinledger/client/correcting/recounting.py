@@ -14,7 +14,7 @@ from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.correcting.hours import Hour, SeriesHours
 from twinledger.client.operations import Operation
-from twinledger.client.reading.corrected_hours import hour_of, hours_where
+from twinledger.client.reading.series.corrected_hours import hour_of, hours_where
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Samples
 from twinledger.client.sending.packing import Cost, Room

@@ -13,8 +13,8 @@ from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.connection.session import Session
 from twinledger.client.exporting.spool import SeriesSpan, SpooledTwin
 from twinledger.client.reading import twin_requests
-from twinledger.client.reading.corrected_hours import SeriesHour
-from twinledger.client.reading.recorded_samples import samples_of_hours
+from twinledger.client.reading.series.corrected_hours import SeriesHour
+from twinledger.client.reading.series.recorded_samples import samples_of_hours
 from twinledger.client.reading.twin_lists import READ_AHEAD
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.samples import Samples

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from twinledger.client.importing.corrections import PlannedCorrections
 from twinledger.client.importing.findings import Problems
 from twinledger.client.importing.fitting import KnownModel
 from twinledger.client.importing.lookups import ModelLibrary
@@ -83,6 +84,7 @@ class Comparison:
         self.replacements: list[Write] = []
         self.protocol, self.compared_at_us = 1, 0
         self.retirements: list[Write] = []
+        self.corrections: PlannedCorrections = PlannedCorrections()
         self.new: Counter[str] = Counter()
         self.present: Counter[str] = Counter()
         self.series_count = self.repeats = 0

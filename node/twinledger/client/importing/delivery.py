@@ -140,6 +140,13 @@ class Delivery:
         counts = ImportCounts(**self._recorded)
         return ImportResult(counts, self._transactions, self._height, self._rejections.grouped())
 
+    def note_corrected(self, count: int, receipts: Sequence[TransactionReceipt]) -> None:
+        """Counts the samples of a correction, which took these transactions."""
+        self._recorded["corrections"] += count
+        self._transactions += len(receipts)
+        self._height = max(self._height, receipts[-1].height)
+        self._note(count)
+
     async def send_graph(self, comparison: Comparison) -> None:
         """Sends the new twins, and then the updates and the remaining relationships.
 

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from twinledger.client.connection.session import Session
+from twinledger.client.correcting.corrector import SeriesCorrector, Wanted
 from twinledger.client.importing.delivery import (
     Delivery,
     incomplete,
@@ -146,6 +147,20 @@ class Importer:
             await delivery.send(work.models, in_order=True)
             await delivery.send_graph(comparison)
             await delivery.send(transactions_of(sample_writes(comparison.staging, limits), limits))
+            for twin_id, series, changes in comparison.corrections.groups():
+                client, reason = (
+                    (self.session, self.sender, self.reads),
+                    work.request.choices.reason,
+                )
+                corrector = SeriesCorrector(
+                    *client,
+                    twin_id,
+                    series,
+                    reason,
+                    timeout_seconds=self.timeout_seconds,
+                    on_corrected=delivery.note_corrected,
+                )
+                await corrector.run(map(Wanted, changes))
             await delivery.send(transactions_of(comparison.retirements, limits))
         except LedgerError as error:
             raise incomplete(error, delivery.result) from error

@@ -17,6 +17,7 @@ from twinledger.client.importing.plan import (
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.sender import Sender
+from twinledger.consortium.operations.kind import read_reason
 from twinledger.ledger.errors import Code, LedgerError
 
 
@@ -36,6 +37,8 @@ class Imports:
         on_conflict: str = "stop",
         skip_refused: bool = False,
         create_missing: bool = False,
+        correct: bool = False,
+        reason: str = "",
         progress: ProgressCallback | None = None,
         timeout_seconds: Seconds | None = None,
         **options: Any,
@@ -48,6 +51,8 @@ class Imports:
             on_conflict: `stop`, `skip` or `write`, for another value at the same time or path.
             skip_refused: Whether `run` records the rest if something cannot be imported.
             create_missing: Whether to create the twins that only relationships name.
+            correct: Whether a sample whose time has another value corrects that (protocol 2).
+            reason: Why, with `correct`.
             progress: Called with a stage's name, the number done and the total (0 if unknown).
             timeout_seconds: How long to try each read.
             options: How tables are read, named like the command's options: `twin="pump-7"`,
@@ -64,8 +69,11 @@ class Imports:
             raise LedgerError(Code.BAD_REQUEST, "an import needs a file or a DataFrame")
         if on_conflict not in [*OnConflict]:
             raise LedgerError(Code.BAD_REQUEST, "on_conflict must be 'stop', 'skip' or 'write'")
+        if correct != bool(reason):
+            raise LedgerError(Code.BAD_REQUEST, "correct and reason need each other")
+        read_reason(reason, is_required=correct)
         importer = Importer(self._session, self._sender, self._reads, progress, timeout_seconds)
-        choices = Choices(OnConflict(on_conflict), skip_refused, create_missing)
+        choices = Choices(OnConflict(on_conflict), skip_refused, create_missing, reason)
         return await importer.plan(sources, mapping, options, choices)
 
     async def run(

@@ -31,6 +31,7 @@ class Choices(NamedTuple):
     on_conflict: OnConflict
     skip_refused: bool
     create_missing: bool
+    reason: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +45,7 @@ class ImportCounts:
         relationships: Relationships.
         samples: Samples.
         retirements: Twins that are retired.
+        corrections: Recorded samples that get another value.
     """
 
     models: int = 0
@@ -52,6 +54,7 @@ class ImportCounts:
     relationships: int = 0
     samples: int = 0
     retirements: int = 0
+    corrections: int = 0
 
     @property
     def total(self) -> int:
@@ -69,6 +72,7 @@ _NOUNS: Final = {
     "properties": ("property of an existing twin", "properties of existing twins"),
     "relationships": ("relationship",),
     "samples": ("sample",),
+    "corrections": ("correction",),
     "retirements": ("retirement",),
 }
 
@@ -108,6 +112,7 @@ class ImportPlan:
         warnings: Anything else to know before running it.
         on_conflict: What will happen to the conflicts.
         skip_refused: Whether the rest is recorded in spite of refusals.
+        corrections: The first few of `new.corrections`, in words.
     """
 
     notes: tuple[str, ...]
@@ -123,6 +128,7 @@ class ImportPlan:
     on_conflict: OnConflict
     skip_refused: bool
     _work: Any = field(default=None, repr=False, compare=False)
+    corrections: tuple[str, ...] = ()
 
     def check(self) -> None:
         """Raises what `Imports.run` would raise before it sends anything.
@@ -158,8 +164,12 @@ class ImportPlan:
                 line += f"    there already {present:,}    gaps left out {self.gaps:,}"
                 line += f"    repeats left out {self.repeats:,}" if self.repeats else ""
                 yield f"{line}    conflicts {sum(each.count for each in self.conflicts):,}"
-            elif new or present:
+            elif kind != "corrections" and (new or present):
                 yield f"  new {plural(new, *nouns)}    there already {present:,}"
+        if count := self.new.corrections:
+            yield f"{plural(count, 'sample')} to correct; the old values stay on the ledger:"
+            yield from (f"  {each}" for each in self.corrections)
+            yield from [f"  and {more:,} more"] if (more := count - len(self.corrections)) else ()
         if self.losses:
             yield "Not imported:"
             yield from (f"  {what}: {count:,}" for what, count in self.losses.items())

@@ -8,9 +8,11 @@ from itertools import islice
 from pathlib import Path
 from typing import Final, TypeVar
 
+from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import redirected
+from twinledger.client.correcting.recounting import OUTDATED
 from twinledger.client.importing.comparison import Comparison, Write
 from twinledger.client.importing.delivery import (
     SampleWrite,
@@ -140,10 +142,11 @@ class Planner:
             height = await self._session.linearize(self._seconds)
             models, comparison = await self._compare(progress)
             await self._try_out(comparison)
+            await self._try_corrections(comparison)
         request, staging = self._request, self._staging
         return ImportPlan(
             notes=(*staging.notes, *comparison.notes),
-            new=ImportCounts(**comparison.new),
+            new=ImportCounts(**comparison.new, corrections=comparison.corrections.count),
             present=ImportCounts(**comparison.present),
             series=comparison.series_count,
             gaps=staging.gaps,
@@ -155,6 +158,7 @@ class Planner:
             on_conflict=request.choices.on_conflict,
             skip_refused=request.choices.skip_refused,
             _work=Work(request, self._session.chain_id, mark, height, models, comparison),
+            corrections=comparison.corrections.examples(),
         )
 
     async def _compare(
@@ -198,7 +202,9 @@ class Planner:
         async for key, position in _in_turns(items, note, len(items)):
             relationships.add(*key, position)
         await relationships.warn_of_hubs(self._session, self._seconds)
-        samples = SampleComparison(comparison, self._session, reads, note)
+        comparison.corrections.reason = self._request.choices.reason
+        has_corrections = state.protocol is not None and state.protocol.at(state.height + 1) > 1
+        samples = SampleComparison(comparison, self._session, reads, note, has_corrections)
         for series in staging.series.values():
             await samples.add(series)
         return [*_model_writes(new, comparison)], comparison
@@ -303,6 +309,21 @@ class Planner:
             [*firsts.values()],
         ):
             comparison.warnings += doubts(operations_of(writes), self._session.time.now_us)
+
+    async def _try_corrections(self, comparison: Comparison) -> None:
+        """Simulates corrections without their recounts, which are checked after all else."""
+        planned = comparison.corrections
+        for series, (position, change) in islice(planned.firsts().items(), _TRIED_MAX):
+            correction = operations.correct_samples(*series, [change], planned.reason)
+            try:
+                await self._sender.simulate_once([correction], self._seconds)
+            except Rejected as rejection:
+                if rejection.code not in OUTDATED:
+                    count = planned.drop(series)
+                    comparison.refuse(position, cause_of(rejection), rejection.detail, count=count)
+            except LedgerError as error:
+                if error.code is not Code.ACCESS_DENIED:  # not every writer may simulate
+                    raise
 
     async def _simulate(
         self, comparison: Comparison, writes: Sequence[Write | SampleWrite]

@@ -8,12 +8,13 @@ import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from itertools import groupby
+from itertools import chain, groupby
 from operator import eq
 from typing import Any, Final, TypeAlias
 
 from twinledger.client.connection.session import Session
 from twinledger.client.importing.comparison import Comparison
+from twinledger.client.importing.corrections import CORRECTIONS_MAX
 from twinledger.client.importing.findings import TWIN_REFUSED, value_text
 from twinledger.client.importing.fitting import KnownModel, identity
 from twinledger.client.importing.lookups import whole
@@ -25,7 +26,8 @@ from twinledger.client.importing.staging import (
     selected,
 )
 from twinledger.client.reading import twin_requests
-from twinledger.client.reading.recorded_samples import read_samples
+from twinledger.client.reading.series.corrected_hours import corrections_of_hours, withdrawn_samples
+from twinledger.client.reading.series.recorded_samples import read_samples
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.exchange.records import Position
@@ -34,22 +36,33 @@ from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import path_name, twin_name
 from twinledger.ledger.limits import HOUR_US
+from twinledger.twins.series.corrections import SampleChange
 from twinledger.twins.series.range_totals import Totals
-from twinledger.twins.series.totals import chain_samples
+from twinledger.twins.series.totals import chain_samples, sample_bytes
 
 _Recorded: TypeAlias = Sequence[tuple[int, Any]]
 
 _WINDOW_SAMPLES: Final = 100_000
 """About so many samples are compared at a time."""
 _PRUNED: Final = "the ledger has other samples in this hour, and no node keeps their blocks"
+_WITHDRAWN: Final = "the sample was withdrawn by a correction"
+_UNCLEAR: Final = "the time has several values, so it is not clear which to correct"
+_TOO_MANY: Final = f"an import corrects at most {CORRECTIONS_MAX:,} samples; check zone and unit"
 
 
 class SampleComparison:
     """Plans the samples of an import, after its twins. The new ones go to the spool."""
 
     def __init__(
-        self, comparison: Comparison, session: Session, reads: Reads, note: Callable[[int], None]
+        self,
+        comparison: Comparison,
+        session: Session,
+        reads: Reads,
+        note: Callable[[int], None],
+        has_corrections: bool,
     ) -> None:
+        """`has_corrections` says whether the ledger's protocol has them."""
+        self._has_corrections = has_corrections
         self._comparison = comparison
         self._session = session
         self._reads = reads
@@ -133,6 +146,8 @@ class SampleComparison:
     async def _new(self, series: StagedSeries, hours: list[Hour]) -> list[Hour]:
         """Returns the samples of some hours that are to be recorded."""
         totals = await self._totals(series, hours)
+        withdrawn = await self._withdrawn(series, totals)
+        totals = {start: each for start, each in totals.items() if each.count}
         recorded: dict[int, _Recorded | None] = {}
         for hour in hours:
             if (known := totals.get(_start(hour))) and known.count <= len(hour.lines):
@@ -146,23 +161,48 @@ class SampleComparison:
             if (of_hour := recorded.get(_start(hour), ())) is None:
                 position = self._position(hour, 0)
                 self._comparison.refuse(position, _PRUNED, str(series), count=len(hour.lines))
-            elif (missing := self._missing(series, hour, of_hour)).lines:
-                new.append(missing)
-        return new
+            else:
+                new.append(
+                    self._unless_withdrawn(series, self._missing(series, hour, of_hour), withdrawn)
+                )
+        return [each for each in new if each.lines]
+
+    async def _withdrawn(self, series: StagedSeries, totals: dict[int, Totals]) -> set[bytes]:
+        """Returns the samples that corrections have taken out of some hours."""
+        hours = {(series.path, start): each for start, each in totals.items() if each.revisions}
+        corrections = await corrections_of_hours(self._reads, series.twin_id, hours)
+        return withdrawn_samples(chain.from_iterable(corrections.values()))
+
+    def _unless_withdrawn(self, series: StagedSeries, hour: Hour, withdrawn: set[bytes]) -> Hour:
+        """Makes conflicts of withdrawn samples, or a repeated import would bring them back."""
+        if not withdrawn:
+            return hour
+        kept = []
+        for index, (time_us, value) in enumerate(zip(hour.times_us, hour.values, strict=True)):
+            if sample_bytes(time_us, value) in withdrawn:
+                detail = f"{series} at {Timestamp(time_us).isoformat()} was {value_text(value)}"
+                if not self._comparison.conflict(self._position(hour, index), _WITHDRAWN, detail):
+                    continue
+            kept.append(index)
+        return selected(hour, kept)
 
     async def _totals(self, series: StagedSeries, hours: list[Hour]) -> dict[int, Totals]:
-        """Returns the totals of the hours in a window that have samples in the ledger."""
+        """Returns the totals of the hours in a window that ever had samples in the ledger."""
         twin = whole(self._comparison.existing.get(series.twin_id))
         if twin is None or not hours:
             return {}
         from_us, to_us = _start(hours[0]), _start(hours[-1]) + HOUR_US
         spans = [(it.earliest_us, it.latest_us) for it in twin.series if it.name == series.path]
+        request = twin_requests.totals(series.twin_id, series.path, from_us, to_us)
         # A series that this identity may not read is not listed. Asking then fails, as it should.
         if not twin.partial and not any(first < to_us and last >= from_us for first, last in spans):
-            return {}
-        request = twin_requests.totals(series.twin_id, series.path, from_us, to_us)
+            whole_range = await self._reads.totals(request, None) if self._has_corrections else []
+            if not any(each.corrections for each in whole_range):  # it may have had samples here
+                return {}
         request.hourly = True
-        return {it.from_us: it for it in await self._reads.totals(request, None) if it.count}
+        return {
+            it.from_us: it for it in await self._reads.totals(request, None) if it.first_version
+        }
 
     async def _fetched(
         self, series: StagedSeries, starts: list[int], totals: dict[int, Totals]
@@ -225,6 +265,13 @@ class SampleComparison:
             return []
         if others := [each for each in recorded if unmatched[identity(each)]]:
             cause, other = "the time already has another value in the ledger", others[0]
+            if (planned := self._comparison.corrections).reason:
+                is_clear = unmatched.total() == len(missing) == 1
+                if is_clear and planned.count < CORRECTIONS_MAX:
+                    change = SampleChange(hour.times_us[missing[0]], other, hour.values[missing[0]])
+                    planned.add(series, self._position(hour, missing[0]), change)
+                    return []
+                cause = _TOO_MANY if is_clear else _UNCLEAR
         elif len(indexes) > 1 and not series.is_from_ledger:
             cause = "the time has different values in the import itself"
             other = hour.values[next(each for each in indexes if each != missing[-1])]

@@ -7,7 +7,7 @@ another node) and ``plain_reads``; ``light_client`` (the newest certified head) 
 and ``truncated_head``; ``verified_reads`` (the default) with ``verified_streams``,
 ``verified_access`` and ``verified_models``; ``proven_records`` and ``proven_trace`` (from claims to
 records); ``agreement`` (reads while certification lags); ``twin_lists`` (with subtypes or
-properties); ``past`` (twins as they were); ``recorded_samples`` (samples, checked against their
+properties); ``past`` (twins as they were); ``series/`` (samples and corrections, checked against
 totals); ``twin_requests`` (the messages that both kinds of reads take); and ``best_effort`` (reads
 for warnings).
 """

@@ -17,7 +17,7 @@ from twinledger.client.operations import Operation
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.client.reading.recorded_samples import read_samples
+from twinledger.client.reading.series.recorded_samples import read_samples
 from twinledger.client.records.twins import Twin
 from twinledger.client.writing.times import (
     BOTH_COUNT,

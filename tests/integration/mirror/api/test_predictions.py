@@ -11,7 +11,7 @@ from twinledger.cli.root import root
 from twinledger.client import Code, Identity, LedgerWarning, ModelHash, Profile, Role
 from twinledger.client import operations as op
 from twinledger.client import predictions as sdk
-from twinledger.client.reading.recorded_samples import read_samples
+from twinledger.client.reading.series.recorded_samples import read_samples
 from twinledger.client.sending.sender import Sender
 from twinledger.predictions.form import POINTS_MAX
 

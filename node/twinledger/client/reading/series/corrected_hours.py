@@ -4,7 +4,7 @@ Totals count the corrections of each month, day and hour. So the search descends
 are some, and the proven counts show that none is missing.
 """
 
-from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
 from contextlib import aclosing
 from typing import Final, TypeAlias
 
@@ -15,7 +15,7 @@ from twinledger.ledger.names import TwinId
 from twinledger.twins.series.corrections import Correction, correction_key
 from twinledger.twins.series.range_totals import Totals, covering_keys, of_periods
 from twinledger.twins.series.rollup import parts_of
-from twinledger.twins.series.totals import TotalsKey, periods_at
+from twinledger.twins.series.totals import TotalsKey, periods_at, sample_bytes
 
 SeriesHour: TypeAlias = tuple[str, int]
 """A series, and the first microsecond of an hour."""
@@ -108,3 +108,10 @@ async def read_corrections(
             corrections = (await corrections_of_hours(reads, twin_id, {hour: totals}))[hour]
             for number, correction in enumerate(corrections, start=1):
                 yield correction_key(key, number), correction
+
+
+def withdrawn_samples(corrections: Iterable[Correction]) -> set[bytes]:
+    """Returns each value that a time had before a sample of it was withdrawn, as `sample_bytes`."""
+    changes = [change for each in corrections for change in each.changes]
+    times_us = {each.time_us for each in changes if each.withdrawn}
+    return {sample_bytes(each.time_us, each.old) for each in changes if each.time_us in times_us}

@@ -15,7 +15,7 @@ from twinledger.arguments.forms import Time
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.reading.best_effort import warn_if_no_series
-from twinledger.client.reading.corrected_hours import (
+from twinledger.client.reading.series.corrected_hours import (
     SeriesHour,
     corrections_of_hours,
     hour_of,

@@ -1,0 +1,102 @@
+"""Compares a file of samples with its series: which are new, which correct one, which conflict."""
+
+from collections import Counter, defaultdict
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from twinledger.cli.shell.sample_files import SampleFile
+from twinledger.client import Ledger, PropertyValue, SampleChange, Samples, Timestamp
+from twinledger.client.connection.warning import redirected
+from twinledger.client.reading.series.corrected_hours import withdrawn_samples
+from twinledger.exchange.tables.cells import cell_text
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import printable
+from twinledger.proofs.wording.phrases import plural
+from twinledger.twins.series.totals import sample_bytes
+
+
+class Compared(NamedTuple):
+    """The lines of a file that the series lacks.
+
+    Attributes:
+        indexes: Those that would be added, with the conflicts.
+        changes: Those that correct a sample.
+        conflicts: By index, what the ledger has instead, as the end of a sentence.
+    """
+
+    indexes: list[int]
+    changes: list[SampleChange]
+    conflicts: dict[int, str]
+
+
+async def recorded_before(
+    ledger: Ledger, twin_id: str, series: str, file: SampleFile
+) -> tuple[Samples, set[bytes]]:
+    """Returns the series' samples in the file's span of time, and the withdrawn ones."""
+    await ledger.linearize()  # an interrupted import may have used another node
+    query = twin_id, series, Timestamp(min(file.times_us)), Timestamp(max(file.times_us) + 1)
+    try:
+        with redirected(lambda _: None):  # that the series is new is no news here
+            samples = await ledger.twins.samples(*query)
+            return samples, withdrawn_samples(await ledger.twins.corrections(*query))
+    except LedgerError as error:
+        if error.code is Code.PRUNED:
+            error.detail += ". Nothing was sent. With --force, every line counts as new"
+        elif error.code in (Code.ACCESS_DENIED, Code.TWIN_NOT_FOUND):
+            error.detail += ". Nothing was sent. Whoever may write but not read needs --force"
+        raise
+
+
+def compared(
+    file: SampleFile, known: Samples, withdrawn: set[bytes], *, corrects: bool
+) -> Compared:
+    """Compares a file with the known samples, each of which stands for one line.
+
+    A file may have two values for one time, so a resumed import meets times that are already
+    recorded, without any conflict.
+    """
+    lines = [*map(_identity, file.times_us, file.values)]
+    counts, missing = Counter(_identity(*sample) for sample in known), []
+    for index, line in enumerate(lines):
+        if counts.get(line):
+            counts[line] -= 1
+        else:
+            missing.append(index)
+    in_file, others = set(lines), defaultdict[int, list[PropertyValue]](list)
+    for time_us, value in known if missing else ():
+        if _identity(time_us, value) not in in_file:
+            others[time_us].append(value)
+    new_counts, result = Counter(file.times_us[each] for each in missing), Compared([], [], {})
+    for index in missing:
+        time_us, values = file.times_us[index], others.get(file.times_us[index], [])
+        if corrects and len(values) == new_counts[time_us] == 1:
+            result.changes.append(SampleChange(time_us, values[0], file.values[index]))
+            continue
+        result.indexes.append(index)
+        if values:
+            doubt = "That time has several values, so it is not clear which to correct"
+            outcome = doubt if corrects else "Both would count"
+            result.conflicts[index] = f"where {_text(values[-1])} is recorded. {outcome}"
+        elif lines[index] in withdrawn:
+            result.conflicts[index] = "which a correction has withdrawn. It would count again"
+    return result
+
+
+def conflict_error(file: SampleFile, conflicts: Mapping[int, str]) -> LedgerError:
+    """Returns the error that counts conflicts and shows the first."""
+    count, first = len({file.times_us[each] for each in conflicts}), min(conflicts)
+    detail = (
+        f"{plural(count, 'time already has', 'times already have')} another value. Line"
+        f" {file.lines[first]} of {file.name} has {_text(file.values[first])} for"
+        f" {Timestamp(file.times_us[first]).isoformat()}, {conflicts[first]}"
+    )
+    return LedgerError(Code.IMPORT_CONFLICT, detail)
+
+
+def _text(value: PropertyValue) -> str:
+    return printable(cell_text(value, True), 60)
+
+
+def _identity(time_us: int, value: PropertyValue) -> bytes:
+    """Returns what two equal samples share: 5 equals 5.0 and 0 equals -0.0, but 1 is not true."""
+    return sample_bytes(time_us, 0 if type(value) is float and not value else value)
