@@ -9,7 +9,8 @@ from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
-from twinledger.client.correcting import consequences
+from twinledger.client.sending.asking import asking_terms, refuse_if_asking
+from twinledger.client.correcting.consequences import firing_warnings, firings_after, unit_warnings
 from twinledger.client.correcting.hours import Hour, SeriesHours
 from twinledger.client.correcting.recounting import OUTDATED, Recounting, in_corrections
 from twinledger.client.models import Models
@@ -104,18 +105,17 @@ class SeriesCorrector:
             return result
         if known := [each[0] for each in sources if each]:
             models = Models(self.sender, self.reads)
-            warn(
-                await consequences.unit_warnings(
-                    self.session, models, twin, self.series, min(known)
-                )
-            )
+            warn(await unit_warnings(self.session, models, twin, self.series, min(known)))
+        ids = [each and each[1] for each in sources]
+        firings, are_all = await firings_after(self.session, self.twin_id, ids)
+        warnings = firing_warnings(firings) + ([] if are_all else [_RULES_UNKNOWN])
         if dry_run:
             result = replace(result, simulation=await self._simulate(recountings[0]))
+        elif asking_terms():
+            warn(warnings)
+            await self._ask(recountings)
         else:
             result = replace(result, receipts=await self._submit(recountings))
-        ids = [each and each[1] for each in sources]
-        firings, are_all = await consequences.firings_after(self.session, self.twin_id, ids)
-        warnings = consequences.firing_warnings(firings) + ([] if are_all else [_RULES_UNKNOWN])
         warn(warnings, may_raise=False)
         return replace(result, firings=tuple(firings))
 
@@ -184,19 +184,39 @@ class SeriesCorrector:
 
     async def _simulate(self, recounting: Recounting) -> Simulation | None:
         """Simulates a correction. One that needs several transactions is tried without them."""
-        correction, own = self._correction(recounting.changes), self.sender.signer().identity
-        others = [each.name for each in self.authors if each.name != own]
-        first, *more = await recounting.transactions([correction])
+        first, *more = await recounting.transactions([self._correction(recounting.changes)])
+        if more:
+            await self._try_alone(recounting)
+            return None
+        return await self.sender.simulate(first, self.timeout_seconds, self._co_authors())
+
+    async def _try_alone(self, recounting: Recounting) -> None:
+        """Raises what the ledger has against a correction besides the lack of its recount."""
+        correction = self._correction(recounting.changes)
         try:
-            simulated = [correction] if more else first
-            return await self.sender.simulate(simulated, self.timeout_seconds, others)
+            await self.sender.simulate_once([correction], self.timeout_seconds, self._co_authors())
         except Rejected as rejection:
-            if not more or rejection.code not in OUTDATED:
+            if rejection.code not in OUTDATED:
                 raise
-        return None
+        except LedgerError as error:
+            if error.code is not Code.ACCESS_DENIED:  # not every writer may simulate
+                raise
+
+    def _co_authors(self) -> list[str]:
+        return [each.name for each in self.authors if each.name != self.sender.signer().identity]
+
+    async def _ask(self, recountings: Sequence[Recounting]) -> None:
+        """Hands a correction and all its recounts to the asker, which ends the call."""
+        first, *more = recountings
+        if more:
+            refuse_if_asking(f"the changes need {len(recountings):,} corrections, of one hour each")
+        wanted = [*await first.operations(), self._correction(first.changes)]
+        await self.sender.ask_instead(wanted, self.authors)
 
     async def _submit(self, recountings: Sequence[Recounting]) -> tuple[TransactionReceipt, ...]:
         async def commit(transaction: Sequence[Operation]) -> TransactionReceipt:
+            if not (recountings[0].receipts or transaction[-1].HasField("correct_samples")):
+                await self._try_alone(recountings[0])  # or a dense hour may be presented in vain
             return await self.sender.commit_all(transaction, self.timeout_seconds, self.authors)
 
         done, previous = 0, None

@@ -1,0 +1,61 @@
+"""Approves an approval that holds corrections, whose hours may have changed while it waited."""
+
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from typing import Final
+
+from twinledger.client.connection.session import Session
+from twinledger.client.correcting.hours import SeriesHours
+from twinledger.client.correcting.recounting import OUTDATED, Recounting
+from twinledger.client.operations import Operation
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.twins import sample_changes
+from twinledger.ledger.errors import Code, LedgerError
+
+_ATTEMPTS: Final = 3
+
+
+async def recountings_for(
+    session: Session, reads: Reads, waiting: Iterable[Operation]
+) -> list[Recounting]:
+    """Reads the hour of each correction among some operations.
+
+    Raises:
+        LedgerError: SAMPLE_NOT_FOUND if an old value is gone; HOUR_CHANGED for a pruned hour.
+    """
+    recountings = []
+    for message in (each.correct_samples for each in waiting if each.HasField("correct_samples")):
+        changes = sample_changes(message)
+        times_us = frozenset(each.time_us for each in changes)
+        hours = SeriesHours(session, reads, message.twin_id, message.series, times_us=times_us)
+        try:
+            recountings.append(await Recounting.of(hours, changes))
+        except LedgerError as error:
+            if error.code is not Code.SAMPLES_NEEDED:
+                raise
+            detail = f"{error.detail}, so whoever has a copy of them must ask for approval anew"
+            raise LedgerError(Code.HOUR_CHANGED, detail) from error
+    return recountings
+
+
+def lacks_recount(receipt: TransactionReceipt) -> bool:
+    """Returns whether an approval had all answers, and was deferred for want of a recount."""
+    return any(run.code in OUTDATED for run in receipt.approvals)
+
+
+async def approve_with(
+    recountings: Sequence[Recounting],
+    answer: Operation,
+    commit: Callable[[Sequence[Operation]], Awaitable[TransactionReceipt]],
+) -> TransactionReceipt:
+    """Presents the hours, sends an approver's answer with the last part, and returns its receipt."""
+    *others, last = recountings
+    for attempt in range(_ATTEMPTS):
+        for each in recountings if attempt else ():
+            await each.catch_up()
+        for each in others:
+            await each.send([], commit)
+        await last.send([answer], commit)
+        if not lacks_recount(last.receipts[-1]):
+            break
+    return last.receipts[-1]
