@@ -11,9 +11,8 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
-from tests.support.client.fake_node import Refusal
 from tests.support.ledger.refusals import refused
-from tests.support.nodes.lying_node import METHODS, LyingNode, honest, nothing, trusting
+from tests.support.nodes.lying_node import METHODS, LyingNode, honest, trusting
 from tests.support.nodes.single_node import SingleNode
 from tests.support.proofs.verdicts import REFERENCE, reference_verdict, verdict
 from tests.support.twins.dtdl import content, interface
@@ -21,13 +20,15 @@ from twinledger.cli.root import root
 from twinledger.client import (
     Code,
     Identity,
+    LedgerError,
     LedgerWarning,
+    Permission,
+    Role,
     SampleChange,
     Samples,
     Timestamp,
     connect,
     connect_sync,
-    Role,
     operations,
     proofs,
 )
@@ -35,6 +36,7 @@ from twinledger.client.correcting.recounting import Recounting
 from twinledger.client.reading.series.recorded_samples import read_samples
 from twinledger.devnet.preview import vote_for_newest
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, Limits
+from twinledger.node.services.updates import Updates
 
 NEW_YEAR = 1_767_225_600_000_000
 """2026-01-01T00:00Z."""
@@ -63,17 +65,17 @@ class World:
     def samples(self, twin_id: str) -> list[tuple[int, Any]]:
         return [*self.ledger.twins.samples(twin_id, "soh")]
 
-    def run(self, *arguments: object, text: str | None = None, code: int = 0) -> Result:
-        line = [*map(str, arguments), "--profile", str(self.folder / "profile.toml")]
+    def run(
+        self, *arguments: object, text: str | None = None, code: int = 0, key: Path | None = None
+    ) -> Result:
+        profile = self.folder / "profile.toml"
+        profile.unlink(missing_ok=True)
+        replace(trusting(self.liar), key=key or self.folder / "key").save(profile)
+        line = [*map(str, arguments), "--profile", str(profile)]
         result = CliRunner().invoke(root, line, input=text, catch_exceptions=False)
         assert result.exit_code == code, result.output
         self.ledger.catch_up()
         return result
-
-    def prune(self) -> None:
-        self.liar.refuse = lambda method, _: (
-            Refusal("PRUNED") if method.endswith("GetHistory") else None
-        )
 
 
 @pytest.fixture(scope="module")
@@ -83,7 +85,6 @@ def shared_world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
     with SingleNode(folder, limits=limits) as node, LyingNode(node, METHODS) as liar:
         world = World(node, liar, Identity(node.admin.identity, node.key), folder)
         world.admin.save(folder / "key")
-        replace(trusting(liar), key=folder / "key").save(folder / "profile.toml")
 
         async def upgrade() -> None:
             async with connect(**world.options()) as ledger:
@@ -97,7 +98,7 @@ def shared_world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
 @pytest.fixture
 def world(shared_world: World) -> Iterator[World]:
     yield shared_world
-    shared_world.liar.lie, shared_world.liar.refuse = honest, nothing
+    shared_world.liar.lie = honest
 
 
 def test_a_corrected_sample_counts_instead_and_its_old_value_stays(world: World) -> None:
@@ -203,9 +204,14 @@ def test_a_correction_gives_up_only_if_somebody_corrects_the_same_sample(
     assert [value for _, value in world.samples(pack)] == expected
 
 
-def test_a_pruned_hour_needs_a_true_copy_unless_it_has_one_sample(world: World) -> None:
+def test_a_pruned_hour_needs_a_true_copy_unless_it_has_one_sample(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def pruned(*_: object, **_options: object) -> None:
+        raise LedgerError(Code.PRUNED)
+
     pack = world.twin()
-    world.prune()
+    monkeypatch.setattr(Updates, "history", pruned)
     command = "twin", "correct", pack, "soh", "2026-01-01T00:15Z"
     copy = "time,value\n2026-01-01T00:15Z,2100\n2026-01-01T00:00Z,{}\n"
     assert "--samples FILE" in world.run(*command, 21, "--reason", "r", code=1).output
@@ -215,7 +221,7 @@ def test_a_pruned_hour_needs_a_true_copy_unless_it_has_one_sample(world: World) 
     world.run(*command, 21, *given, text=copy.format(20))  # the copy is outdated by now
     with pytest.warns(LedgerWarning, match="is not known"):
         world.ledger.twins.correct(pack, "soh", SLIP[2][0], 6, reason="r")
-    world.liar.refuse = nothing
+    monkeypatch.undo()
     assert [value for _, value in world.samples(pack)] == [20, 21, 6]
 
 
@@ -277,10 +283,14 @@ def test_a_proof_of_totals_shows_their_corrections_and_checks_the_corrected_samp
     for key in (foreign, f"correction/{pack}/soh/2026-01-01T00/#2".encode(), of_other_twin):
         request = proofs.state([*question.fields["keys"], key]).to_message(0)
         raw, chain_id = world.node.ledger.Prove(request).bundle, world.ledger.chain_id
-        assert verdict(raw, chain_id, None) == reference_verdict(raw, chain_id, None) == "PROOF_STATE"
+        assert (
+            verdict(raw, chain_id, None) == reference_verdict(raw, chain_id, None) == "PROOF_STATE"
+        )
 
     assert REFERENCE.about(bare.raw).endswith("sum 41.0, corrected 1, 1 not detailed")
-    assert f"corrected 1, sample {NEW_YEAR + QUARTER} from 2100 to 21 by" in REFERENCE.about(proof.raw)
+    assert f"corrected 1, sample {NEW_YEAR + QUARTER} from 2100 to 21 by" in REFERENCE.about(
+        proof.raw
+    )
     assert reference_verdict(proof.raw, world.ledger.chain_id, None) == "PROVEN"
 
     proof.save(tmp_path / "p")
@@ -308,13 +318,17 @@ def test_the_work_of_a_rule_that_fired_on_the_wrong_value_is_named(
         'then\n  create "WorkOrder" related by concerns with reading = telemetry.soh\n'
     )
     world.run("rule", "add", tmp_path / "high.rule")
+    world.run("rule", "accept", "utility/high@1")
     pack = world.twin(SLIP[:1], model="Cell")
     (receipt,) = world.ledger.twins.record(pack, {"soh": SLIP[1:2]})
     order = receipt.firings[0].events[0].subject
 
     assert world.ledger.twins.correct(pack, "soh", NEW_YEAR, 19, reason="r").firings == ()
     result = world.run("twin", "correct", pack, "soh", "2026-01-01T00:15Z", 21, "--reason", "r")
-    assert f"utility/high@1 fired when the old value was recorded, and created {order}" in result.stderr
+    assert (
+        f"utility/high@1 fired when the old value was recorded, and created {order}"
+        in result.stderr
+    )
 
 
 def test_values_are_typed_by_the_model_and_a_changed_unit_is_announced(world: World) -> None:
@@ -397,3 +411,46 @@ def test_more_changes_than_one_correction_holds_are_divided(world: World) -> Non
     world.ledger.twins.correct_many(pack, "soh", changes, reason="the sign was wrong")
     assert world.samples(pack) == [(time_us, -value) for time_us, value in dense(300)]
     assert len(world.ledger.twins.corrections(pack, "soh")) > 1
+
+
+def guarded(world: World, samples: Any) -> tuple[str, Path]:
+    """Returns a twin whose corrections need a second identity, and that identity's key file."""
+    pack = world.twin(samples)
+    checker = Identity.generate(f"utility/checker-{pack}")
+    parties = ["identity:utility/admin", f"identity:{checker.name}"]
+    world.ledger.submit(
+        operations.admit_identity(checker.name, checker.public_key, Role.OPERATOR),
+        operations.put_sign_off(pack, operations.sign_off(2, parties, [Permission.CORRECT])),
+    )
+    checker.save(world.folder / pack)
+    return pack, world.folder / pack
+
+
+@pytest.mark.parametrize("length", [2, pytest.param(6000, marks=pytest.mark.full)])
+@pytest.mark.parametrize("grows", [pytest.param(False, marks=pytest.mark.full), True])
+def test_a_guarded_correction_waits_for_approval_while_its_hour_may_grow(
+    world: World, length: int, grows: bool
+) -> None:
+    pack, key = guarded(world, dense(length))
+    command = "twin", "correct", pack, "soh", "2026-01-01T00:00Z", 9.5, "--reason", "a slip"
+    assert "--ask" in world.run(*command, code=1).output
+    number = json.loads(world.run(*command, "--ask", "--json").stdout)["number"]
+    late = [(NEW_YEAR + QUARTER, 1.0)] * grows
+    world.ledger.twins.record(pack, {"soh": late})
+    assert world.samples(pack) == dense(length) + late
+
+    print(world.run("approval", "approve", number, "--dry-run", key=key).output)
+    print(world.run("approval", "approve", number, key=key).output)
+    assert world.samples(pack) == [(NEW_YEAR, 9.5), *dense(length)[1:], *late]
+    (correction,) = world.ledger.twins.corrections(pack, "soh")
+    assert correction.reason == world.ledger.approvals.get(number).reason == "a slip"
+    assert correction.origin.authors == ("utility/admin", f"utility/checker-{pack}")
+
+
+@pytest.mark.full
+def test_with_both_keys_a_guarded_correction_needs_no_approval(world: World) -> None:
+    pack, key = guarded(world, SLIP)
+    command = "twin", "correct", pack, "soh", "2026-01-01T00:15Z", 21, "--reason", "r"
+    world.run(*command, "--also-sign", key, "--dry-run")
+    world.run(*command, "--also-sign", key)
+    assert [value for _, value in world.samples(pack)] == [20, 21, 5]

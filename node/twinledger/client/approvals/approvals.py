@@ -1,6 +1,7 @@
 """`ledger.approvals`: asks for approvals, reads them and answers them."""
 
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from functools import partial
 from typing import Final
 
 from twinledger.arguments.checking import checked_methods
@@ -11,6 +12,8 @@ from twinledger.client.approvals.reading import ApprovalReads
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
+from twinledger.client.correcting.approving import approve_with, lacks_recount, recountings_for
+from twinledger.client.correcting.recounting import OUTDATED, Recounting
 from twinledger.client.operations import Operation
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.verified_reads import Reads, VerifiedReads
@@ -52,6 +55,7 @@ class Approvals:
         self._session = session
         self._sender = sender
         self._asker = asker
+        self._series_reads = reads
         light = reads.light if isinstance(reads, VerifiedReads) else None
         self._reads = ApprovalReads(session, light)
         self._plain = ApprovalReads(session, None)
@@ -142,7 +146,8 @@ class Approvals:
     ) -> AnsweredApproval:
         """Approves what `get` returned; `approval_hash` is its `hash`. The last one executes it.
 
-        Nothing is sent if the execution would fail for a reason other than missing signatures.
+        Nothing is sent if the execution would fail for a reason other than missing signatures. If
+        the hour of a correction has changed meanwhile, its samples are presented again.
 
         Raises:
             Rejected: the operations would fail.
@@ -152,17 +157,37 @@ class Approvals:
         approval, preview = await self._reads.one(number, timeout_seconds, with_preview=True)
         _require_open(approval, approval_hash)
         _require_executable(approval, preview)
+        recount = partial(recountings_for, self._session, self._series_reads, approval.operations)
+        is_ready = preview.simulation is not None and preview.simulation.receipt.committed
+        recountings = [] if is_ready else await recount()
         if lookout := self._sender.rule_warnings:
             await lookout.before(
                 approval.operations, member_of(approval.asked.identity), timeout_seconds
             )
         operation = operations.approve(number, approval.hash)
         trial = await self._try(operation, timeout_seconds)
+        if dry_run and recountings:
+            trial = await self._try_recounted(recountings, operation, timeout_seconds)
         if dry_run:
             return await self._answered(approval, trial, dry_run=True)
         if preview.simulation is None:
             warn(["Whether it can be executed was not checked: you may not read all of its twins."])
-        return await self._answered(approval, await self._sender.commit(operation, timeout_seconds))
+        commit = partial(self._sender.commit_all, timeout_seconds=timeout_seconds)
+        if not recountings:
+            receipt = await commit([operation])
+            recountings = await recount() if lacks_recount(receipt) else []
+        if recountings:
+            receipt = await approve_with(recountings, operation, commit)
+        return await self._answered(approval, receipt)
+
+    async def _try_recounted(
+        self, recountings: Sequence[Recounting], answer: Operation, seconds: float | None
+    ) -> TransactionReceipt | None:
+        """Does as `_try` for an answer after its recounts; None unless they fit one transaction."""
+        first, *more = await recountings[0].transactions([answer])
+        if more or recountings[1:]:
+            return None
+        return (await self._sender.simulate_once(first, seconds)).receipt
 
     async def decline(
         self, number: Count, reason: str = "", *, timeout_seconds: Seconds | None = None
@@ -240,7 +265,7 @@ def _require_executable(approval: Approval, preview: ApprovalPreview) -> None:
     if preview.outdated:
         raise LedgerError(Code.APPROVAL_OUTDATED, f"approval {approval.number}: {preview.outdated}")
     receipt = preview.simulation.receipt if preview.simulation else None
-    if receipt and not receipt.committed and receipt.code not in SIGNATURES_MISSING:
+    if receipt and not receipt.committed and receipt.code not in (*SIGNATURES_MISSING, *OUTDATED):
         error = rejected(receipt)
         error.detail += f". So approval {approval.number} cannot be executed now. {_NOT_SENT}"
         raise error

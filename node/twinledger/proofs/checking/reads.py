@@ -87,7 +87,7 @@ def check_state(claim: StateClaim, head: Checkpoint) -> CheckedClaim:
     periods = plural(len(totals.periods), "period")
     whole = f"{_after(header)} the state had these totals for {periods}, which leave no gap."
     facts = {"values": values, "totals": totals.to_json()}
-    limits = (TRUTH_NOT_PROVEN, *LIMITS)
+    limits: tuple[str, ...] = (TRUTH_NOT_PROVEN, *LIMITS)
     if totals.not_detailed:
         samples = plural(totals.not_detailed, "corrected sample")
         limits += (f"The old values of {samples}, who corrected them, when and why.",)

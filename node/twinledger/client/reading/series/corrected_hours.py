@@ -78,7 +78,8 @@ async def corrections_of_hours(
         ]
         for (series, hour_us), totals in hours.items()
     }
-    wanted, records = [key for each in keys.values() for key in each], {}
+    wanted = [key for each in keys.values() for key in each]
+    records: dict[bytes, Correction] = {}
     for start in range(0, len(wanted), _RECORDS_PER_CALL):
         records |= await _records(reads, wanted[start : start + _RECORDS_PER_CALL])
     return {hour: [records[key] for key in each] for hour, each in keys.items()}
