@@ -245,14 +245,14 @@ def _print_answer(answered: AnsweredApproval, verb: str, *, dry_run: bool = Fals
     if dry_run:
         click.echo("Nothing was changed. This is one node's unproven answer.")
     elif receipt and answered.executed:
-        for line in event_lines(receipt)[2:]:
+        for line in event_lines(receipt)[receipt.approvals[0].position + 1 :]:
             click.echo(line)
 
 
 def _outcome_text(answered: AnsweredApproval, dry_run: bool) -> str:
     was = "would be" if dry_run else "was"
     if answered.receipt is None:
-        return "Whether that would execute it cannot be shown to this identity."
+        return "Whether that would execute it could not be checked."
     if answered.executed:
         return f"It {was} executed."
     if answered.status is not ApprovalStatus.OPEN:

@@ -439,8 +439,10 @@ def test_a_guarded_correction_waits_for_approval_while_its_hour_may_grow(
     world.ledger.twins.record(pack, {"soh": late})
     assert world.samples(pack) == dense(length) + late
 
-    print(world.run("approval", "approve", number, "--dry-run", key=key).output)
-    print(world.run("approval", "approve", number, key=key).output)
+    assert "FAIL" not in world.run("approval", "approve", number, "--dry-run", key=key).output
+    assert world.samples(pack) == dense(length) + late
+    *_, outcome, event = world.run("approval", "approve", number, key=key).stdout.splitlines()
+    assert (outcome[-16:], event.split()[0]) == ("It was executed.", "SAMPLES_CORRECTED")
     assert world.samples(pack) == [(NEW_YEAR, 9.5), *dense(length)[1:], *late]
     (correction,) = world.ledger.twins.corrections(pack, "soh")
     assert correction.reason == world.ledger.approvals.get(number).reason == "a slip"

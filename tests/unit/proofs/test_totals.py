@@ -63,7 +63,9 @@ def test_both_verifiers_find_the_totals_of_the_samples_in_a_range(seed: int):
     totals = verify(raw, chain_id).claim.facts["totals"]
     assert totals.items() >= {"from_us": start, "to_us": end, **expected}.items()
     assert reference_verdict(raw, chain_id, None) == "PROVEN"
-    assert REFERENCE.about(raw).endswith(", ".join(f"{k} {v}" for k, v in expected.items()))
+    assert REFERENCE.about(raw).endswith(
+        ", ".join(f"{k} {v}" for k, v in (expected | {"corrected": 0}).items())
+    )
 
 
 @pytest.mark.parametrize(
