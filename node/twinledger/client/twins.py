@@ -28,7 +28,7 @@ from twinledger.client.records.differences import TwinDiff, differences
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
-from twinledger.client.samples import Pairs, Samples, sample_of, samples_by_series
+from twinledger.client.samples import Pairs, Samples, samples_by_series
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.batcher import Batcher
 from twinledger.client.sending.recording import Recorder
@@ -250,9 +250,8 @@ class Twins:
 
         If the time has several values, `old` says which is wrong.
         """
-        change = SampleChange(*sample_of(time, old), sample_of(time, value)[1])
         corrector = self._corrector(twin_id, series, reason, samples, authors, timeout_seconds)
-        return await corrector.run([Wanted(change, old is not None)], dry_run=dry_run)
+        return await corrector.run([Wanted.of(time, old, value)], dry_run=dry_run)
 
     async def withdraw(
         self,
@@ -268,9 +267,8 @@ class Twins:
         timeout_seconds: Seconds | None = None,
     ) -> Corrected:
         """Withdraws the sample of a time, so that it no longer counts; otherwise as `correct`."""
-        change = SampleChange(*sample_of(time, old), withdrawn=True)
         corrector = self._corrector(twin_id, series, reason, samples, authors, timeout_seconds)
-        return await corrector.run([Wanted(change, old is not None)], dry_run=dry_run)
+        return await corrector.run([Wanted.of(time, old, withdrawn=True)], dry_run=dry_run)
 
     async def correct_many(
         self,

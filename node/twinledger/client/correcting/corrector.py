@@ -5,11 +5,11 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final, NamedTuple
 
+from twinledger.arguments.forms import Time
 from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
-from twinledger.client.sending.asking import asking_terms, refuse_if_asking
 from twinledger.client.correcting.consequences import firing_warnings, firings_after, unit_warnings
 from twinledger.client.correcting.hours import Hour, SeriesHours
 from twinledger.client.correcting.recounting import OUTDATED, Recounting, in_corrections
@@ -22,14 +22,17 @@ from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Twin
 from twinledger.client.samples import Samples, sample_of
+from twinledger.client.sending.asking import asking_terms, refuse_if_asking
 from twinledger.client.sending.packing import Cost
 from twinledger.client.sending.sender import Sender
+from twinledger.client.wire import Value
 from twinledger.client.writing.enums import enum_values
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import Firing
-from twinledger.proofs.wording.phrases import listing, plural, value
+from twinledger.proofs.wording.phrases import listing, plural
+from twinledger.proofs.wording.phrases import value as value_phrase
 from twinledger.twins.models.describing import parts_by_path
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.series.corrections import SampleChange
@@ -65,6 +68,19 @@ class Wanted(NamedTuple):
 
     change: SampleChange
     names_old: bool = True
+
+    @classmethod
+    def of(
+        cls, time: Time, old: Value, value: Value = None, *, withdrawn: bool = False
+    ) -> "Wanted":
+        """Converts the arguments of a call; an error names the wrong one."""
+        time_us, values = sample_of(time, None)[0], []
+        for argument, content in (("old", old), ("value", value)):
+            try:
+                values.append(sample_of(time, content)[1])
+            except LedgerError as error:
+                raise LedgerError(error.code, f"{argument}: {error.detail}") from None
+        return cls(SampleChange(time_us, values[0], values[1], withdrawn), old is not None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,14 +162,14 @@ class SeriesCorrector:
             keys = [sample_bytes(time_us, each) for each in values]
             if not values:
                 raise await self._no_sample(twin, hour, time_us)
-            has = f"{self._subject(time_us)} is {listing(map(value, values[:_NAMED_MAX]))}"
+            has = f"{self._subject(time_us)} is {listing(map(value_phrase, values[:_NAMED_MAX]))}"
             if not names_old and len(set(keys)) > 1:
                 raise LedgerError(Code.SAMPLE_AMBIGUOUS, has)
             key = sample_bytes(time_us, change.old) if names_old else keys[0]
             if key not in keys:
-                raise LedgerError(Code.SAMPLE_NOT_FOUND, f"{has}, not {value(change.old)}")
+                raise LedgerError(Code.SAMPLE_NOT_FOUND, f"{has}, not {value_phrase(change.old)}")
             if not change.withdrawn and key == sample_bytes(time_us, change.new):
-                detail = f"{self._subject(time_us)} is already {value(change.new)}"
+                detail = f"{self._subject(time_us)} is already {value_phrase(change.new)}"
                 raise LedgerError(Code.BAD_CORRECTION, detail)
             changes.append(replace(change, old=values.pop(keys.index(key))))
         return changes
@@ -167,7 +183,7 @@ class SeriesCorrector:
         elif hour.samples:
             nearest = sorted(hour.samples, key=lambda it: abs(it[0] - time_us))[:_NAMED_MAX]
             nearest.sort(key=lambda it: it[0])
-            texts = (f"{value(each)} at {Timestamp(at).isoformat()}" for at, each in nearest)
+            texts = (f"{value_phrase(each)} at {Timestamp(at).isoformat()}" for at, each in nearest)
             detail += f"; the nearest of that hour: {listing(texts)}"
         elif span is not None:
             first, last = (Timestamp(it).isoformat() for it in (span.earliest_us, span.latest_us))
