@@ -4,6 +4,6 @@ It follows one node, executes nothing and holds no user's key. It can be rebuilt
 that its node still has, and no query to it can slow consensus down (docs/design/mirror.md).
 
 Read in this order: `database` (the tables), `following` (from the node into them), `reading` (from
-them to one identity), `graphs`, `proofs`, `trials` (of rules), `predictions`, `web` (who is
-asking), then `api`, `aas`, `explorer`, `tiles` and `metrics`. `running` puts them together.
+them to one identity), `graphs`, `proofs`, `trials` (of rules), `predictions`, `approvals`, `web`
+(who is asking), then `api`, `aas`, `explorer`, `tiles` and `metrics`. `running` puts them together.
 """

@@ -24,6 +24,7 @@ from twinledger.client import Identity, Profile, TransactionReceipt, connect_syn
 from twinledger.client import operations as op
 from twinledger.client.blocking.generated import SyncLedger
 from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.roles import Role
 from twinledger.mirror.aas import routes as aas
@@ -63,6 +64,11 @@ class Rig:
         receipt = self.ledger.submit(*operations, authors=[self.identities[by]] if by else [])
         self.wait_for(receipt.height)
         return receipt
+
+    def upgrade(self) -> None:
+        """Passes the vote for protocol 2, from the next block on."""
+        plan = self.ledger.consortium().plan(ChangeProtocol(2, self.ledger.linearize() + 2))
+        self.write(op.propose(plan.ground, plan.change))
 
     def wait_for(self, height: int) -> None:
         self.run(self.mirror.follower.wait_beyond(height - 1))

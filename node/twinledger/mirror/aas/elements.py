@@ -21,6 +21,7 @@ from twinledger.twins.models.standard import STANDARD
 
 COLLECTION: Final = "SubmodelElementCollection"
 LIST: Final = "SubmodelElementList"
+ANNOTATED: Final = "AnnotatedRelationshipElement"
 BYTES: Final = "application/octet-stream"
 OF_ONE_VALUE_MAX: Final = 1_000
 """The most elements that one value becomes. A larger one is a Blob of JSON."""
@@ -54,7 +55,7 @@ class Element:
         id_short: Its name; empty in a list.
         metadata: Its attributes that are not part of its value.
         value: The others, as `$value` shows them; None for a Property without a value.
-        children: The elements in a submodel, a collection or a list.
+        children: The elements in a submodel, a collection or a list; or annotations.
     """
 
     kind: str
@@ -82,9 +83,19 @@ class Element:
 def of_value(value: CanonicalValue, part: Part | None, keys: Keys) -> Element:
     """Returns the element for a value at `keys` in a part of a model; None if it has no model."""
     if next(islice(_nested(value), OF_ONE_VALUE_MAX, None), None) is not None:
-        text = json.dumps(value_to_json(value), separators=(",", ":"))
-        return _blob("application/json", text.encode())
+        return _json_blob(value)
     return _element(value, part, keys)
+
+
+def annotation(name: str, value: CanonicalValue) -> Element:
+    """Returns a property of a relationship. AAS allows no list or collection there."""
+    is_nested = isinstance(value, dict | list)
+    return (_json_blob(value) if is_nested else _element(value, None, ())).named(name)
+
+
+def _json_blob(value: CanonicalValue) -> Element:
+    text = json.dumps(value_to_json(value), separators=(",", ":"))
+    return _blob("application/json", text.encode())
 
 
 def _nested(value: CanonicalValue) -> Iterator[bool]:

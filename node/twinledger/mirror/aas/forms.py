@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
-from twinledger.mirror.aas.elements import COLLECTION, LIST, Element
+from twinledger.mirror.aas.elements import ANNOTATED, COLLECTION, LIST, Element
 from twinledger.mirror.aas.identifiers import ID_SHORT, Json, Key, model_reference
 
 CONTAINERS: Final = {"Submodel": "submodelElements", COLLECTION: "value", LIST: "value"}
@@ -102,7 +102,10 @@ class Form:
 
     def _normal(self, element: Element, levels: int) -> Json:
         result = _metadata(element)
-        if element.children and levels:
+        if element.kind == ANNOTATED:
+            annotations = [self._normal(each, 0) for each in element.children if levels]
+            result |= element.value | ({"annotations": annotations} if annotations else {})
+        elif element.children and levels:
             children = [self._normal(each, levels - 1) for each in element.children]
             result[CONTAINERS[element.kind]] = children
         elif isinstance(element.value, dict):
@@ -118,6 +121,9 @@ class Form:
             return [self._value(each, levels - 1) for each in children]
         if element.kind in CONTAINERS:
             return {each.id_short: self._value(each, levels - 1) for each in children}
+        if element.kind == ANNOTATED and children:
+            annotations = {each.id_short: self._value(each, 0) for each in children}
+            return element.value | {"annotations": annotations}
         if element.kind == "Blob" and not self.blobs:
             return {"contentType": element.value["contentType"]}
         return element.value

@@ -173,13 +173,20 @@ class Shells:
     def _relationships(self, twin: TwinDetail, parts: Mapping[str, Part]) -> Iterator[_AtPath]:
         by_name: defaultdict[str, list[Element]] = defaultdict(list)
         first = self.ids.shell_reference(twin.id)
+        # A list has elements of one kind, so one relationship with properties decides for its name.
+        annotated = {link.name for link in twin.outgoing if link.properties}
         for link in twin.outgoing:
+            if link.properties is None:
+                detail = "the twin's relationships have too many properties for one submodel"
+                raise LedgerError(Code.ANSWER_TOO_LARGE, detail)
             ends = {"first": first, "second": self.ids.shell_reference(link.target_id)}
             retired = "true" if link.target_retired else None
             source = _source(
                 link.key, link.origin.effective_time_us, link.origin, targetRetired=retired
             )
-            by_name[link.name].append(Element("RelationshipElement", metadata=source, value=ends))
+            kind = elements.ANNOTATED if link.name in annotated else "RelationshipElement"
+            notes = [elements.annotation(*each) for each in link.properties.items()]
+            by_name[link.name].append(Element(kind, metadata=source, value=ends, children=notes))
         for name, links in by_name.items():
             meaning = elements.meaning(parts[name]) if name in parts else {}
             yield name.split("."), elements.list_of(links).described(meaning)

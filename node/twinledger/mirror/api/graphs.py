@@ -74,6 +74,8 @@ async def ask_graph(
         graph = queries.answer(view, question, twin, scope, target_id=target, backwards=backwards)
         if asker.where != EVERY_TWIN:
             graph = queries.filtered(view, graph, scope, asker.where)
+        if form is not Format.SVG:
+            graph = queries.with_properties(view, graph, scope.time_us)
         return graph.file_stem, formats.written(graph, form)
 
     stem, content = await asker.ask_at(at, written)

@@ -15,9 +15,10 @@ from typing import Any, Final, TypeAlias, Union, get_args, get_origin, get_type_
 from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import Message
 
+from twinledger.client.records.access import TwinPolicy
 from twinledger.client.records.content import OpenedContent
 from twinledger.client.records.receipts import Cursor, TransactionReceipt
-from twinledger.client.records.twins import TracedTwin, TwinUpdate
+from twinledger.client.records.twins import TracedRelationship, TracedTwin, TwinUpdate
 from twinledger.compiled.declarations import as_declared
 from twinledger.consortium.members import Member
 from twinledger.consortium.nodes import Node, NodeCertificate
@@ -25,7 +26,8 @@ from twinledger.ledger import json_form
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import LedgerError, invariant
 from twinledger.ledger.wire import is_repeated
-from twinledger.mirror.reading.answers import ListedTwin, Page, TwinDetail
+from twinledger.mirror.reading.answers import Link, ListedTwin, Page, TwinDetail
+from twinledger.mirror.reading.chain import Transaction
 from twinledger.twins.access_rules import Subject
 from twinledger.twins.series.range_totals import Totals
 from twinledger.v1 import operation_pb2, value_pb2
@@ -72,7 +74,20 @@ _NAMES: Final = {
     "additionalProperties": {"type": "string"},
     "description": "The own names of those paths, relationships and ids that are escapes.",
 }
+_PROPERTIES: Final = {
+    "type": ["object", "null"],
+    "description": "Its properties, if it has any. Null if the answer had no room for them.",
+}
+_ABSENT_IF_EMPTY: Final[dict[type, tuple[str, ...]]] = {
+    Link: ("properties",),
+    Transaction: ("approval_attempts",),
+    TransactionReceipt: ("approvals",),
+    TwinPolicy: ("fleet_rules",),
+    TwinUpdate: ("approval",),
+}
+"""The fields that a record's JSON has only if they hold something."""
 _OPTIONAL_FIELDS: Final[dict[type, dict[str, Schema]]] = {
+    TracedRelationship: {"properties": _PROPERTIES},
     ListedTwin: {"name": _NAME},
     TracedTwin: {"name": _NAME},
     TwinDetail: {"name": _NAME, "names": _NAMES},
@@ -172,7 +187,7 @@ def _record(kind: type) -> Schema:
         "type": "object",
         "description": (inspect.getdoc(declared) or "").partition("\n")[0],
         "properties": properties | _OPTIONAL_FIELDS.get(kind, {}),
-        "required": list(properties),
+        "required": [each for each in properties if each not in _ABSENT_IF_EMPTY.get(kind, ())],
     }
 
 

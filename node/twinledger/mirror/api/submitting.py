@@ -209,4 +209,5 @@ def _disclosed(
         receipt,
         detail=receipt.detail if sees_detail(reader, author) else None,
         firings=tuple(replace(each, detail="") for each in receipt.firings),
+        approvals=tuple(replace(each, detail="") for each in receipt.approvals),
     )

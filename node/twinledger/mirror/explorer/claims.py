@@ -6,11 +6,14 @@ the page.
 
 import math
 from collections.abc import Awaitable, Callable, Iterable
+from functools import partial
 from typing import Concatenate, NamedTuple, ParamSpec
 
 from twinledger.client.proofs import Proof
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US, SECOND_US
+from twinledger.mirror.approvals import queries as approvals
+from twinledger.mirror.approvals.answers import ApprovalDetail
 from twinledger.mirror.explorer import units, words
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.explorer.vocabulary import PLAIN, Vocabulary
@@ -123,7 +126,8 @@ def of_content(visit: Visit, detail: ContentDetail) -> Claim:
 
 def of_link(visit: Visit, link: Link) -> Claim:
     """Returns the claim that a relationship exists."""
-    subject = f"{link.source_id} → {words.relationship(link.name)} → {link.target_id}."
+    details = f" ({words.properties(link.properties)})" if link.properties else ""
+    subject = f"{link.source_id} → {words.relationship(link.name)} → {link.target_id}{details}."
     return Claim(
         subject,
         f"{link.source_id}-{link.name}",
@@ -163,6 +167,20 @@ def of_transaction(visit: Visit, transaction_id: bytes) -> Claim:
     """Returns the claim that a transaction had its outcome."""
     short, check = transaction_id.hex()[:8], _by(visit, proving.prove_transaction, transaction_id)
     return Claim(f"Transaction {short}….", f"transaction-{short}", check)
+
+
+def of_approval(visit: Visit, approval: ApprovalDetail) -> Claim:
+    """Returns the claim that an approval has its operations and answers."""
+    number = approval.number
+
+    async def check() -> Checked:
+        query = partial(approvals.get, number=number)
+        now, proof = await proving.prove_approval(visit.mirror, visit.identity, number, query)
+        return Checked(proof, gap="" if now == approval else "the page as it is; load it again")
+
+    limits = ("Whether it is outdated, and which rules would end.",) if not approval.closed else ()
+    subject = f"Approval {number}, with its changes and answers."
+    return Claim(subject, f"approval-{number}", check, limits=limits)
 
 
 def covered_us(twin: RankedTwin, period_us: int) -> int:

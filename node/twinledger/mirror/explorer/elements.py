@@ -133,6 +133,11 @@ def authors(before: str, identities: Sequence[str], after: str = "", classes: st
     return whole
 
 
+def approval_link(number: int, words: str = "", classes: str = "") -> Tag:
+    """Adds a link to an approval, by default as `approval 12`."""
+    return link(words or f"approval{_UNBROKEN}{number}", f"/approvals/{number}", classes)
+
+
 def block_link(height: int) -> Tag:
     """Adds `block 97` as a link."""
     return link(f"block{_UNBROKEN}{height:,}", f"/blocks/{height}")

@@ -11,6 +11,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.explorer import frame
 from twinledger.mirror.explorer.frame import Page
 from twinledger.mirror.explorer.pages import (
+    approvals,
     chain,
     compare,
     graph,
@@ -50,6 +51,8 @@ PAGES: Final = (
     Page("/models/{model}", "Models", models.show_model),
     Page("/rules", "Rules", rules.show_rules),
     Page("/rules/{member}/{rule}", "Rules", rules.show_rule),
+    Page("/approvals", "Approvals", approvals.show_approvals),
+    Page("/approvals/{approval}", "Approvals", approvals.show_approval),
     Page("/blocks", "Blocks", chain.show_blocks),
     Page("/blocks/{height}", "Blocks", chain.show_block),
     Page("/transactions/{transaction}", "Blocks", chain.show_transaction),

@@ -6,7 +6,7 @@ These words are rounded, for a glance. The exact ones, for proofs, are in `proof
 import math
 import re
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Final
 
@@ -14,7 +14,7 @@ from twinledger.ledger.canonical import CanonicalValue, Timestamp
 from twinledger.ledger.escapes import path_name, relationship_name
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
 from twinledger.ledger.names import is_rule_version
-from twinledger.ledger.untrusted import printable
+from twinledger.ledger.untrusted import printable, shortened
 from twinledger.mirror.explorer import units, viewer_zone
 from twinledger.proofs.wording import phrases
 from twinledger.proofs.wording.phrases import plural
@@ -24,6 +24,8 @@ _PLAIN_NUMBERS: Final = (1e-4, 1e15)
 _DIGITS: Final = range(3, 8)
 """Beyond seven, a number that a device held in 32 bits has only noise."""
 _NAMED_MAX: Final = 3
+_PROPERTIES_MAX: Final = 8
+_PROPERTY_CHARACTERS_MAX: Final = 120
 
 
 def now_us() -> int:
@@ -110,6 +112,14 @@ def relationship(name: str) -> str:
     if (own := relationship_name(name)) != name:
         return own
     return re.sub(r"(?<=[a-z])(?=[A-Z])|_", " ", name).lower()
+
+
+def properties(of_link: Mapping[str, CanonicalValue]) -> str:
+    """Returns `slot: 3, torque: 12.5`; of many properties the first few."""
+    named = [f"{name}: {exact(each)}" for name, each in sorted(of_link.items())[:_PROPERTIES_MAX]]
+    if len(of_link) > _PROPERTIES_MAX:
+        named.append(f"and {len(of_link) - _PROPERTIES_MAX:,} more")
+    return ", ".join(shortened(each, _PROPERTY_CHARACTERS_MAX) for each in named)
 
 
 def model(model_id: str) -> str:

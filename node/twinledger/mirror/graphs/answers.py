@@ -1,13 +1,16 @@
 """The limits of a question about relationships, and its answer."""
 
 from collections import Counter
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Final
+from typing import Any, Final
 
 from twinledger.client.records.twins import TracedRelationship, TracedTwin
 from twinledger.ledger import names
+from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.json_form import record_to_json, value_to_json
 
 STEPS_MAX: Final = 1_000
 TWINS_DEFAULT: Final = 10_000
@@ -111,6 +114,19 @@ class Part:
     depth: int
     used_by: int
     repeated: bool
+
+
+@dataclass(frozen=True, slots=True)
+class DescribedRelationship(TracedRelationship):
+    """A relationship that has properties. They are None if the answer had no room for them."""
+
+    properties: Mapping[str, CanonicalValue] | None = field(hash=False)
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, in which the values keep their types."""
+        return record_to_json(
+            self, properties=self.properties and value_to_json({**self.properties})
+        )
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,7 +22,7 @@ from twinledger.ledger.escapes import name_entry, relationship_name, twin_name, 
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.graphs import layout
-from twinledger.mirror.graphs.answers import Graph, Question
+from twinledger.mirror.graphs.answers import DescribedRelationship, Graph, Question
 from twinledger.mirror.graphs.layout import Layered, Link, Point
 
 PICTURE_TWINS_MAX: Final = 300
@@ -77,7 +77,10 @@ def written(graph: Graph, form: Format) -> bytes:
 
 
 def graphml(graph: Graph) -> bytes:
-    """Returns GraphML: twins with `model`, `depth` and `retired`; relationships with `name`."""
+    """Returns GraphML: twins with `model`, `depth` and `retired`; relationships with `name`.
+
+    A relationship's `properties` are one JSON text, since their types may differ between edges.
+    """
     network: nx.MultiDiGraph[str] = nx.MultiDiGraph()
     network.graph.update(question=graph.question.value, height=graph.height)
     if graph.twin_id:
@@ -93,7 +96,10 @@ def graphml(graph: Graph) -> bytes:
         )
     # The key becomes the edge's id, which must be unique in the whole document.
     for number, each in enumerate(graph.relationships):
-        network.add_edge(each.source_id, each.target_id, key=number, name=each.name)
+        attributes = {"name": each.name}
+        if isinstance(each, DescribedRelationship):  # in ASCII, for XML forbids some characters
+            attributes["properties"] = json.dumps(each.to_json()["properties"])
+        network.add_edge(each.source_id, each.target_id, key=number, **attributes)
     content = BytesIO()
     nx.write_graphml_xml(network, content, named_key_ids=True)
     return content.getvalue()

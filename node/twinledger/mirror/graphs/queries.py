@@ -14,11 +14,22 @@ import networkx as nx
 
 from twinledger.client.records.twins import TracedRelationship, TracedTwin
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.graphs.answers import TWINS_MAX, Graph, Part, Question, Scope
+from twinledger.mirror.graphs.answers import (
+    TWINS_MAX,
+    DescribedRelationship,
+    Graph,
+    Part,
+    Question,
+    Scope,
+)
 from twinledger.mirror.graphs.loading import Direction, Search
 from twinledger.mirror.reading import twins, warnings
+from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX
 from twinledger.mirror.reading.filtering.filters import Filter
+from twinledger.mirror.reading.sql import link_properties
+from twinledger.mirror.reading.sql.lookups import Moment
 from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording.phrases import plural
 
 CYCLES_MAX: Final = 100
 """How many cycles an answer spells out. Its twins and relationships cover the others too."""
@@ -267,6 +278,22 @@ def filtered(view: View, graph: Graph, scope: Scope, where: Filter) -> Graph:
     chosen = (twin for twin in graph.twins if twin.id in kept)
     notes = (*graph.warnings, *warnings.of_filter(view, where, is_empty=not kept, within=reached))
     return replace(graph, twins=tuple(chosen), relationships=tuple(links), warnings=notes)
+
+
+def with_properties(view: View, graph: Graph, time_us: int | None) -> Graph:
+    """Returns an answer whose relationships have their properties, as of an effective time."""
+    links = graph.relationships
+    keys = [(x.source_id, f"{RELATIONSHIP_PREFIX}{x.name}/{x.target_id}") for x in links]
+    by_key = link_properties.of_links(Moment.of(view, time_us), keys)
+    described = tuple(
+        DescribedRelationship(x.source_id, x.name, x.target_id, by_key[key]) if key in by_key else x
+        for x, key in zip(links, keys, strict=True)
+    )
+    notes = graph.warnings
+    if left_out := sum(each is None for each in by_key.values()):
+        text = f"The properties of {plural(left_out, 'relationship')} are left out."
+        notes += (f"{text} Ask a narrower question.",)
+    return replace(graph, relationships=described, warnings=notes)
 
 
 def _answer(

@@ -6,7 +6,7 @@ call another thing proven. Whoever has the database's password can change the ta
 
 import logging
 import math
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from prometheus_client import Counter
@@ -39,7 +39,7 @@ from twinledger.proofs import claims
 from twinledger.proofs.checking.totals import totals_in
 from twinledger.queries.updates import updates_of
 from twinledger.twins import state_kinds
-from twinledger.twins.records import Action, Origin, Property, Series, TwinRecord
+from twinledger.twins.records import Action, Origin, Property, Relationship, Series, TwinRecord
 from twinledger.twins.series.range_totals import Totals, combined, of_periods
 from twinledger.twins.series.totals import TotalsKey
 
@@ -58,7 +58,7 @@ class Leaf(NamedTuple):
     """A property, relationship or series in a form that can be compared.
 
     Attributes:
-        value: Its canonical value; that of null for a relationship.
+        value: Its canonical value; for a relationship its properties, or else null.
         origin: The write that made it.
         span: For a series, the number of its samples, and the times of the first and the last.
     """
@@ -126,7 +126,7 @@ def require_effect(header: BlockHeader, row: Row[Any], claim: claims.Transaction
     (block,) = claim.blocks
     require_header(block.block, header)
     effects = [len(each.effects) for each in block.transactions]
-    require_equal(effects, [1], f"an effect of a rule in block {header.height}")
+    require_equal(effects, [1], f"an effect in block {header.height}")
     _require_transaction(block.transactions[0].transaction, block.transactions[0].receipt, row)
 
 
@@ -157,7 +157,14 @@ def proven_leaf(twin_id: str, leaf: claims.DisclosedLeaf) -> Leaf:
     (part,) = (each for parts in content.values() for each in parts)
     if isinstance(part, Series):
         return Leaf(encode(part.value), part.origin, (part.count, part.earliest_us, part.latest_us))
+    if isinstance(part, Relationship):
+        return Leaf(encode(link_value(part.properties)), part.origin)
     return Leaf(encode(part.value if isinstance(part, Property) else None), part.origin)
+
+
+def link_value(properties: Mapping[str, CanonicalValue] | None) -> CanonicalValue:
+    """Returns a relationship's properties as the value of its `Leaf`."""
+    return {**properties} if properties else None
 
 
 def current_leaf(view: View, twin_id: str, key: str) -> Leaf | None:
@@ -177,7 +184,7 @@ def current_leaf(view: View, twin_id: str, key: str) -> Leaf | None:
     if row is None:
         return None
     if kind is state_kinds.RELATIONSHIP:
-        return Leaf(encode(None), values.origin_of(row))
+        return Leaf(encode(values.sample_of(None, row.properties)), values.origin_of(row))
     count = row._mapping.get("count")  # noqa: SLF001 - public; `row.count` is a tuple's method
     span = None if count is None else (count, row.earliest_us, row.latest_us)
     return Leaf(encode(_value_in(row, key)), values.origin_of(row), span)
@@ -188,7 +195,7 @@ def changed_leaf(change: Row[Any]) -> Leaf | None:
     if change.removed:
         return None
     if change.key.startswith(RELATIONSHIP_PREFIX):
-        return Leaf(encode(None), values.origin_of(change))
+        return Leaf(encode(values.sample_of(None, change.json)), values.origin_of(change))
     if change.json is None:
         raise LedgerError(Code.PRUNED, "the mirror lacks the blocks from which that value follows")
     return Leaf(encode(_value_in(change, change.key)), values.origin_of(change))
@@ -379,7 +386,10 @@ def require_twin(view: View, claim: claims.TwinClaim, keys: Collection[bytes]) -
     )
     stored = {each.key: Leaf(encode(each.value), each.origin) for each in twin.properties}
     for link in twin.outgoing:
-        stored[link.key] = Leaf(encode(None), link.origin)
+        if link.properties is None:
+            detail = "its relationships have too many properties; prove single ones"
+            raise LedgerError(Code.ANSWER_TOO_LARGE, detail)
+        stored[link.key] = Leaf(encode(link_value(link.properties)), link.origin)
     for series in twin.series:
         span = (series.count, series.earliest_us, series.last.time_us)
         stored[series.last.key] = Leaf(encode(series.last.value), None, span)

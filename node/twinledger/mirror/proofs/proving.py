@@ -22,7 +22,7 @@ from sqlalchemy import Row, select
 from twinledger.client import proofs
 from twinledger.client.proofs import Proof, Question
 from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.receipt import effect_id
 from twinledger.mirror.database import schema
 from twinledger.mirror.proofs import comparing
@@ -31,7 +31,8 @@ from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.sql import sample_values
 from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.bundle import Bundle
+from twinledger.proofs import approvals
+from twinledger.proofs.bundle import MAX_BYTES, Bundle
 from twinledger.proofs.claims import (
     PartsClaim,
     PropertyClaim,
@@ -43,6 +44,7 @@ from twinledger.proofs.verify import verify
 from twinledger.proofs.visibility import MAX_ASKED, BlockContent, ProofVisibility
 from twinledger.queries.updates import updates_of
 from twinledger.twins import state_kinds
+from twinledger.twins.approvals import approval_key
 from twinledger.twins.series.range_totals import covering_keys
 
 Answer = TypeVar("Answer")
@@ -57,7 +59,7 @@ _CHANGES: Final = schema.changes.c
 class _Attempt:
     """A question that the identity may ask, and the check of its verified claim.
 
-    `effect_id`, if given, is the one effect of a rule that the claim is to disclose.
+    `effect_id`, if given, is the one effect that the claim is to disclose.
     """
 
     question: Question
@@ -127,6 +129,23 @@ async def prove_record(
     """Returns the answer to a question about one record of the state, and that record's proof."""
     answer, attempt = await mirror.ask(identity, lambda view: (question(view), _record(view, key)))
     return answer, await _first(mirror, identity, [attempt])
+
+
+async def prove_approval(
+    mirror: Mirror, identity: str, number: int, question: Callable[[View], Answer]
+) -> tuple[Answer, Proof]:
+    """Returns the answer to a question about an approval, and its proof with every signature.
+
+    If one of its transactions is pruned or hidden, the proof has only the record, and says so.
+    """
+    answer, record = await prove_record(mirror, identity, approval_key(number), question)
+    ids = approvals.transaction_ids(approvals.record_of(record.proven))
+    with suppress_codes(Code.PRUNED, Code.ACCESS_DENIED, Code.TRANSACTION_NOT_FOUND):
+        parts = [record, *[await prove_transaction(mirror, identity, each) for each in ids]]
+        if len(raw := approvals.encode_approval([each.raw for each in parts])) <= MAX_BYTES:
+            proven = [each.proven for each in parts]
+            return answer, Proof(raw, await asyncio.to_thread(approvals.check_approval, proven))
+    return answer, record
 
 
 async def prove_twin(

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple, cast
 from twinledger.client.proofs import Proof
 from twinledger.client.records.twins import ChangedProperty, TwinUpdate
 from twinledger.client.wire import from_message
+from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.receipt import Receipt
@@ -94,8 +95,12 @@ async def for_value(
 
 
 async def for_link(mirror: Mirror, identity: str, link: Link) -> VerifiedResponse:
-    """Returns the proof that a relationship was made."""
-    value = Value(link.key, None, link.origin.effective_time_us, link.version, link.origin)
+    """Returns the proof that a relationship was made, with its properties."""
+    if link.properties is None:
+        detail = f"the properties of that relationship were left out; ask for {link.source_id}"
+        raise LedgerError(Code.ANSWER_TOO_LARGE, detail)
+    content, time_us = comparing.link_value(link.properties), link.origin.effective_time_us
+    value = Value(link.key, content, time_us, link.version, link.origin)
     return await for_value(mirror, identity, link.source_id, value)
 
 
@@ -190,6 +195,8 @@ def _gap_in_update(update: TwinUpdate, value: Value) -> str:
     if value.key.startswith(RELATIONSHIP_PREFIX):
         link = update.operation.relate
         require_equal(f"{link.name}/{link.target_id}", value.path, subject)
+        properties = from_message(link.properties) if link.HasField("properties") else None
+        require_equal(encode(properties), encode(value.value), subject)
         return ""
     change = _changes(update).get(value.key)
     if change is None or change.action is Action.DELETE:

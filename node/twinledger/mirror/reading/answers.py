@@ -133,6 +133,7 @@ class Link:
 
     Attributes:
         target_retired: Whether its target is retired; false if the identity may not see that twin.
+        properties: Absent if it has none. Null if the answer had no room for them.
     """
 
     source_id: str
@@ -142,6 +143,15 @@ class Link:
     origin: Origin
     source_retired: bool = False
     target_retired: bool = False
+    properties: Mapping[str, CanonicalValue] | None = field(default_factory=dict, hash=False)
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, which has `properties` only if there are some."""
+        if self.properties == {}:
+            return record_to_json(self, without=["properties"])
+        return record_to_json(
+            self, properties=self.properties and value_to_json({**self.properties})
+        )
 
     @property
     def key(self) -> str:
@@ -163,7 +173,7 @@ class TwinDetail:
         outgoing: Its relationships, by name and target.
         incoming: Relationships that point to it, by name and source.
         more_incoming: Whether there are more of those than are listed.
-        policy: Its own rules, as they are now.
+        policy: Its own rules and its owner's fleet rules for it, as they are now.
         partial: Whether, at that height, it has parts that this identity may not read.
         height: The height at which it was read.
         time_us: The effective time that was asked for, or None.

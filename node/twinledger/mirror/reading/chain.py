@@ -8,14 +8,24 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any, Final
 
-from sqlalchemy import Row, select
+from sqlalchemy import Row, Select, select
 
 from twinledger.client.records.chain import body_of
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import head_of
-from twinledger.ledger.receipt import Event, EventKind, Firing, Outcome, Receipt, Refusal, firings
+from twinledger.ledger.json_form import record_to_json
+from twinledger.ledger.receipt import (
+    APPROVAL_KINDS,
+    Event,
+    EventKind,
+    Firing,
+    Outcome,
+    Receipt,
+    Refusal,
+    firings,
+)
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.paging import Paging, check_limit, split
@@ -27,6 +37,7 @@ from twinledger.v1.operation_pb2 import Operation
 
 _BLOCKS: Final = schema.blocks.c
 _TRANSACTIONS: Final = schema.transactions.c
+_ATTEMPTS: Final = schema.approval_attempts.c
 _TRANSACTION_ID_BYTES: Final = 32
 
 
@@ -48,6 +59,25 @@ class BlockSummary:
 
 
 @dataclass(frozen=True, slots=True)
+class ApprovalAttempt:
+    """An attempt to execute an approval, after a transaction that approved it.
+
+    Attributes:
+        approval: The approval's number.
+        executed: If false, an operation was refused. Nothing changed, and the approval stayed open.
+        code: The node's reason for that, which no proof covers; None if it was executed.
+        detail: Its particulars, only for those who read everything; else empty.
+    """
+
+    approval: int
+    executed: bool
+    height: int
+    block_time_us: int
+    code: str | None
+    detail: str
+
+
+@dataclass(frozen=True, slots=True)
 class Transaction:
     """A transaction in a block.
 
@@ -57,7 +87,8 @@ class Transaction:
         operations: As they were signed. Empty if the bytes are malformed. They and `authors` are
             empty for a reader who neither signed nor reads all: a node gives it only the receipt.
         sentences: For each operation, the words that follow its authors (`asked to`, if rejected).
-        events: One for each operation, then those of the rules that it set off.
+        events: One for each operation, then those of the approvals and rules that it set off.
+        approval_attempts: Those approvals; absent if there are none.
         firings: Those rules. Only those who read everything get the particulars of a failure.
     """
 
@@ -73,6 +104,11 @@ class Transaction:
     sentences: tuple[str, ...]
     events: tuple[Event, ...]
     firings: tuple[Firing, ...]
+    approval_attempts: tuple[ApprovalAttempt, ...] = ()
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, which has `approval_attempts` only if there are some."""
+        return record_to_json(self, without=() if self.approval_attempts else ["approval_attempts"])
 
 
 def blocks(view: View, *, limit: int = 100, after: str | None = None) -> Page[BlockSummary]:
@@ -198,6 +234,33 @@ def _transaction(view: View, row: Row[Any], block_time_us: int) -> Transaction:
         sentences=tuple(describe(each, done=receipt.committed) for each in operations),
         events=receipt.events,
         firings=tuple(firings(receipt.events, _failures(view, row, receipt))),
+        approval_attempts=_attempts_after(view, row, receipt),
+    )
+
+
+def _attempts_after(view: View, row: Row[Any], receipt: Receipt) -> tuple[ApprovalAttempt, ...]:
+    if all(event.kind not in APPROVAL_KINDS for event in receipt.events):
+        return ()
+    query = select(schema.approval_attempts).filter_by(
+        height=row.height, transaction_index=row.transaction_index
+    )
+    return _attempts(view, query.order_by(_ATTEMPTS.position))
+
+
+def newest_attempt(view: View, number: int) -> ApprovalAttempt | None:
+    """Returns the last attempt to execute an approval, which the reader must be allowed to read."""
+    query = select(schema.approval_attempts).filter_by(approval=number)
+    query = query.order_by(_ATTEMPTS.height.desc(), _ATTEMPTS.transaction_index.desc())
+    return next(iter(_attempts(view, query.limit(1))), None)
+
+
+def _attempts(view: View, query: Select[Any]) -> tuple[ApprovalAttempt, ...]:
+    return tuple(
+        ApprovalAttempt(
+            *(row.approval, row.executed, row.height, row.block_time_us, row.code),
+            (row.detail or "") if view.visibility.whole else "",
+        )
+        for row in view.rows(query)
     )
 
 

@@ -1,24 +1,30 @@
-"""Members, identities, proposals and models. Every identity may read them.
+"""Members, identities, proposals, models and fleet rules. Every identity may read them.
 
 They are always those of the newest height: the mirror keeps no earlier ones.
 """
 
+from collections.abc import Iterable
 from dataclasses import dataclass
+from itertools import islice
 
 from sqlalchemy import select
 
 from twinledger.consortium.governance import proposals as stored
-from twinledger.consortium.governance.plan import Plan, ground_of, plan
+from twinledger.consortium.governance.plan import Plan, plan
 from twinledger.consortium.governance.proposals import Proposal, Status
-from twinledger.consortium.governance.protocol import load_protocol
+from twinledger.consortium.governance.protocol import Protocol, load_protocol
 from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.roles import Role
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Page
-from twinledger.mirror.reading.paging import Paging, check_limit, split
+from twinledger.mirror.reading.paging import PAGE_MAX, Paging, check_limit, split
 from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording.proposals import meaning
+from twinledger.twins import fleets
+from twinledger.twins.access_rules import FleetRule
 from twinledger.twins.models import ModelRecord, model_key
 
 _MODELS_PAGE_MAX = 100
@@ -33,17 +39,56 @@ class ProposalDetail:
         status: open, passed, rejected, withdrawn, expired, or ``ground moved``.
         plan: The consortium before and after it; None unless it can still pass.
         obstacle: Why an open proposal cannot pass as things stand; else None.
+        meaning: Its change in plain sentences.
     """
 
     proposal: Proposal
     status: str
     plan: Plan | None = None
     obstacle: str | None = None
+    meaning: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Fleet:
+    """A member's access rules for all its twins of a model. Some of them may have expired."""
+
+    owner: str
+    rules: tuple[FleetRule, ...]
 
 
 def current(view: View) -> Consortium:
     """Returns the members with their admins and nodes, the rules and the limits."""
     return load_consortium(view.state)
+
+
+def protocol(view: View) -> Protocol:
+    """Returns the newest protocol version that the members agreed on, and where it begins."""
+    return load_protocol(view.state)
+
+
+def protocol_in_force(view: View) -> int:
+    """Returns the protocol version of the next block."""
+    return protocol(view).at(view.newest_height + 1)
+
+
+def delegates(view: View, member: str, limit: int) -> list[str]:
+    """Returns the first of a member's delegates that can sign now."""
+    table, now_us = schema.identities.c, view.visibility.time_us
+    query = select(table.identity).filter_by(role=Role.DELEGATE.name.lower(), revoked=False)
+    # "0" follows "/", so these are the member's identities.
+    query = query.where(table.identity > f"{member}/", table.identity < f"{member}0")
+    listed = (each for (each,) in view.rows(query.order_by(table.identity).limit(PAGE_MAX)))
+    records = filter(None, (find_identity(view.state, each) for each in listed))
+    return [each.identity for each in islice((x for x in records if x.valid_at(now_us)), limit)]
+
+
+def fleet(view: View, member: str) -> Fleet:
+    """Returns a member's fleet rules, or raises MEMBER_NOT_FOUND."""
+    rules = fleets.fleet_rules(fleets.load_fleet(view.state, owner := names.member(member)))
+    if not rules and current(view).member(owner) is None:
+        raise LedgerError(Code.MEMBER_NOT_FOUND, member)
+    return Fleet(member, rules)
 
 
 def identities(
@@ -69,20 +114,29 @@ def proposals(view: View, *, limit: int = 100, after: str | None = None) -> Page
     return paging.page([proposal(view, number) for number in numbers], last)
 
 
+def open_among(view: View, numbers: Iterable[int]) -> int:
+    """Returns how many of some proposals can still be voted on."""
+    consortium, agreed, time_us = current(view), protocol(view), view.visibility.time_us
+    records = filter(None, (stored.find_proposal(view.state, each) for each in numbers))
+    texts = (each.status_text(each.ground_in(consortium, agreed), time_us) for each in records)
+    return sum(each == Status.OPEN for each in texts)
+
+
 def proposal(view: View, number: int) -> ProposalDetail:
     """Returns one proposal, or raises PROPOSAL_NOT_FOUND."""
     record = stored.find_proposal(view.state, number) if number > 0 else None
     if record is None:
         raise LedgerError(Code.PROPOSAL_NOT_FOUND, str(number))
-    consortium, protocol = current(view), load_protocol(view.state)
-    status = record.status_text(ground_of(consortium, protocol), view.visibility.time_us)
+    consortium, agreed = current(view), protocol(view)
+    status = record.status_text(record.ground_in(consortium, agreed), view.visibility.time_us)
     if status != Status.OPEN:
-        return ProposalDetail(record, status)
+        return ProposalDetail(record, status, meaning=tuple(meaning(record.change)))
+    sentences = tuple(meaning(record.change, consortium))
     try:
-        planned = plan(consortium, protocol, record.change, view.newest_height + 1)
+        planned = plan(consortium, agreed, record.change, view.newest_height + 1)
     except LedgerError as error:
-        return ProposalDetail(record, status, obstacle=error.message)
-    return ProposalDetail(record, status, planned)
+        return ProposalDetail(record, status, obstacle=error.message, meaning=sentences)
+    return ProposalDetail(record, status, planned, meaning=sentences)
 
 
 def models(view: View, *, limit: int = 100, after: str | None = None) -> Page[ModelRecord]:

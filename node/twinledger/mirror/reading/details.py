@@ -26,7 +26,7 @@ from twinledger.mirror.reading.answers import (
 )
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.series import corrections
-from twinledger.mirror.reading.sql import fetching, rights, sample_values
+from twinledger.mirror.reading.sql import fetching, link_properties, rights, sample_values
 from twinledger.mirror.reading.sql.aliases import alias
 from twinledger.mirror.reading.sql.lookups import Moment, Rows, logged_keys
 from twinledger.mirror.reading.sql.periods import Period
@@ -119,12 +119,18 @@ def retired_among(
 
 
 def _marked(moment: Moment, links: Sequence[Link]) -> tuple[Link, ...]:
-    """Returns relationships with the marks of their retired ends."""
+    """Returns relationships with their properties, and the marks of their retired ends."""
     ends = {end for each in links for end in (each.source_id, each.target_id)}
     retired = retired_among(moment.view, ends, moment.time_us) if ends else ()
+    properties = link_properties.of_links(moment, [(each.source_id, each.key) for each in links])
     return tuple(
-        replace(x, source_retired=x.source_id in retired, target_retired=x.target_id in retired)
-        for x in links
+        replace(
+            each,
+            source_retired=each.source_id in retired,
+            target_retired=each.target_id in retired,
+            properties=properties.get((each.source_id, each.key), {}),
+        )
+        for each in links
     )
 
 
@@ -264,4 +270,5 @@ def _incoming(moment: Moment, twin_id: str) -> list[Link]:
 def _policy(view: View, twin_id: str) -> TwinPolicy:
     twin = view.twin(twin_id)
     rules, sign_offs, partial = view.visibility.policy(twin)
-    return TwinPolicy(twin.owner, rules, sign_offs, partial, view.newest_height)
+    fleet_rules = view.visibility.access(twin).policy.fleet_rules
+    return TwinPolicy(twin.owner, rules, sign_offs, partial, view.newest_height, fleet_rules)

@@ -166,7 +166,7 @@ def _counts(view: View, agreed: Consortium) -> Counts:
         models=count(schema.models),
         members=len(members),
         identities=count(schema.identities, ~identity.revoked, identity.member.in_(members)),
-        open_proposals=sum(consortium.proposal(view, n).status == Status.OPEN for (n,) in numbers),
+        open_proposals=consortium.open_among(view, (number for (number,) in numbers)),
         retired_twins=_retired_twins(view),
     )
 

@@ -3,6 +3,7 @@
 import re
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -10,13 +11,16 @@ import jsonschema_rs
 import pytest
 
 from tests.support.execution.ruling import adopted
-from tests.support.lengths import endurance
-from tests.support.mirror.rig import DAY_US, Rig, restricted
+from tests.support.lengths import endurance, only_full
+from tests.support.mirror.rig import DAY_US, Rig, restricted, rig_in
+from tests.support.servers.postgres import empty_database
 from twinledger.client import ModelHash, Timestamp
 from twinledger.client import operations as op
 from twinledger.consortium.governance.changes import ChangeRules
+from twinledger.ledger.roles import Role
 from twinledger.mirror.api import routes
 from twinledger.rule_text import parse_rule
+from twinledger.twins.access_rules import Permission
 
 MODEL = {
     "@context": "dtmi:dtdl:context;3",
@@ -28,6 +32,14 @@ DAY = "from=2025-01-01&to=2025-01-02"
 POSTED = {"check_rule", "try_rule"}
 RULE = 'rule low-flow for twin "pump-7" when telemetry.flow < 2 then raise low(1) send go within 1m'
 NO_JSON = {"stream_updates", "post_transaction", "get_file"}
+
+
+@pytest.fixture(scope="module", params=["sqlite", *only_full(["postgresql"])])
+def rig(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rig]:
+    """A rig of its own, because some routes answer only under protocol 2."""
+    with rig_in(tmp_path_factory.mktemp("api"), empty_database(request, request.param)) as started:
+        started.upgrade()
+        yield started
 
 
 @pytest.fixture(scope="module")
@@ -57,6 +69,13 @@ def addresses(rig: Rig) -> dict[str, list[str]]:
         inputs=[given],
     )
     rig.wait_for(forecast.height)
+    rig.write(
+        op.relate("pump-7", "cools", "pump-7.flow", properties={"since": Timestamp(1)}),
+        op.put_fleet_rule("dtmi:utility:Valve;1", op.rule("everyone", [Permission.CORRECT])),
+        op.ask_approval([op.transfer_twin("tank-1", "nobody")], ["member:utility"], "sold"),
+    )
+    approve = op.approve(1, bytes.fromhex(rig.get("/approvals/1")["hash"]))
+    deferred = rig.write(approve, by=rig.admit("d-clerk", Role.OPERATOR))
     block, twin = f"/blocks/{written.height}", "/twins/pump-7"
     return {
         "get_status": ["/status"],
@@ -73,15 +92,18 @@ def addresses(rig: Rig) -> dict[str, list[str]]:
         "get_totals": [f"{twin}/totals/flow?{DAY}&hourly=true&proof=true"],
         "list_corrections": ["/corrections"],
         "rank_twins": ["/ranking/flow"],
-        "ask_graph": [f"/graph/{each}?twin=pump-7" for each in ("downstream", "parts")],
+        "ask_graph": [f"/graph/{each}?twin=pump-7" for each in ("downstream", "parts", "around")],
         "list_blocks": ["/blocks"],
         "get_block": [block],
         "list_transactions": [f"{block}/transactions"],
-        "get_transaction": [f"/transactions/{written.transaction_id.hex()}"],
+        "get_transaction": [f"/transactions/{x.transaction_id.hex()}" for x in (written, deferred)],
         "get_members": ["/members"],
         "list_identities": ["/identities"],
         "list_proposals": ["/proposals"],
         "get_proposal": ["/proposals/1?proof=true"],
+        "list_approvals": ["/approvals?open=true&twin=tank-1"],
+        "get_approval": ["/approvals/1?proof=true"],
+        "get_fleet_rules": ["/members/utility/fleet-rules"],
         "list_rules": ["/rules"],
         "get_rule": ["/rules/utility/low-flow"],
         "list_firings": ["/firings?twin=pump-7"],

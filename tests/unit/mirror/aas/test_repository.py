@@ -153,3 +153,20 @@ def test_a_sample_from_before_a_migration_keeps_its_own_type(tmp_path: Path):
             document = repository.environment(view, [], [], with_concepts=False)
     types = [each["valueType"] for each in document["submodels"][2]["submodelElements"]]
     assert types == ["xs:string", "xs:double", "xs:double", "xs:boolean"]
+
+
+def test_the_properties_of_a_relationship_are_its_annotations_in_a_valid_document(tmp_path: Path):
+    with Mirrored(tmp_path / "mirror.sqlite") as mirrored:
+        mirrored.upgrade()
+        mirrored.run(*map(op.create_twin, "abc"), op.relate("a", "has", "c"))
+        mirrored.run(op.relate("a", "has", "b", properties={"slot": 3, "a-b": [1], "raw": b"1"}))
+        with mirrored.database.reading(None) as connection:
+            view = View.open(connection, "utility/admin", START_US)
+            document = repository.environment(view, [], [], with_concepts=False)
+            form, window = Form(Content.VALUE), Window(9, None)
+            values = repository.submodel_page(view, form, window, "Relationships", None)["result"]
+    result = check_json_data(document)
+    assert result.ok(), "\n".join(result.to_lines())
+    assert read_aas_json_file(io.StringIO(json.dumps(document)), failsafe=False)
+    described, plain = values[0]["has"]
+    assert (described["annotations"]["slot"], "annotations" in plain) == (3, False)

@@ -33,16 +33,15 @@ _V_APPROVALS: Final = """number, status, asker, reason, TIME(asked_at_us) AS tim
         (SELECT count(*) FROM approval_seats WHERE approval = number AND approves) AS approved,
         (SELECT count(*) FROM approval_seats WHERE approval = number AND NOT approves) AS declined
         FROM approvals"""
-_V_UPDATES: Final = """twin_id, version, kind,
-        TIME(coalesce(observed_at_us, block_time_us)) AS time, u.authors,
+_TIME: Final = "TIME(coalesce(observed_at_us, block_time_us)) AS time"
+_SOURCE: Final = "authors, TIME(block_time_us) AS block_time, height, transaction_id"
+_RETIRED: Final = "(SELECT retired FROM twins WHERE twins.twin_id = {})"
+_V_UPDATES: Final = f"""twin_id, version, kind, {_TIME}, u.authors,
         TIME(block_time_us) AS block_time, height, transaction_id, approval
         FROM updates u JOIN transactions USING (height, transaction_index)"""
-_V_RELATIONSHIPS: Final = """source_id, name, target_id,
-        TIME(coalesce(observed_at_us, block_time_us)) AS time,
-        authors, TIME(block_time_us) AS block_time, height, transaction_id,
-        (SELECT retired FROM twins WHERE twins.twin_id = source_id) AS source_retired,
-        (SELECT retired FROM twins WHERE twins.twin_id = target_id) AS target_retired,
-        properties FROM relationships"""
+_V_RELATIONSHIPS: Final = f"""source_id, name, target_id, {_TIME}, {_SOURCE},
+        {_RETIRED.format("source_id")} AS source_retired,
+        {_RETIRED.format("target_id")} AS target_retired, properties FROM relationships"""
 
 
 def add_approvals(connection: Connection) -> None:

@@ -3,7 +3,7 @@
 from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.receipt import RULE_KINDS, EventKind, Outcome
+from twinledger.ledger.receipt import APPROVAL_KINDS, RULE_KINDS, EventKind, Outcome
 from twinledger.ledger.untrusted import excerpt, shortened
 from twinledger.mirror.explorer import claims, elements, frame, updates, verifying, words
 from twinledger.mirror.explorer.elements import Tag
@@ -11,7 +11,7 @@ from twinledger.mirror.explorer.pages import firings, sentences
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.reading import chain, history, rules
 from twinledger.mirror.reading.answers import Page
-from twinledger.mirror.reading.chain import BlockSummary, Transaction
+from twinledger.mirror.reading.chain import ApprovalAttempt, BlockSummary, Transaction
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording import phrases
 from twinledger.proofs.wording.phrases import plural
@@ -20,6 +20,11 @@ _PAGE: Final = 25
 _BRIEF_MAX: Final = 160
 _SENTENCE_MAX: Final = 2_000
 _ABOUT_RULES: Final = (EventKind.RULE_ADDED, EventKind.RULE_ACCEPTED, EventKind.RULE_DISABLED)
+_ABOUT_APPROVALS: Final = (
+    *(EventKind.APPROVAL_ASKED, EventKind.APPROVED, EventKind.DECLINED),
+    *(EventKind.APPROVAL_DECLINED, EventKind.APPROVAL_WITHDRAWN),
+)
+_ATTEMPTS_MAX: Final = 3
 _WORDED: Final = ("create_twin", "update_twin", "record", "relate", "unrelate")
 _NO_EFFECT: Final = {Outcome.REJECTED: "rejected", Outcome.NOT_CONSUMED: "did not count"}
 
@@ -133,11 +138,21 @@ def _listed(transaction: Transaction) -> None:
     first, *others = transaction.sentences or ("",)
     rest = f", and {plural(len(others), 'more change')}" if others else ""
     elements.note(f"{_asked(transaction)}{shortened(first, _BRIEF_MAX)}{rest}")
+    for attempt in transaction.approval_attempts[:_ATTEMPTS_MAX]:
+        _attempt(attempt).classes("note")
     kinds = [event.kind for event in transaction.events]
     if fired := kinds.count(EventKind.RULE_FIRED):
         elements.note(f"Rules fired {plural(fired, 'time')}.")
     if failed := kinds.count(EventKind.RULE_FAILED):
         elements.note(f"Rules failed {plural(failed, 'time')}.").classes("attention")
+
+
+def _attempt(attempt: ApprovalAttempt) -> Tag:
+    with elements.line(classes="" if attempt.executed else "attention") as line:
+        elements.approval_link(attempt.approval, f"Approval {attempt.approval}")
+        outcome = "was executed" if attempt.executed else "was tried, and changed nothing"
+        elements.text(f" {outcome}.")
+    return line
 
 
 def _asked(transaction: Transaction) -> str:
@@ -171,6 +186,7 @@ async def show_transaction(visit: Visit) -> None:
     with frame.columns() as (wide, narrow):
         with wide:
             await _operations(visit, transaction)
+            await _approvals(visit, transaction)
             if any(event.kind in RULE_KINDS for event in transaction.events):
                 await _consequences(visit, transaction_id)
         with narrow, elements.card("In the ledger"):
@@ -178,6 +194,27 @@ async def show_transaction(visit: Visit) -> None:
                 elements.block_link(transaction.height)
             elements.facts({"signed by": ", ".join(authors) or "an identity of your member"})
             elements.facts({"id": transaction.transaction_id.hex()}, "hash")
+
+
+async def _approvals(visit: Visit, transaction: Transaction) -> None:
+    """Adds the approvals that it set off, with their first readable updates."""
+    if not transaction.approval_attempts:
+        return
+    first = next(n for n, each in enumerate(transaction.events) if each.kind in APPROVAL_KINDS)
+    effects = await visit.ask(_updates, transaction, range(first, first + _PAGE))
+    is_cut = any(each.effect for each in transaction.events[first + _PAGE :])
+    with elements.card("What its approval set off"):
+        for attempt in transaction.approval_attempts:
+            with elements.line(classes="entry"), elements.line(classes="grows"):
+                _attempt(attempt)
+                if not attempt.executed:
+                    elements.note(sentences.deferral(attempt))
+                for each in effects.values():
+                    if each.entry.update.approval == attempt.approval:
+                        with elements.line():
+                            sentences.summary(each)
+        if is_cut:
+            elements.line("An approval's own page lists all its changes.", "entry note")
 
 
 async def _consequences(visit: Visit, transaction_id: bytes) -> None:
@@ -230,3 +267,5 @@ def _operation(transaction: Transaction, index: int, update: updates.Update | No
                 elements.twin_link(event.subject, retired=retired)
         elif event.kind in _ABOUT_RULES:
             elements.rule_link(event.subject, "name fixed-size")
+        elif event.kind in _ABOUT_APPROVALS:
+            elements.approval_link(int(event.subject), classes="name fixed-size")

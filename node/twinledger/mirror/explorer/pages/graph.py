@@ -193,7 +193,14 @@ def _draw(visit: Visit, answer: _Answer) -> None:
 
 
 async def _save(visit: Visit, graph: Graph, form: Format) -> None:
-    content = await visit.ask(lambda _view: formats.written(graph, form))
+    time_us = visit.time()
+
+    def written(view: View) -> bytes:
+        if form is Format.SVG:
+            return formats.written(graph, form)
+        return formats.written(queries.with_properties(view.at(graph.height), graph, time_us), form)
+
+    content = await visit.ask(written)
     ui.download.content(content, file_name(graph.file_stem, form), form.media_type)
 
 

@@ -1,7 +1,7 @@
 """The members with their nodes and identities, and the proposals on which they vote."""
 
 from dataclasses import asdict
-from typing import Final
+from typing import Final, NamedTuple
 
 from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.governance.changes import (
@@ -14,9 +14,11 @@ from twinledger.consortium.governance.changes import (
 )
 from twinledger.consortium.governance.plan import Quorums
 from twinledger.consortium.governance.proposals import Proposal
+from twinledger.consortium.governance.protocol import Protocol
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium, Member
 from twinledger.consortium.nodes import Node
+from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.explorer import elements, frame, words
 from twinledger.mirror.explorer.elements import Tag, Tone
 from twinledger.mirror.explorer.pages import sentences
@@ -30,6 +32,8 @@ from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording import phrases
 
 _PAGE: Final = 25
+_DELEGATES_MAX: Final = 5
+_REASON_MAX: Final = 160
 
 
 def entry(visit: Visit, member: Member, newest: BlockSummary) -> None:
@@ -84,24 +88,44 @@ def _signature(visit: Visit, member: Member, newest: BlockSummary) -> None:
         elements.badge("not needed").set(title="Enough others had signed first")
 
 
-def _members(
-    view: View, name: str | None, after: str | None
-) -> tuple[Consortium, BlockSummary, Page[IdentityRecord]]:
+class _Members(NamedTuple):
+    agreed: Consortium
+    newest: BlockSummary
+    identities: Page[IdentityRecord]
+    protocol: Protocol
+    delegates: dict[str, list[str]]
+
+
+def _members(view: View, name: str | None, after: str | None) -> _Members:
+    agreed, protocol = consortium.current(view), consortium.protocol(view)
     identities = consortium.identities(view, member=name, limit=_PAGE, after=after)
-    return consortium.current(view), chain.block(view, view.height), identities
+    delegates: dict[str, list[str]] = {
+        each.name: consortium.delegates(view, each.name, _DELEGATES_MAX + 1)
+        for each in (agreed.members if protocol.version > 1 else ())
+    }
+    return _Members(agreed, chain.block(view, view.height), identities, protocol, delegates)
+
+
+def _protocol_text(protocol: Protocol, height: int) -> str:
+    text = f"The ledger runs under protocol {protocol.at(height + 1)}"
+    if protocol.activation_height > height + 1:
+        text += f", and from block {protocol.activation_height:,} on under {protocol.version}"
+    return f"{text}."
 
 
 async def show_members(visit: Visit) -> None:
     """Fills the page of all members."""
     chosen = visit.parameter("member") or None
-    agreed, newest, identities = await visit.ask(_members, chosen, visit.parameter("after") or None)
+    listed = await visit.ask(_members, chosen, visit.parameter("after") or None)
+    agreed, newest, identities, protocol, delegates = listed
     needed = Quorums.of(agreed).certifying
     subtitle = f"A block is certified once {needed} of the {len(agreed.members)} have signed it."
-    with frame.heading("Members", subtitle).actions:
+    with frame.heading("Members", f"{subtitle} {_protocol_text(protocol, newest.height)}").actions:
+        elements.link("Approvals", "/approvals", "button")
         elements.link("Proposals", "/proposals", "button")
     with elements.line(classes="cards"):
         for member in agreed.members:
-            _member(visit, member, newest)
+            _member(visit, member, newest, delegates.get(member.name, []))
     with elements.card(f"Identities of {chosen or 'all members'}", "people, programs and devices"):
         for identity in identities.items:
             with elements.line(classes="entry"):
@@ -114,7 +138,7 @@ async def show_members(visit: Visit) -> None:
     sentences.more(visit, identities.next, "More identities", "First page")
 
 
-def _member(visit: Visit, member: Member, newest: BlockSummary) -> None:
+def _member(visit: Visit, member: Member, newest: BlockSummary, delegates: list[str]) -> None:
     with elements.card():
         with elements.line(classes="card-head"):
             with elements.line(classes="beside"):
@@ -132,6 +156,10 @@ def _member(visit: Visit, member: Member, newest: BlockSummary) -> None:
                 rows["certificate until"] = words.day(_expiry_us(node))
             elements.facts(rows)
         elements.facts({"admins": phrases.listing(admin.name for admin in member.admins)})
+        if delegates:
+            named = [each.partition("/")[2] for each in delegates]
+            named[_DELEGATES_MAX:] = ["others"] if named[_DELEGATES_MAX:] else []
+            elements.facts({"delegates, who also vote": phrases.listing(named)})
 
 
 def _title(change: Change) -> str:
@@ -172,6 +200,8 @@ async def show_proposals(visit: Visit) -> None:
                 elements.note(f"No. {proposal.number}").classes("when")
                 with elements.line(classes="grows"):
                     elements.link(_title(proposal.change), f"/proposals/{proposal.number}", "name")
+                    if proposal.reason:
+                        elements.line(f"“{shortened(proposal.reason, _REASON_MAX)}”", "note exact")
                     against = len(proposal.votes) - proposal.approvals
                     votes = f"{proposal.approvals} for, {against} against"
                     elements.note(f"by {words.authors([proposal.proposer])}; {votes}")
@@ -193,8 +223,17 @@ async def show_proposal(visit: Visit) -> None:
         _status(detail)
     if detail.obstacle:
         elements.alarm("As things stand it cannot pass.", detail.obstacle)
+    if detail.status == "ground moved":
+        reason = "Something that its plan depends on has changed. It must be proposed again."
+        elements.alarm("It can no longer pass.", reason)
     with frame.columns() as (wide, narrow):
         with wide:
+            with elements.card("What it means"), elements.line(classes="stack close"):
+                for sentence in detail.meaning:
+                    Tag("p", text=sentence)
+            if proposal.reason:
+                with elements.card("Reason", "in the proposer's words"):
+                    elements.line(proposal.reason, "exact")
             _plan(detail)
             _heights(proposal)
         with narrow:

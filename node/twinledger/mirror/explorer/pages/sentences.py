@@ -1,7 +1,7 @@
 """Updates as lists of sentences, and the links between the pages of a list."""
 
 from collections.abc import Iterator, Sequence
-from typing import Final
+from typing import Any, Final
 
 from twinledger.client.records.twins import TwinUpdate
 from twinledger.client.wire import from_message
@@ -17,6 +17,7 @@ from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.explorer.vocabulary import Vocabulary
 from twinledger.mirror.reading import contents
 from twinledger.mirror.reading.answers import HistoryEntry, ValueChange
+from twinledger.mirror.reading.chain import ApprovalAttempt
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.series.arrivals import LATE_US
 
@@ -91,7 +92,12 @@ def _link(listed: Update, page_of: str | None) -> str:
     end(change.twin_id)
     elements.term(f" → {name} → ", link.name)
     end(link.target_id)
-    return f"{change.twin_id} → {name} → {link.target_id}, {_LINKING[kind]}"
+    details = ""
+    if change.operation.relate.HasField("properties"):
+        properties: Any = from_message(link.properties)
+        details = f" ({words.properties(properties)})"
+        elements.text(details)
+    return f"{change.twin_id} → {name} → {link.target_id}{details}, {_LINKING[kind]}"
 
 
 def _sentence(listed: Update, *, named: bool) -> tuple[str, bool]:
@@ -145,13 +151,20 @@ def recording(listed: Update) -> str:
 
 
 def _source(listed: Update, *, credited: bool) -> None:
-    """Adds the line below an update: its authors, its recording, and why a rule made it."""
-    origin = listed.entry.update.origin
-    for change in listed.corrects.first[:1]:
-        elements.line(f"Reason: {corrected.reason(change)}")
+    """Adds the line below an update: its authors, its recording, and its rule or approval."""
+    change = listed.entry.update
+    origin = change.origin
+    for correction in listed.corrects.first[:1]:
+        elements.line(f"Reason: {corrected.reason(correction)}")
     with elements.note():
         if credited:
             elements.authors("by ", origin.authors, ", ")
+        if change.approval:
+            elements.text("through ")
+            elements.approval_link(change.approval)
+            elements.text(", ")
+        if change.operation.update_twin.unless_late:
+            elements.text("only if not late, ")
         if recorded := recording(listed):
             elements.text(f"{recorded}, ")
         elements.block_link(origin.height).classes("subtle")
@@ -174,6 +187,14 @@ def _private_effect(detail: ContentDetail, model: Vocabulary) -> tuple[str, str]
         return f"{name} set to a private value ({twin_contents.refusal_text(detail)})", ""
     misfit = " (does not fit the model)" if detail.mismatch else ""
     return f"private {name}{misfit} ", model.value(detail.record.path, detail.value)
+
+
+def deferral(attempt: ApprovalAttempt) -> str:
+    """Returns the sentence that says why an approval was not executed."""
+    if attempt.code is None:
+        return "The mirror does not know why."
+    detail = f" ({attempt.detail})" if attempt.detail else ""
+    return f"The node gives the reason {attempt.code}{detail}, which no proof covers."
 
 
 def when(time_us: int) -> None:

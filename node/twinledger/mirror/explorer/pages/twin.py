@@ -21,6 +21,7 @@ from twinledger.mirror.explorer import (
 )
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import (
+    approvals,
     corrected,
     firings,
     sentences,
@@ -70,8 +71,8 @@ def _history(view: View, twin_id: str, until_us: int | None, after: str | None) 
 
 
 def _marks_of_change(twin: TwinDetail | None) -> tuple[object, ...]:
-    """Returns a twin's version, and the relationships to it, which change without that."""
-    return (twin.version, twin.incoming) if twin else (None, ())
+    """Returns a twin's version, and what changes without that: links to it, and fleet rules."""
+    return (twin.version, twin.incoming, twin.policy.fleet_rules) if twin else (None, ())
 
 
 def _is_document(twin: TwinDetail) -> bool:
@@ -104,6 +105,8 @@ async def show(visit: Visit) -> None:
     await page.move()
     await page.predictions.reload()
     visit.follow(page.predictions.keep_up)  # they change with other twins, and ignore the slider
+    await page.approvals.reload()
+    visit.follow(page.approvals.keep_up)
     visit.follow(page.keep_up)
     visit.follow(flag.keep_up)  # a correction changes another twin
 
@@ -140,6 +143,11 @@ class _TwinPage:
         self._main_key = charted[0].key if charted else ""
         with frame.columns() as (wide, narrow):
             with wide:
+                self.approvals = Region(
+                    "open approvals",
+                    lambda: visit.ask(approvals.open_on, self._id),
+                    partial(approvals.twin_card, self._id),
+                )
                 self.predictions = Region(
                     "predictions",
                     lambda: visit.ask(twin_predictions.of_twin, self._id),
@@ -268,5 +276,5 @@ class _TwinPage:
         if around is not None:
             twin_cards.connections(self._visit, around, self._slider.at)
             twin_cards.dependents(around, self._slider.at)
-            twin_cards.readers(around.twin, self._words)
+            twin_cards.readers(around, self._words)
             twin_cards.about(around)

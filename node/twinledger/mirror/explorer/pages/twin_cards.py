@@ -18,13 +18,13 @@ from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.explorer.vocabulary import Vocabulary
 from twinledger.mirror.graphs import queries
 from twinledger.mirror.graphs.answers import Graph, Scope
-from twinledger.mirror.reading import details
+from twinledger.mirror.reading import consortium, details
 from twinledger.mirror.reading.answers import Link, TwinDetail, Value, is_series
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.view import View
 from twinledger.predictions.form import RELATIONSHIP as PREDICTS
 from twinledger.proofs.wording import operations, phrases
-from twinledger.twins.access_rules import Effect, Rule
+from twinledger.twins.access_rules import Effect, FleetRule, Rule
 from twinledger.twins.commands import Command
 from twinledger.twins.records import Origin
 
@@ -198,6 +198,7 @@ class Surroundings(NamedTuple):
     successor_retired: bool
     upstream: Graph
     impact: Graph
+    protocol: int
 
 
 def surroundings(view: View, twin: TwinDetail) -> Surroundings:
@@ -208,8 +209,8 @@ def surroundings(view: View, twin: TwinDetail) -> Surroundings:
     ]
     retired = bool(twin.successor and details.retired_among(view, [twin.successor], twin.time_us))
     scope = Scope(twins=_TRACED_MAX, time_us=twin.time_us)
-    upstream = queries.upstream(view, twin.id, scope)
-    return Surroundings(twin, groups, retired, upstream, queries.impact(view, twin.id, scope))
+    graphs = queries.upstream(view, twin.id, scope), queries.impact(view, twin.id, scope)
+    return Surroundings(twin, groups, retired, *graphs, consortium.protocol_in_force(view))
 
 
 def _groups(
@@ -253,6 +254,10 @@ def _group(visit: Visit, around: Surroundings, group: LinkGroup, at: str) -> Non
         with elements.line(classes="apart"):
             with elements.line():
                 elements.twin_link(other, at, retired=retired)
+                if link.properties is None:
+                    elements.note("Its properties are left out: there are too many.")
+                elif link.properties:
+                    elements.note(words.properties(link.properties))
             verifying.button(visit, claims.of_link(visit, link), classes="button slight")
 
 
@@ -289,27 +294,32 @@ def _traced(label: str, graph: Graph, at: str, none: str) -> None:
             elements.link(rest, _graph(graph.twin_id or "", graph.question, at))
 
 
-def readers(twin: TwinDetail, model: Vocabulary) -> None:
-    """Adds who may read the twin now: by default, and by its own rules."""
-    rules = twin.policy.rules
+def readers(around: Surroundings, model: Vocabulary) -> None:
+    """Adds who may read the twin now: by default, by its own rules, and by its owner's."""
+    twin = around.twin
+    rules, fleet_rules = twin.policy.rules, twin.policy.fleet_rules
     with elements.card("Who may read this"), elements.line(classes="stack close"):
-        who = f"admins and auditors of all members; operators and devices of {twin.owner}."
+        own = f"{'delegates, ' if around.protocol > 1 else ''}operators and devices"
+        who = f"admins and auditors of all members; {own} of {twin.owner}."
         if twin.contents:
             Tag("p", text="Anything with a lock: only its readers, and their admins and auditors.")
         Tag("p", text=f"{'The rest' if twin.contents else 'By default'}: {who}")
-        for rule in rules[:_RULES_MAX]:
-            Tag("p", text=_rule(rule, model))
-        if twin.policy.partial or len(rules) > _RULES_MAX:
+        for rule in (*rules[:_RULES_MAX], *fleet_rules[:_RULES_MAX]):
+            Tag("p", text=_rule(rule, model, twin.policy.owner))
+        if twin.policy.partial or max(len(rules), len(fleet_rules)) > _RULES_MAX:
             elements.note("It has further access rules, which are not shown here.")
 
 
-def _rule(rule: Rule, model: Vocabulary) -> str:
+def _rule(rule: Rule, model: Vocabulary, owner: str) -> str:
     may = "may" if rule.effect is Effect.GRANT else "may not"
     rights = phrases.listing(str(each.name).lower() for each in rule.permissions)
     part = model.name(rule.path) if "/" in rule.path else rule.path or "all of it"
     end = "" if rule.expires_at_us is None else f" until {words.moment(rule.expires_at_us)}"
     subject = operations.subject_phrase(rule.subject.text)
-    return f"By an access rule, {subject} {may} {rights} {part}{end}."
+    source = "an access rule"
+    if isinstance(rule, FleetRule):
+        source = f"a rule of {owner} for all its twins of the model {rule.model}"
+    return f"By {source}, {subject} {may} {rights} {part}{end}."
 
 
 def about(around: Surroundings) -> None:

@@ -87,7 +87,9 @@ def past_parts(
     for row in moment.view.rows(query):
         if row.twin_id is None or row.removed:
             continue
-        if row.json or row.key.startswith(RELATIONSHIP_PREFIX):
+        if row.key.startswith(RELATIONSHIP_PREFIX):  # see `link_properties`
+            yield row.twin_id, _value(moment.view, row, None, row.known)
+        elif row.json:
             yield row.twin_id, _value(moment.view, row, row.json, row.known)
         elif row.large and not moment.view.brief:
             json = large_values.fetch(moment.view, row.large, _json_of(schema.changes, row))

@@ -1,0 +1,237 @@
+"""The questions about approvals. The node's own `Visibility.reads_approval` decides on each.
+
+SQL only leaves out those that are certainly hidden. A cursor is always the number of a listed
+approval, and a page has one only if a readable approval follows.
+"""
+
+from collections.abc import Iterator
+from dataclasses import fields, replace
+from typing import Any, Final
+
+from sqlalchemy import Select, or_, select
+
+from twinledger.client.rule_warnings import twin_changes
+from twinledger.ledger import names
+from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import MemberName, TwinId
+from twinledger.ledger.untrusted import shortened
+from twinledger.mirror.approvals.answers import (
+    ApprovalDetail,
+    ApprovalSummary,
+    PartyAnswer,
+    RuleChanges,
+    SeatStatus,
+    Standing,
+)
+from twinledger.mirror.database import schema
+from twinledger.mirror.reading import chain
+from twinledger.mirror.reading.answers import Page
+from twinledger.mirror.reading.paging import Paging, check_limit
+from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql.aliases import Sql
+from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording.operations import describe
+from twinledger.twins import approval_ground
+from twinledger.twins.access import KEEPERS
+from twinledger.twins.access_rules import subjects_of
+from twinledger.twins.approvals import ApprovalRecord, ApprovalStatus, Seat, find_approval
+from twinledger.twins.reading import find_twin
+from twinledger.v1.operation_pb2 import Operation
+
+WORK_MAX: Final = 10_000
+"""The approvals that one page may examine. Their twins and operations count too."""
+PAGE_WORK_MAX: Final = 1_000
+"""A page ends with the approval that takes its own entries past this much work."""
+
+_SENTENCE_MAX: Final = 200
+_NUMBERS_AT_ONCE: Final = 200
+_APPROVALS: Final = schema.approvals.c
+_SEATS: Final = schema.approval_seats.c
+_TWINS: Final = schema.approval_twins.c
+
+
+def page(
+    view: View,
+    *,
+    only_open: bool = False,
+    waiting: bool = False,
+    twin_id: str | None = None,
+    limit: int = 100,
+    after: str | None = None,
+    work_max: int = WORK_MAX,
+) -> Page[ApprovalSummary]:
+    """Returns readable approvals, the newest first. A page can be short although more follow.
+
+    Args:
+        view: The view.
+        only_open: Only those that can still be executed.
+        waiting: Only those that wait for the reader's answer.
+        twin_id: Only those that update this twin, which need not exist yet.
+        limit: The size of the page.
+        after: The previous page's `next`.
+        work_max: How much it may examine.
+
+    Raises:
+        LedgerError: QUESTION_TOO_SLOW if too many must be examined to fill the page.
+    """
+    check_limit(limit)
+    paging = Paging.resume(view, after, ("approvals", only_open, waiting, twin_id), int)
+    query = _candidates(view, only_open=only_open or waiting, waiting=waiting, twin_id=twin_id)
+    items, page_work = list[ApprovalSummary](), 0
+    (below,) = paging.position or (INT_MAX,)
+    for record in _readable(view, query, below, work_max):
+        summary = _summary(view, record)
+        if (only_open and summary.status is not Standing.OPEN) or (
+            waiting and not summary.waits_for_you
+        ):
+            continue
+        if len(items) == limit or page_work > PAGE_WORK_MAX:
+            return paging.page(items, [items[-1].number])
+        items.append(summary)
+        page_work += _work(record)
+    return paging.page(items, None)
+
+
+def _candidates(view: View, *, only_open: bool, waiting: bool, twin_id: str | None) -> Select[Any]:
+    query = select(_APPROVALS.number)
+    if only_open:
+        query = query.where(
+            _APPROVALS.status == ApprovalStatus.OPEN.value,
+            _APPROVALS.expires_at_us >= view.visibility.time_us,
+        )
+    if waiting:
+        parties = subjects_of(view.reader.identity, view.reader.role)
+        query = query.where(_has_seat(_SEATS.party.in_(parties)))
+    if twin_id is not None:
+        of_twin = select(_TWINS.approval).where(_TWINS.twin_id == names.twin_id(twin_id))
+        query = query.where(_APPROVALS.number.in_(of_twin))
+    return query if view.visibility.whole else query.where(_may_be_readable(view))
+
+
+def _has_seat(condition: Sql) -> Sql:
+    return select(_SEATS.party).where(_SEATS.approval == _APPROVALS.number, condition).exists()
+
+
+def _may_be_readable(view: View) -> Sql:
+    """Returns a condition that holds for every approval that a restricted reader may read."""
+    reader = view.reader
+    hidden = select(_TWINS.twin_id).where(
+        _TWINS.approval == _APPROVALS.number, ~rights.sees(view, _TWINS.twin_id).is_(True)
+    )
+    own: Sql = _APPROVALS.asker == reader.identity
+    if reader.role in KEEPERS:  # they read of twins that their member is to get or to create
+        hidden = hidden.where(_TWINS.new_owner.is_distinct_from(reader.member))
+        own = _APPROVALS.asker.startswith(f"{reader.member}/", autoescape=True)
+    return or_(own, _has_seat(_SEATS.identity == reader.identity), ~hidden.exists())
+
+
+def _readable(
+    view: View, query: Select[Any], below: int, work_max: int
+) -> Iterator[ApprovalRecord]:
+    work, query = 0, query.order_by(_APPROVALS.number.desc()).limit(_NUMBERS_AT_ONCE)
+    while rows := view.rows(query.where(_APPROVALS.number < below)):
+        for (number,) in rows:
+            if work > work_max:
+                detail = "there are too many approvals to examine; ask for open ones, or by twin"
+                raise LedgerError(Code.QUESTION_TOO_SLOW, detail)
+            if record := find_approval(view.state, number):
+                work += _work(record)
+                if view.visibility.reads_approval(record):
+                    yield record
+        below = rows[-1].number
+
+
+def _work(record: ApprovalRecord) -> int:
+    return len(record.twins) + len(record.operations) + sum(map(len, record.operations)) // 1_024
+
+
+def get(view: View, number: int) -> ApprovalDetail:
+    """Returns an approval. Raises APPROVAL_NOT_FOUND, also for a hidden one."""
+    record = find_approval(view.state, number) if number > 0 else None
+    if record is None or not view.visibility.reads_approval(record):
+        raise LedgerError(Code.APPROVAL_NOT_FOUND, f"approval {number}")
+    summary, operations = _summary(view, record), tuple(record.messages())
+    is_open = summary.status is Standing.OPEN
+    return ApprovalDetail(
+        **{each.name: getattr(summary, each.name) for each in fields(summary)},
+        hash=record.hash,
+        operations=operations,
+        sentences=tuple(describe(each, done=False) for each in operations),
+        rule_changes=tuple(_rule_changes(view, record, operations)) if is_open else (),
+        attempt=chain.newest_attempt(view, number),
+        closed=record.closed.origin if record.closed else None,
+        closing_reason=record.closed.reason if record.closed else "",
+    )
+
+
+def _summary(view: View, record: ApprovalRecord) -> ApprovalSummary:
+    time_us = view.visibility.time_us
+    status, obstacle = Standing(record.status_at(time_us)), None
+    # Anybody can ask about any twin, and must not learn by that when a hidden one changes.
+    if status is Standing.OPEN and (
+        _is_asked(view, record) or all(map(view.visibility.knows, record.twins))
+    ):
+        obstacle = approval_ground.outdated(view.state, record, time_us) or None
+        status = Standing.OUTDATED if obstacle else status
+    is_open = status is Standing.OPEN
+    seats = tuple(_answer(view, seat, is_open=is_open) for seat in record.seats)
+    return ApprovalSummary(
+        number=record.number,
+        status=status,
+        obstacle=obstacle,
+        reason=record.reason,
+        asked=record.asked.origin,
+        expires_at_us=record.expires_at_us,
+        twins=record.twins,
+        required=record.required,
+        seats=seats,
+        waits_for_you=is_open and _waits(view, record, seats),
+        operation_count=len(record.operations),
+        first_sentence=shortened(describe(record.messages()[0], done=False), _SENTENCE_MAX),
+    )
+
+
+def _is_asked(view: View, record: ApprovalRecord) -> bool:
+    return view.visibility.whole or record.seat_of(view.reader) is not None
+
+
+def _waits(view: View, record: ApprovalRecord, seats: tuple[PartyAnswer, ...]) -> bool:
+    position = record.seat_of(view.reader)
+    if position is None:
+        return False
+    own = seats[position]
+    if own.origin is None or own.status is not SeatStatus.APPROVED:
+        return True
+    # The reader may have a right that the approver of its party lacked.
+    is_deferred = sum(each.status is SeatStatus.APPROVED for each in seats) >= record.required
+    return is_deferred and view.reader.identity not in own.origin.authors
+
+
+def _answer(view: View, seat: Seat, *, is_open: bool) -> PartyAnswer:
+    if seat.answer is None:
+        return PartyAnswer(seat.party, SeatStatus.UNANSWERED, "", None)
+    status = SeatStatus.APPROVED
+    if seat.declined:
+        status = SeatStatus.DECLINED
+    elif is_open and not approval_ground.signer_of(
+        view.state, seat.answer, view.visibility.time_us
+    ):
+        status = SeatStatus.LAPSED
+    return PartyAnswer(seat.party, status, seat.answer.reason, seat.answer.origin)
+
+
+def _rule_changes(
+    view: View, record: ApprovalRecord, operations: tuple[Operation, ...]
+) -> Iterator[RuleChanges]:
+    moved = {each.migrate_twin.twin_id or each.transfer_twin.twin_id for each in operations}
+    for twin_id in sorted(moved - {""}):
+        twin = find_twin(view.state, TwinId(twin_id))
+        if twin is None or not (_is_asked(view, record) or view.visibility.shows(twin)):
+            yield RuleChanges(twin_id, known=False)
+            continue
+        _, owner, model = twin_changes.Standing(twin_id, twin.owner, twin.model).after(operations)
+        later = replace(twin, owner=MemberName(owner), model=model)
+        old, new = (approval_ground.binding_rules(view.state, each) for each in (twin, later))
+        ending, starting = [x for x in old if x not in new], [x for x in new if x not in old]
+        yield RuleChanges(twin_id, True, tuple(ending), tuple(starting))
