@@ -75,6 +75,7 @@ class Transaction:
         salt: bytes,
         operations: tuple[ParsedOperation, ...],
         work: int,
+        protocol: int,
     ) -> None:
         self.id = id
         self.raw = raw
@@ -86,7 +87,7 @@ class Transaction:
         self.salt = salt
         self.operations = operations
         self.work = work
-        self.protocol = protocol_of_operations(operations)
+        self.protocol = protocol
 
 
 def parse(raw: bytes, limits: Limits) -> Transaction:
@@ -116,6 +117,7 @@ def parse(raw: bytes, limits: Limits) -> Transaction:
         salt,
         operations,
         work_of_operations(operations, len(authors)),
+        protocol_of_operations(operations),
     )
 
 

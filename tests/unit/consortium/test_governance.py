@@ -320,10 +320,10 @@ def test_a_protocol_version_begins_at_its_height_and_stops_nodes_that_do_not_kno
     world.pass_(ChangeProtocol(2, 10))
     protocol = load_protocol(world)
     assert (protocol.at(9), protocol.at(10)) == (1, 2)
-    refuse_unknown_protocol(world, 9)
-    refuse_unknown_protocol(world, 10, knows={1, 2})
+    refuse_unknown_protocol(world, 9, knows={1})
+    refuse_unknown_protocol(world, 10)
     with refused(Code.PROTOCOL_UNKNOWN, "version 2"):
-        refuse_unknown_protocol(world, 10)
+        refuse_unknown_protocol(world, 10, knows={1})
 
 
 def test_a_new_protocol_version_must_be_later_in_number_and_height():

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.support.execution.chain import MAKER, UTILITY, Chain, key_proof, signer
+from tests.support.execution.protocol_2 import upgraded
 from tests.support.ledger.refusals import refused
 from tests.support.ledger.wire import admit, create, revoke
 from twinledger.consortium.identities import IdentityRecord, find_identity
@@ -31,6 +32,7 @@ def admins_of(chain: Chain, name: str) -> tuple[Admin, ...]:
 @pytest.mark.parametrize("role", Role)
 def test_an_admin_admits_identities_of_its_own_member(chain: Chain, role: Role):
     operation = admit("utility/gateway", GATEWAY_KEY, role)
+    upgraded(chain)
     if role is Role.ADMIN:
         assert chain.outcome(operation) == "BAD_SIGNATURE"
         operation.admit_identity.key_proof = key_proof(GATEWAY_KEY, "utility/gateway")

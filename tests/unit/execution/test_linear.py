@@ -43,6 +43,7 @@ from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.limits import DAY_US, DEFAULT_LIMITS, RANGES
 from twinledger.ledger.roles import Role
 from twinledger.twins.access_rules import Effect, Permission, upwards
+from twinledger.twins.fleets import decode_fleet
 from twinledger.twins.policy import Policy
 from twinledger.twins.series.corrections import SampleChange
 from twinledger.v1.model_pb2 import ComplexSchema, EnumSchema
@@ -161,14 +162,15 @@ def firing(size: int) -> Iterator[Operation]:
 
 def correcting_often(size: int) -> Iterator[Operation]:
     for number in range(size // 10):
-        sample = (number * 40 * DAY_US, 1.0)
+        sample = (START_US - number * 40 * DAY_US, 1.0)
         yield record("pump", batch("flow", [sample[0]], [1.0]))
         yield from correcting("pump", "flow", [sample], SampleChange(*sample, 2.0))
 
 
 def correcting_many(size: int) -> Iterator[Operation]:
-    yield record("pump", batch("flow", [0] * size, [1.0] * size))
-    yield from correcting("pump", "flow", [(0, 1.0)] * size, *[SampleChange(0, 1.0, 2.0)] * size)
+    yield record("pump", batch("flow", [START_US] * size, [1.0] * size))
+    changes = [SampleChange(START_US, 1.0, 2.0)] * size
+    yield from correcting("pump", "flow", [(START_US, 1.0)] * size, *changes)
 
 
 def asking(size: int) -> Iterator[Operation]:
@@ -358,5 +360,6 @@ def test_no_policy_stays_in_memory_after_its_block():
     chain = Chain()
     chain.submit(create("pump"))
     chain.submit(*ruling(DEFAULT_LIMITS.max_policy_rules))
+    decode_fleet.cache_clear()  # it holds at most one record for each member
     gc.collect()
     assert [each for each in gc.get_objects() if isinstance(each, Policy) and each.size] == []

@@ -20,6 +20,6 @@ def test_the_vectors_are_up_to_date():
 def test_the_page_lists_every_prefix_of_the_code():
     sources = [path for top in ("consensus", "node") for path in (ROOT / top).rglob("*.py")]
     code = "".join(path.read_text(encoding="utf-8") for path in sources)
-    page = FILE.with_name("README.md").read_text(encoding="utf-8")
+    page = "".join(each.read_text(encoding="utf-8") for each in FILE.parent.glob("*.md"))
     listed = re.findall(r"(?m)^\| `twinledger/v1/([a-z-]+)\\0` \|", page)
     assert sorted(listed) == sorted(re.findall(r'b"twinledger/v1/([a-z-]+)\\(?:0|x00)"', code))

@@ -12,7 +12,7 @@ from twinledger.execution.transaction import parse
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES, Limits
 from twinledger.ledger.roles import Role
-from twinledger.twins.operations import registry
+from twinledger.twins.operations import parsed
 from twinledger.twins.operations.registry import KINDS
 
 CREATES_A_TWIN = parse(Chain().sign(create("a")), DEFAULT_LIMITS).work
@@ -71,8 +71,8 @@ def test_a_transaction_that_no_block_has_room_for_is_refused():
 
 
 def test_every_operation_fits_the_smallest_budget():
-    authors = RANGES["max_authors"][1] * registry._AUTHOR_WORK
-    dearest = max(kind.work for kind in KINDS.values()) + registry._TRANSACTION_WORK + authors
+    authors = RANGES["max_authors"][1] * parsed._AUTHOR_WORK
+    dearest = max(kind.work for kind in KINDS.values()) + parsed._TRANSACTION_WORK + authors
     assert dearest <= RANGES["max_block_work"][0]
 
 

@@ -50,6 +50,8 @@ def fill(message: Any, choice: int) -> None:
         target = getattr(message, field.name)
         if field.message_type == message.DESCRIPTOR:  # an expression's arguments
             target.add(call="now")
+        elif field.full_name == "twinledger.v1.AskApproval.operations":
+            fill(target.add(), 0)
         elif field.message_type:
             fill(target.add() if is_repeated(field) else target, choice)
         elif is_repeated(field):
