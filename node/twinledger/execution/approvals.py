@@ -111,7 +111,7 @@ class ApprovalPass:
             self.effects.append(effect.raw)
             may_differ = operation.kind.may_end_keys
         last = max(answers, key=lambda each: (each.origin.height, each.origin.index))
-        approvals.close(state, approval, ApprovalStatus.EXECUTED, last)
+        approvals.close(state, approval, ApprovalStatus.EXECUTED, last, cause.time_us)
 
 
 def _signers(

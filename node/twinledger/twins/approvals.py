@@ -307,10 +307,17 @@ def store_open_list(state: StateDraft, member: str, entries: Iterable[OpenEntry]
 
 
 def close(
-    state: StateDraft, approval: ApprovalRecord, status: ApprovalStatus, answer: Answer
+    state: StateDraft,
+    approval: ApprovalRecord,
+    status: ApprovalStatus,
+    answer: Answer,
+    time_us: int,
 ) -> None:
-    """Stores an approval as ended by an answer, and takes it off its member's list."""
+    """Stores an approval as ended by an answer, and takes it off its member's list.
+
+    The answer can be older than the block, whose time decides which other entries have expired.
+    """
     closed = replace(approval, status=status, closed=answer)
     state.put(approval_key(approval.number), closed.encode())
-    entries = load_open_list(state, approval.member, answer.origin.block_time_us)
+    entries = load_open_list(state, approval.member, time_us)
     store_open_list(state, approval.member, [it for it in entries if it.number != approval.number])

@@ -141,4 +141,5 @@ def _is_open(chain: Chain, approval: Fields) -> bool:
 
 def _parties_of(who: IdentityRecord) -> tuple[str, ...]:
     member = f"member:{who.member}"
-    return member, f"{member}:{who.role.name.lower()}", f"identity:{who.identity}"
+    roles = [who.role.name.lower(), *["operator"] * (who.role is Role.DELEGATE)]
+    return member, *[f"{member}:{role}" for role in roles], f"identity:{who.identity}"

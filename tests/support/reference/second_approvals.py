@@ -107,12 +107,13 @@ class Approvals(Transaction):
     def terms(self, twin_id: str) -> Any:
         if (twin := get(self.state, f"twin/{twin_id}")) is None:
             return None
-        members, versions = self.agreed["members"], []
+        versions = []
         for scope in (f"model/{twin['model']}", f"twin/{twin_id}"):
             for version in get(self.state, f"accepted/{twin['owner']}/{scope}") or []:
                 name, number = version.split("@")
                 is_current = int(number) > get(self.state, f"rule/{name}")["withdrawn"]
-                if is_current and name.split("/")[0] in members and twin["owner"] in members:
+                members = (name.split("/")[0], twin["owner"])
+                if is_current and not any(f"dead-member/{each}" in self.state for each in members):
                     versions.append(version)
         policy, fleet = self.state.get(f"policy/{twin_id}"), encode(self.fleet_of(twin))
         return [twin["owner"], twin["model"], twin["retired"], policy, fleet, versions]
@@ -175,10 +176,11 @@ class Approvals(Transaction):
         if first.role == 4 or first.identity == author_of(approval["asked"]):
             return approval, []
 
-        def rank(seat: list[Any]) -> tuple[int, int]:
+        def rank(seat: list[Any]) -> tuple[int, int, bool]:
             party, answer = seat
             held = 1 if answer is None else 0 if author_of(answer) == first.identity else 2
-            return held, 0 if party.startswith("identity:") else 3 - party.count(":")
+            width = 0 if party.startswith("identity:") else 3 - party.count(":")
+            return held, width, not party.endswith(":delegate")
 
         parties = first.subjects - ({f"member:{first.member}"} if first.role == 3 else set())
         seats = [seat for seat in approval["seats"] if seat[0] in parties and not declines(seat[1])]

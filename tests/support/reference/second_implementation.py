@@ -1222,7 +1222,7 @@ def both_roots(
 # "Policy"
 
 READ, WRITE, RELATE, TRANSFER, ADMINISTER, COMMAND = 1, 2, 4, 8, 16, 32
-DEFAULT_RULES: Final = {"admin": 63, "operator": 47, "delegate": 47, "device": 3}
+DEFAULT_RULES: Final = {"admin": 63, "operator": 47, "device": 3}
 
 
 class Author(NamedTuple):
@@ -1233,9 +1233,10 @@ class Author(NamedTuple):
     @property
     def subjects(self) -> set[str]:
         """The subjects that mean this identity."""
-        role = ("admin", "operator", "device", "auditor", "delegate")[self.role - 1]
-        everyone = {"everyone", f"everyone:{role}", f"identity:{self.identity}"}
-        return everyone | {f"member:{self.member}", f"member:{self.member}:{role}"}
+        roles = ("admin", "operator", "device", "auditor", "delegate operator")[self.role - 1]
+        groups = ("everyone", f"member:{self.member}")
+        with_role = [f"{group}:{role}" for group in groups for role in roles.split()]
+        return {*groups, *with_role, f"identity:{self.identity}"}
 
 
 def holds_at(path: str, at: str) -> bool:

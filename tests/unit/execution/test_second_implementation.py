@@ -12,7 +12,7 @@ from typing import Final
 
 import pytest
 
-from tests.support.execution.approval_traffic import founded_later
+from tests.support.execution.approval_traffic import founded_later, record_at
 from tests.support.execution.chain import (
     MAKER,
     START_US,
@@ -24,11 +24,13 @@ from tests.support.execution.hostile import (
     copied,
     founded,
     ground,
+    removing,
     ruling,
     voting,
 )
-from tests.support.execution.protocol_2 import approving, asked, correcting, upgraded
+from tests.support.execution.protocol_2 import admitted, approving, asked, correcting, upgraded
 from tests.support.execution.protocol_2_traffic import CRAMPED, ROOMY, about_to_upgrade
+from tests.support.execution.ruling import adopt
 from tests.support.execution.twin_traffic import (
     LIMITS,
     populated,
@@ -54,6 +56,7 @@ from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.execution.step import genesis_block
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.receipt import EventKind
+from twinledger.ledger.roles import Role
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.series.corrections import SampleChange
 from twinledger.v1.governance_pb2 import GrantNamespaces, Propose
@@ -181,3 +184,34 @@ def test_both_look_for_a_neighbouring_hour_that_is_decades_away(emptied: int):
     assert chain.outcome(*withdrawal) == "RECOUNT_MISSING"
     neighbour = operations.recount_samples("pump", "s", Samples([other[0]], [other[1]]))
     assert chain.outcome(neighbour, *withdrawal) == "COMMITTED"
+
+
+def test_both_drop_expired_approvals_by_block_time_when_an_older_answer_closes_one():
+    chain, brief = upgraded(Both()), [update("pump", set_("x", 2))]
+    operator = admitted(chain, "maker/op", Role.OPERATOR)
+    assert chain.outcome(create("pump")) == "COMMITTED"
+    parties = ["identity:maker/admin", "identity:maker/op"]
+    approval = asked(chain, update("pump", set_("x", 1), expected=2), parties=parties)
+    assert approving(chain, approval, MAKER).events[1].kind == "APPROVAL_DEFERRED"
+    ask = operations.ask_approval(brief, parties, "why", lifetime_us=1)
+    assert chain.outcome(*brief, ask) == "COMMITTED"
+    chain.append(time_us=chain.now_us + 2)
+    approve = operations.approve(approval.number, approval.hash)
+    rotate = operations.rotate_key(operator.identity, signer("another key").key.public_key)
+    assert chain.submit(approve, rotate, by=[operator]).events[2].kind == "APPROVAL_EXECUTED"
+    assert record_at(chain, "open-approvals/utility") is None
+
+
+def test_both_end_the_rules_of_a_removed_member_in_a_ground_within_the_same_block():
+    chain, (a, b, c, e) = founded_later(Both), [signer(f"{name}/admin") for name in "abce"]
+    adopt(chain, "require true", scope='twin "pump"', by=e, owner=a)
+    approval = asked(chain, update("pump", set_("x", 2)), parties=["member:b"], by=a)
+    proposed = chain.submit(
+        Operation(propose=Propose(ground=ground(chain), **removing("e"))), by=[a]
+    )
+    vote = voting(chain, int(proposed.events[0].subject), approve=True)
+    approve = operations.approve(approval.number, approval.hash)
+    results = chain.append(
+        *[chain.sign(vote, by=[who]) for who in (b, c)], chain.sign(approve, by=[b])
+    )
+    assert [each.outcome for each in results] == ["COMMITTED", "COMMITTED", "APPROVAL_OUTDATED"]

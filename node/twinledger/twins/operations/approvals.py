@@ -217,11 +217,11 @@ def decline(state: StateDraft, operation: Reply, context: Context) -> Event:
         is_own_admin = author.role is Role.ADMIN and author.member == approval.member
         if not is_own_admin and author.identity != approval.asked.identity:
             raise _no_seat(approval, context)
-        approvals.close(state, approval, ApprovalStatus.WITHDRAWN, answer)
+        approvals.close(state, approval, ApprovalStatus.WITHDRAWN, answer, context.time_us)
         return Event(EventKind.APPROVAL_WITHDRAWN, subject, 0)
     approval = approval.answered(position, answer)
     if sum(not seat.declined for seat in approval.seats) < approval.required:
-        approvals.close(state, approval, ApprovalStatus.DECLINED, answer)
+        approvals.close(state, approval, ApprovalStatus.DECLINED, answer, context.time_us)
         return Event(EventKind.APPROVAL_DECLINED, subject, 0)
     state.put(approvals.approval_key(approval.number), approval.encode())
     return Event(EventKind.DECLINED, subject, 0)
