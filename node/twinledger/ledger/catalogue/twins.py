@@ -95,7 +95,8 @@ TWINS: dict[Code, Entry] = {
         STATE,
     ),
     Code.TOO_MUCH_REPLACED: Entry(
-        "The transaction would replace or delete too many large values at once",
+        "The transaction would replace or delete too many large values at once, or read too much of"
+        " large fleet rules, models or approvals",
         "Spread its changes over several transactions.",
         STATE,
     ),
