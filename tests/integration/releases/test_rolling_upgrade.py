@@ -2,31 +2,16 @@
 
 import asyncio
 import json
-from functools import partial
 from pathlib import Path
 
-from tests.support.cli.commands import answer
-from tests.support.cli.user import until
-from tests.support.nodes.accounts import WITHIN_S, same_head
-from tests.support.releases.programs import ROOT, Program, program
+from tests.support.nodes.accounts import same_head
+from tests.support.releases.programs import ROOT, program
+from tests.support.releases.rolling import go_on, upgrade_node
 from twinledger.client import connect
 from twinledger.devnet.control import Devnet, take_down
 from twinledger.devnet.process import Process
 
 CALLERS = ("count", "record", "keep_private")
-ROUNDS = 3
-
-
-def go_on(client: Program) -> None:
-    """Waits until every caller has written and read some more."""
-    before, _ = client.call("load_progress")
-
-    def has_gone_on() -> bool:
-        done, errors = client.call("load_progress")
-        assert not errors
-        return all(done.get(each, 0) >= before.get(each, 0) + ROUNDS for each in CALLERS)
-
-    until(has_gone_on, "more writes and reads")
 
 
 async def read_together(devnet: Devnet, node: str) -> None:
@@ -39,11 +24,6 @@ async def read_together(devnet: Devnet, node: str) -> None:
             twins = await asyncio.gather(*map(ledger.twins.get, ids))
             assert [twin.id for twin in twins] == ids
             assert [twin.id async for twin in ledger.twins.list()] == sorted(CALLERS)
-
-
-def is_ready_and_reached(devnet: Devnet, node: str) -> bool:
-    status = answer("node", "status", "--node", node, "--devnet", devnet.layout.path)
-    return status["ready"] and all(peer["reaches_node"] for peer in status["peers"])
 
 
 def nodes_of(sources: Path, devnet: Devnet) -> int:
@@ -60,16 +40,13 @@ def test_nodes_are_upgraded_one_by_one_and_no_call_of_a_released_client_fails(re
             old.run("devnet up --nodes 4 --dir D --detach --no-mirror")
             devnet = Devnet.open(tmp_path / "D")
             old.call("start_load")
-            go_on(old)
+            go_on(old, CALLERS)
             for upgraded, node in enumerate(devnet.layout.nodes):
                 assert nodes_of(release, devnet) == 4 - upgraded
                 if upgraded == 2:
                     for each in (node, devnet.layout.nodes[0]):
                         asyncio.run(read_together(devnet, each.client_address))
-                old.run(f"node drain --node {node.name} --timeout {WITHIN_S}")
-                new.run(f"devnet restart {node.name} --dir D")
-                go_on(old)
-                until(partial(is_ready_and_reached, devnet, node.name), "the new node's readiness")
+                upgrade_node(old, new, devnet, node.name, CALLERS)
             assert nodes_of(release, devnet) == 0
             done, errors = old.call("stop_load")
             assert not errors

@@ -7,6 +7,8 @@ import pytest
 from scripts.benchmark.chain import NODE, Chain
 from tests.support.execution import chain as memory
 from tests.support.execution.fuzzing import execute
+from tests.support.execution.new_kinds import leaving_every_new_kind
+from tests.support.execution.protocol_2 import upgraded
 from tests.support.execution.ruling import MODEL, adopt, fired
 from tests.support.execution.twin_traffic import mixed_blocks, populated
 from tests.support.ledger.wire import create, set_
@@ -35,6 +37,9 @@ def test_it_has_the_same_tallies_and_headers_and_passes_an_audit(tmp_path: Path,
         logged, first, second = Logged(), tmp_path / f"a{seed}", tmp_path / f"b{seed}"
         adopt(logged, "when flow < 0 at most once in 1h then raise low")
         assert fired(logged.submit(create("ruled", set_("flow", -1), model=MODEL)))
+        upgraded(logged)
+        for operation in leaving_every_new_kind():
+            assert logged.outcome(operation) == "COMMITTED", operation
         for payload in mixed_blocks(populated(logged), seed, 40):
             execute(logged, payload, EntryKind.BLOCK)
         cut = len(logged.entries) - 30

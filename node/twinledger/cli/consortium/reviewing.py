@@ -15,7 +15,7 @@ from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.consortium.governance.plan import Plan
 from twinledger.consortium.governance.proposals import Proposal
-from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.ledger.errors import LedgerError
 from twinledger.maintenance.removals import answering_nodes
 from twinledger.maintenance.upgrades import Readiness, ask_readiness
 from twinledger.proofs.wording.phrases import listing, noun
@@ -66,8 +66,11 @@ async def review(
         readiness = await ask_readiness(ledger, now.consortium, change.version)
         warnings += await upgrade_warnings(ledger, now, change, readiness, further_votes)
     others: list[Proposal] = []
-    with suppress_codes(Code.NOT_AGREED):  # it must remain possible to propose the remedy
-        others = [each for each in await ledger.proposals() if each != proposal]
+    try:
+        number = proposal.number if proposal else 0
+        others = [each for each in await ledger.proposals() if each.number != number]
+    except LedgerError as error:  # others' proposals must not keep a member from making its own
+        warnings.append(f"It may void open proposals, which could not be read: {error.code}.")
     voids = sorted(each.number for each in now.voided_by(planned, others, ledger.now_us))
     if voids:
         when = "If it passes, it" if further_votes > 0 else "One more approval passes it, which"

@@ -46,7 +46,7 @@ def status(
 ) -> None:
     """Shows a node's status or, if it is down and --config is given, why it last stopped.
 
-    It requires the key of an admin, operator or auditor: --key, or else the key of the devnet or
+    It requires the key of any role but device: --key, or else the key of the devnet or
     profile that the options or the environment name.
 
     Exits 1 if the node is down.

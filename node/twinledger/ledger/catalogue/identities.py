@@ -33,7 +33,7 @@ IDENTITIES: dict[Code, Entry] = {
     ),
     Code.BAD_ROLE: Entry(
         "The role is not known",
-        "Use admin, operator, device or auditor.",
+        "Use admin, delegate, operator, device or auditor.",
         INVALID,
     ),
     Code.LAST_ADMIN: Entry(
