@@ -1,4 +1,4 @@
-"""A ledger with every kind of record of protocol 2 is backed up, audited, restored and recovered."""
+"""A ledger with every record kind of protocol 2 is backed up, audited, restored and recovered."""
 
 import time
 from pathlib import Path

@@ -25,7 +25,6 @@ from twinledger.ledger.catalogue.steps import Step
 pytestmark = [pytest.mark.full, pytest.mark.timeout(1800)]
 
 CALLERS = ("count", "record")
-MARCH_US = 1_772_352_000_000_000
 MARCH = "--from 2026-03-01T00:00Z --to 2026-03-02T00:00Z"
 PACK = "dtmi:utility:Pack;1"
 MODEL = {
@@ -111,21 +110,16 @@ def use_everything(site: Site) -> None:
         consortium vote 2 --approve --as sensors/dana
         access grant guarded member:sensors correct
         twin correct slipped soh 2026-03-01T08:10Z 21 --reason 'decimal slip'
+        access transfer sold sensors --ask --reason 'end of life'
+        twin relate linked feeds plain metres=3
+        twin set timely a=1 --observed-at 2026-03-01T08:00Z --unless-late
+        ! twin set timely a=0 --observed-at 2026-03-01T07:00Z --unless-late
+        approval list
+        approval show 1
+        approval approve 1 --as sensors/dana
+        access grant --model '{PACK}' member:sensors write --path telemetry/soh
     """)
     with connect_sync(profile=layout.profile, identity=layout.identity()) as ledger:
-        ledger.submit(operations.relate("linked", "feeds", "plain", properties={"metres": 3}))
-        ledger.submit(
-            operations.update_twin("timely", set={"a": 1}, observed_at=MARCH_US, unless_late=True)
-        )
-        # TEMP
-        from twinledger.v1 import access_pb2 as a
-        from twinledger.twins.approvals import ApprovalRecord, approval_key
-        from twinledger.client import proofs
-        ledger.submit(operations.put_fleet_rule(PACK, a.AccessRule(subject="member:sensors", effect=a.EFFECT_GRANT, permissions=[a.PERMISSION_WRITE])))
-        ledger.submit(operations.ask_approval([operations.transfer_twin("sold", "sensors")], ["member:sensors"], "end of life"))
-        raw = ledger._thread.run(ledger._async._reads.state_record(approval_key(1)))
-        ledger.submit(operations.approve(1, ApprovalRecord.decode(1, raw).hash), authors=[layout.identity("sensors/dana")])
-        # /TEMP
         site.shared_block = share_a_block(ledger)
 
 
@@ -221,7 +215,8 @@ def test_a_released_client_is_told_to_upgrade_for_every_other_answer(site: Site,
         *(f"twin prove {twin} --history --out x.proof" for twin in ("slipped", "sold", "linked")),
     ):
         output = output_of(site.old, f"{line} {how}")
-        answers[line] = "PROTOCOL_UNKNOWN" in output and "upgrade this client" in output or output
+        is_clear = "PROTOCOL_UNKNOWN" in output and "upgrade this client" in output
+        answers[line] = is_clear or output
     assert answers == dict.fromkeys(answers, True)
     assert site.old.call("watch", ["slipped"], site.begins - 1, 1, not how) == "PROTOCOL_UNKNOWN"
 

@@ -26,6 +26,7 @@ def a_caller() -> Any:
 
 AUDITOR: Any = SimpleNamespace(
     sender=sender(),
+    is_outdated=False,
     record=SimpleNamespace(
         identity=IdentityName("utility/auditor"), member="utility", role=Role.AUDITOR
     ),

@@ -109,7 +109,6 @@ def token(
         options = ["-plaintext"]
         if authority and save_certificate:
             options = ["-cacert", str(save_certificate.absolute()), "-authority", authority]
-        options += ["-H", f"{PROTOCOL_METADATA_KEY}: {max(KNOWN_VERSIONS)}"] if method else []
         options += [] if data is None else ["-d", data]
         call = [*options, "--", node.client_address, called if method else "list"]
         text = answer["command"] = _grpcurl_command(value, call)
@@ -127,5 +126,6 @@ def _node_named(name: str, trusted: Profile) -> TrustedNode:
 def _grpcurl_command(value: str, arguments: list[str]) -> str:
     """Passes the token in the environment, since every user can read a program's arguments."""
     header = f"{METADATA_KEY}: ${{{_TOKEN_VARIABLE}}}"
-    command = shlex.join(["grpcurl", "-expand-headers", "-H", header, *arguments])
+    protocol = f"{PROTOCOL_METADATA_KEY}: {max(KNOWN_VERSIONS)}"
+    command = shlex.join(["grpcurl", "-expand-headers", "-H", header, "-H", protocol, *arguments])
     return f"{_TOKEN_VARIABLE}={shlex.quote(value)} {command}"

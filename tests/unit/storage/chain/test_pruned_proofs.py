@@ -59,7 +59,9 @@ def proving(chain: Chain) -> Proving:
 def prove(chain: Chain, request: pb.ProveRequest) -> bytes:
     """A bundle, as an auditor is given it."""
     record = SimpleNamespace(role=Role.AUDITOR)
-    auditor: Any = SimpleNamespace(record=record, recheck=lambda: None, now_us=lambda: 0)
+    auditor: Any = SimpleNamespace(
+        record=record, recheck=lambda: None, now_us=lambda: 0, is_outdated=False
+    )
     return proving(chain).prove(request, auditor).bundle
 
 

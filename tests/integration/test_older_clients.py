@@ -1,0 +1,80 @@
+"""A node refuses a client of protocol 1 exactly the answers that need protocol 2.
+
+The client is today's, naming an older protocol. ``releases/test_protocol_2.py`` has the real one.
+"""
+
+import asyncio
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager
+from typing import Any
+
+import pytest
+
+from tests.support.execution.new_kinds import HOUR_US, leaving_every_new_kind
+from tests.support.nodes.single_node import SingleNode
+from twinledger.client import Identity, LedgerError, Profile, connect, connect_sync, operations
+from twinledger.devnet.preview import vote_for_newest
+from twinledger.ledger.read_token import PROTOCOL_METADATA_KEY
+
+HOUR = (HOUR_US, HOUR_US + 3_600_000_000)
+NEW_ANSWERS: dict[str, Callable[[Any], object]] = {
+    "corrected totals": lambda ledger: ledger.twins.totals("new", "soh", *HOUR),
+    "a history with a correction": lambda ledger: [*ledger.twins.history("new")],
+    "a relationship with properties": lambda ledger: ledger.twins.get("linking"),
+    "access under a fleet rule": lambda ledger: ledger.access.explain("linking"),
+    "the policy under a fleet rule": lambda ledger: ledger.access.policy("linking"),
+    "a block with an approval": lambda ledger: ledger.block(ledger.head().height),
+}
+
+
+@pytest.fixture(scope="module")
+def options(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Any]]:
+    with SingleNode(tmp_path_factory.mktemp("older")) as node:
+        admin = Identity(node.admin.identity, node.key)
+        options = {"profile": Profile.of_genesis(node.genesis), "identity": admin}
+
+        async def fill() -> None:
+            async with connect(**options) as ledger:
+                await vote_for_newest([ledger])
+                await ledger.submit(operations.create_twin("plain"))
+                await ledger.submit(operations.record("plain", {"soh": [(HOUR_US, 7)]}))
+                for operation in leaving_every_new_kind():
+                    await ledger.submit(operation, certified=True)
+
+        asyncio.run(fill())
+        yield options
+
+
+def naming(
+    protocol: str, monkeypatch: pytest.MonkeyPatch, **options: Any
+) -> AbstractContextManager[Any]:
+    entry = (PROTOCOL_METADATA_KEY, protocol)
+    monkeypatch.setattr("twinledger.client.connection.read_tokens._PROTOCOL", entry)
+    return connect_sync(**options)
+
+
+@pytest.mark.parametrize("verify", [True, False])
+def test_it_reads_a_twin_that_uses_nothing_new(options, monkeypatch, verify: bool):
+    with naming("1", monkeypatch, verify=verify, **options) as ledger:
+        assert ledger.twins.totals("plain", "soh", *HOUR).sum == 7
+        assert [each.version for each in ledger.twins.history("plain")] == [1, 2]
+        assert ledger.twins.get("plain").version == 2
+
+
+@pytest.mark.parametrize("verify", [True, False])
+@pytest.mark.parametrize("question", NEW_ANSWERS)
+def test_it_is_told_to_upgrade_for_what_a_newer_client_gets(
+    options, monkeypatch, question: str, verify: bool
+):
+    with naming("3", monkeypatch, verify=verify, **options) as ledger:
+        assert NEW_ANSWERS[question](ledger)
+    with (
+        naming("1", monkeypatch, verify=verify, **options) as ledger,
+        pytest.raises(LedgerError, match=r"PROTOCOL_UNKNOWN.*upgrade this client"),
+    ):
+        NEW_ANSWERS[question](ledger)
+
+
+def test_a_protocol_that_is_no_number_is_refused(options, monkeypatch):
+    with pytest.raises(LedgerError, match="such as 2"), naming("two", monkeypatch, **options):
+        pass
