@@ -29,7 +29,11 @@ from twinledger.ledger.roles import Role
 from twinledger.rule_text import parse_rule
 from twinledger.twins.access_rules import Permission
 
-pytestmark = pytest.mark.full
+# The SDK warns the seller of the rules that its sales would end.
+pytestmark = [
+    pytest.mark.full,
+    pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning"),
+]
 
 MARKUP = "<img src=x onerror=hit()> end of life"
 PAGES = {
@@ -71,6 +75,8 @@ def fill(mirror: MirrorRun) -> dict[str, Any]:
         ids = ("pack-7", "pack-8", "pack-9", "cell-1")
         seller.submit(
             *(op.create_twin(each, model=each[:4].title(), set={"soh": 80}) for each in ids),
+        )
+        seller.submit(
             *adopted(parse_rule('rule floor for model "Pack" require soh > 0'), other),
             op.put_fleet_rule("Pack", op.rule("everyone", [Permission.READ], path="reported/soh")),
             op.admit_identity(f"{other}/dora", SigningKey.generate().public_key, Role.DELEGATE),
