@@ -8,8 +8,10 @@ import pytest
 from tests.support.execution.chain import MAKER, UTILITY, signer
 from tests.support.execution.ruling import adopted
 from tests.support.ledger.refusals import refused
+from tests.support.lengths import only_full
 from tests.support.mirror.mirrored import Mirrored
 from tests.support.mirror.story import pruned
+from tests.support.servers.postgres import empty_database
 from twinledger.client import operations as op
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DAY_US
@@ -30,9 +32,9 @@ ROLES = {"maker/clerk": Role.OPERATOR, "maker/meter": Role.DEVICE, "utility/cler
 SALE = op.transfer_twin("pack", "maker")
 
 
-@pytest.fixture
-def mirrored(database_url):
-    with Mirrored(database_url) as result:
+@pytest.fixture(params=["sqlite", *only_full(["postgresql"])])
+def mirrored(request):
+    with Mirrored(empty_database(request, request.param)) as result:
         result.upgrade()
         for name, role in ROLES.items():
             admin = signer(f"{name.partition('/')[0]}/admin")
