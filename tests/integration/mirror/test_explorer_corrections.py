@@ -69,10 +69,10 @@ def test_a_twins_page_shows_old_and_new_values_and_proves_each(url: str, tab: Pa
     rows = tab.locator(".entry.update")
     expect(rows.first).to_contain_text(re.compile(r"corrected soh for 10 Jan 2025.*58(\.0)? → 85"))
     expect(rows.first).to_contain_text(REASON)
-    expect(rows.nth(2)).to_contain_text("corrected later")
+    expect(rows.nth(3)).to_contain_text("corrected later")
     expect(tab.locator(".chart")).to_contain_text("(off the scale)")
     expect(tab.locator("main")).to_contain_text("9 readings, 85 to 94, after 2 corrections")
-    for index in range(4):
+    for index in (0, 1, 3, 4):
         verified(tab, rows.nth(index).get_by_role("button", name="Verify"))
     verified(tab, tab.locator(".card .apart").get_by_role("button", name="Verify").first)
 

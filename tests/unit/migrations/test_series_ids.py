@@ -262,3 +262,14 @@ def test_samples_stay_in_their_tablespace(server):
     names = {name for (name,) in ask(server, moved)}
     assert names >= {"sample_rows", "sample_rows_pkey"}
     assert "typed_values_in_order" not in names
+
+
+def test_version_8_keeps_the_rows_of_samples_and_the_views_of_users(database_url):
+    url = earlier(database_url, 7)
+    execute(url, "CREATE VIEW own AS SELECT series, count FROM v_totals")
+    row_ids = "SELECT count(*)" if url.startswith("sqlite") else "SELECT xmin::text, ctid::text"
+    queries = ("SELECT * FROM own", f"{row_ids} FROM sample_rows", f"{row_ids} FROM totals")
+    before = [ask(url, each) for each in queries]
+    migrate(url)
+    assert [ask(url, each) for each in queries] == before
+    assert ask(url, "SELECT DISTINCT corrections FROM v_totals") == [(0,)]

@@ -4,7 +4,8 @@ A sample keeps its row for ever: a correction gives it the new value or the type
 adds the old row to `replaced_samples`. The source is the state and not the blocks, because a block
 that the mirror lacks may have corrected a sample that it has.
 
-A change whose sample was recorded in such a block finds none, and changes nothing.
+A change whose sample was recorded in such a block finds none, and changes nothing. But if the mirror
+has a repetition of that sample, with the same time and value, the change takes that one.
 """
 
 from bisect import insort

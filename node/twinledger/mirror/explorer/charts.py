@@ -195,7 +195,7 @@ class TimeChart:
             dots(drawing.late, max(size, 5), color="#fff", borderColor=DATA_COLOUR),
             dots(drawing.irregular, 12, color=_ALARM_COLOUR) | {"symbol": "diamond"},
         ]
-        if drawing.replaced:
+        if drawing.replaced and drawing.runs:
             options["series"].append(_crosses(drawing, height))
         options["tooltip"][":formatter"] = _TOOLTIP
         named = f"(rank) => getElement({self._chart.id}).options.yAxis.data[rank] ?? ''"

@@ -67,6 +67,13 @@ def test_corrected_totals_values_and_updates_have_proofs(site: Rig):
         assert site.refusal("/twins/pack/totals/soh", proof="true", **HOUR)[1] == "PROOF_DIFFERS"
 
 
+def test_a_live_stream_has_the_corrections(site: Rig):
+    with site.stream(params={"twin": "pack", "after": 0}) as stream:
+        updates = (each for event in stream for each in event.data.get("updates", ()))
+        correction = next(each for each in updates if each["version"] == 4)
+    assert correction["operation"]["reason"] == REASON
+
+
 def test_files_count_the_corrections_and_keep_a_reason_as_text(site: Rig):
     (ranked,), (bucket,) = table(site, "/ranking/soh", **HOUR), table(site, SOH, every="1h", **HOUR)
     assert [(each["min"], each["corrections"]) for each in (ranked, bucket)] == [("85.0", "2")] * 2

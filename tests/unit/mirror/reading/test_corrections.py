@@ -11,7 +11,8 @@ from tests.support.execution.protocol_2 import admitted, approving, asked
 from tests.support.execution.ruling import MODEL, adopted, definition
 from tests.support.mirror.correcting import FIRST_US, Correcting
 from tests.support.mirror.story import content, execute, pruned, refused, rows, without_writes
-from tests.support.servers.postgres import DATABASES, empty_database
+from tests.support.servers.postgres import empty_database
+from tests.support.twins.predictions import forecast
 from twinledger.client import operations as op
 from twinledger.client.local_time import Steps
 from twinledger.ledger.errors import Code
@@ -20,6 +21,8 @@ from twinledger.ledger.roles import Role
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer
+from twinledger.mirror.predictions import queries
+from twinledger.mirror.predictions.answers import InputCheck
 from twinledger.mirror.reading import rules, twins
 from twinledger.mirror.reading.filtering import filters
 from twinledger.mirror.reading.series import (
@@ -31,6 +34,7 @@ from twinledger.mirror.reading.series import (
     totals,
 )
 from twinledger.mirror.trials import replaying
+from twinledger.predictions.form import PredictionInput, digest_of
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.series.corrections import SampleChange
 
@@ -39,6 +43,7 @@ END_US = FIRST_US + 3 * HOUR_US
 SAMPLES = "SELECT time_us, number FROM samples ORDER BY version, position"
 CLAIM = 'when telemetry.soh < 70 then create "Claim" related by concerns with soh = telemetry.soh'
 GUEST = "maker/guest"
+_DATABASES = ["sqlite", pytest.param("postgresql", marks=pytest.mark.full)]
 
 
 def changes_among(random, present):
@@ -53,7 +58,7 @@ def changes_among(random, present):
     ]
 
 
-@pytest.fixture(scope="module", params=DATABASES)
+@pytest.fixture(scope="module", params=_DATABASES)
 def story(request):
     """Random records and corrections. Half way, the series is withdrawn to the last sample."""
     with Correcting(empty_database(request, request.param)) as ledger:
@@ -177,9 +182,7 @@ def test_a_check_finds_a_changed_old_or_new_value(story, second, table, statemen
     assert table in {each.table for each in check(database).findings}
 
 
-@pytest.fixture(
-    scope="module", params=["sqlite", pytest.param("postgresql", marks=pytest.mark.full)]
-)
+@pytest.fixture(scope="module", params=_DATABASES)
 def fleet(request):
     """58 opened a claim for each of three packs. It was wrong for a, and b had another slip."""
     with Correcting(empty_database(request, request.param)) as ledger:
@@ -253,3 +256,16 @@ def test_a_trial_replays_the_corrected_values_and_says_so(fleet):
     trial = fleet.ask(replaying.try_rule, f'rule low for model "{MODEL}" {CLAIM}', since_us=0)
     assert [each.twin_id for each in trial.outcomes] == ["b", "c"]
     assert any("include 2 corrections" in each for each in trial.notes)
+
+
+def test_a_forecast_is_scored_by_the_corrected_outcome_and_keeps_the_inputs_that_it_had(fleet):
+    known = [(1, 9.0), (2, 10.0)]
+    fleet.run(op.create_twin("tank"), op.create_twin("seer"))
+    fleet.record("tank", "level", known)
+    read = PredictionInput("tank", "level", 0, 100, fleet.height, 2, digest_of(known))
+    fleet.run(op.update_twin("seer", set={"prediction": forecast({10: 13.0}, read).to_value()}))
+    fleet.record("tank", "level", [(10, 120.0)])
+    changes = SampleChange(1, 9.0, withdrawn=True), SampleChange(10, 120.0, 12.0)
+    fleet.correct("tank", "level", *changes)
+    card = fleet.ask(queries.score, "seer")
+    assert (card.forecast.mae, card.predictions[0].input_check) == (1.0, InputCheck.MATCHES)

@@ -97,7 +97,8 @@ def _public_row(
         if wanted and wanted.value != value.value:
             elements.badge(f"not the desired {model.exact(wanted.key, wanted.value)}", "attention")
     with cell():
-        _clocks(value.origin, value.time_us if is_series(key) else None)
+        credit = "corrected by " if value.corrected_version else "by "
+        _clocks(value.origin, value.time_us if is_series(key) else None, credit)
     with cell():
         verifying.button(visit, claims.of_value(visit, twin_id, value, model))
 
@@ -144,11 +145,11 @@ def _value(model: Vocabulary, key: str, content: CanonicalValue, unit: str) -> N
                 Tag("pre", text=shortened(text, _JSON_MAX))
 
 
-def _clocks(origin: Origin, sampled_us: int | None = None) -> None:
+def _clocks(origin: Origin, sampled_us: int | None = None, credit: str = "by ") -> None:
     stated_us = origin.observed_at_us if sampled_us is None else sampled_us
     recorded = f"recorded {words.moment(origin.block_time_us, stated_us)}"
     with elements.line(classes="note clocks"):
-        elements.authors("by ", origin.authors)
+        elements.authors(credit, origin.authors)
         if stated_us is not None:
             elements.line(f"observed {words.moment(stated_us)}")
         with elements.line():
