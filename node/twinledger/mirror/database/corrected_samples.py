@@ -4,8 +4,8 @@ A sample keeps its row for ever: a correction gives it the new value or the type
 adds the old row to `replaced_samples`. The source is the state and not the blocks, because a block
 that the mirror lacks may have corrected a sample that it has.
 
-A change whose sample was recorded in such a block finds none, and changes nothing. But if the mirror
-has a repetition of that sample, with the same time and value, the change takes that one.
+A change whose sample was recorded in such a block finds none, and changes nothing. But if the
+mirror has a repetition of that sample, with the same time and value, the change takes that one.
 """
 
 from bisect import insort
@@ -134,7 +134,7 @@ class _SamplesOfTime:
     def correct(self, changes: Sequence[Row[Any]]) -> Iterator[Values]:
         """Applies rows of `corrections` in order, and yields those of `replaced_samples`."""
         for version, of_operation in groupby(changes, attrgetter("version")):
-            results = []
+            results: list[tuple[bytes, tuple[Values, Values]]] = []
             for change in of_operation:
                 alike = self._alike[sample_bytes(0, value_of(change.old_json))]
                 if not alike or alike[0][1][0] >= version:

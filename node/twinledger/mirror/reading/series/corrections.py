@@ -117,9 +117,16 @@ def of_rows(view: View, rows: Sequence[Row[Any]]) -> list[CorrectedSample]:
         rights.confirm(view, twin_id, [SERIES_PREFIX + series])
     return [
         CorrectedSample(
-            *(row.twin_id, row.series, row.time_us),
-            *(large_values.decode(view, row.old_json), large_values.decode(view, row.json)),
-            *(row.withdrawn, row.reason, row.version, values.origin_of(row), row.recorded_version),
+            twin_id=row.twin_id,
+            series=row.series,
+            time_us=row.time_us,
+            old=large_values.decode(view, row.old_json),
+            new=large_values.decode(view, row.json),
+            withdrawn=row.withdrawn,
+            reason=row.reason,
+            version=row.version,
+            origin=values.origin_of(row),
+            recorded_version=row.recorded_version,
         )
         for row in rows
     ]
