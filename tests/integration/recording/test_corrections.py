@@ -219,6 +219,11 @@ def test_a_pruned_hour_needs_a_true_copy_unless_it_has_one_sample(
     assert "differs" in world.run(*command, 21, *given, text=copy.format(19), code=1).output
     assert "is not known" in world.run(*command, 22, *given, text=copy.format(20)).output
     world.run(*command, 21, *given, text=copy.format(20))  # the copy is outdated by now
+    export = f"time,twin,series,value\n2026-01-01T00:00Z,{pack},state,on\n" + "".join(
+        f"2026-01-01T00:{at}Z,{twin},soh,{value}\n"
+        for at, twin, value in (("00", pack, 20), ("00", "other", 3), ("15", pack, 21))
+    )
+    world.run(*command, 23, *given, "--dry-run", text=export)
     with pytest.warns(LedgerWarning, match="is not known"):
         world.ledger.twins.correct(pack, "soh", SLIP[2][0], 6, reason="r")
     monkeypatch.undo()
@@ -331,6 +336,7 @@ def test_the_work_of_a_rule_that_fired_on_the_wrong_value_is_named(
     )
 
 
+@pytest.mark.full
 def test_values_are_typed_by_the_model_and_a_changed_unit_is_announced(world: World) -> None:
     for version, unit in ((1, "metre"), (2, "foot")):
         length = content(["Telemetry", "Length"], "soh", schema="double", unit=unit)
@@ -395,6 +401,7 @@ def test_an_export_has_the_corrected_samples_and_counts_the_corrections(
     assert (plan.new.total, plan.present.samples, plan.conflicts) == (0, 3, ())
 
 
+@pytest.mark.full
 def test_a_device_may_not_correct_and_presents_no_dense_hour_in_vain(world: World) -> None:
     pack, device = world.twin(dense(3000)), Identity.generate("utility/gatecommand_name")
     world.ledger.submit(operations.admit_identity(device.name, device.public_key, Role.DEVICE))

@@ -125,6 +125,7 @@ class SampleSource:
         mapping: The options for tables.
         series: Of several columns, the one with this name is taken.
         as_text: Whether every value is the text that was written.
+        twin: If given, a table may hold several series, and `series` of this twin is taken.
     """
 
     name: str
@@ -132,6 +133,7 @@ class SampleSource:
     mapping: TableMapping = field(default_factory=TableMapping)
     series: str = ""
     as_text: bool = False
+    twin: str = ""
 
     def usual(self) -> SampleFile:
         """Returns the samples as they are read if nothing is known about their series."""
@@ -181,7 +183,9 @@ class SampleSource:
             path = Path(folder, "samples")  # the reader goes through a file several times
             path.write_bytes(self.raw)
             try:
-                return _samples_in(open_table(path, self.name, mapping), mapping, self.series)
+                return _samples_in(
+                    open_table(path, self.name, mapping), mapping, self.series, self.twin
+                )
             except LedgerError as error:
                 code = Code.BAD_REQUEST if error.code in _FILE_CODES else error.code
                 return LedgerError(code, error.detail)
@@ -265,16 +269,16 @@ def _is_refinement(table: SampleFile, plain: SampleFile) -> bool:
     return any(words.get(line) == text != value for line, text, value in rows)
 
 
-def _samples_in(table: Table, mapping: TableMapping, series: str) -> SampleFile:
+def _samples_in(table: Table, mapping: TableMapping, series: str, twin: str) -> SampleFile:
     if table.name == _STANDARD_INPUT and NO_LINE_END in table.notes:
         table.notes.remove(NO_LINE_END)
     samples, reader = SampleFile(table.name), SampleReader(table, mapping, None, series or "value")
-    names = set()
+    names, runs = set(), []
     for record in reader.records():
         match record:
             case SampleRun():
                 names.add((record.twin, record.series))
-                _add(samples, record)
+                runs.append(record)
             case Refusal():
                 raise _error_of(record, table)
             case Gaps(number):
@@ -283,6 +287,10 @@ def _samples_in(table: Table, mapping: TableMapping, series: str) -> SampleFile:
                 samples.notes.append(note)
             case Note(text) if not text.startswith("line ") and not _is_plain(text, table):
                 samples.notes.append(text)
+    if twin and (twin, series) in names:
+        names = {(twin, series)}
+    for run in (each for each in runs if (each.twin, each.series) in names):
+        _add(samples, run)
     if len(names) > 1:
         detail = f"{table.name} has {len(names):,} series; only an import takes more than one"
         raise LedgerError(Code.BAD_REQUEST, detail)

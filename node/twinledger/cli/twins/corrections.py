@@ -1,6 +1,7 @@
 """`twinledger twin correct` and `twin corrections`: changes a sample, and lists such changes."""
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -28,7 +29,7 @@ from twinledger.cli.twins.sample_types import fitted_file
 from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
 from twinledger.client import Corrected, Ledger, SampleChange, Samples, Timestamp
 from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.ledger.escapes import escape_path, path_name
+from twinledger.ledger.escapes import escape_path, path_name, twin_name
 from twinledger.ledger.json_form import to_json
 from twinledger.proofs.wording.phrases import plural
 
@@ -93,7 +94,7 @@ def correct(
             )
             options["old"] = sample_value(as_typed, as_text=text)
         if source is not None:
-            copy = await fitted_file(ledger, typed, source)
+            copy = await fitted_file(ledger, typed, replace(source, twin=twin_name(twin_id)))
             options["samples"] = Samples(map(Timestamp, copy.times_us), copy.values)
         if withdraw:
             return await ledger.twins.withdraw(twin_id, series, Timestamp(time_us), **options)

@@ -124,7 +124,7 @@ LEAF_WORDS: Final = {
     "series": LeafWords(
         _series,
         _no_series,
-        written="This does not show who recorded which sample. The last to add any was",
+        written="This does not show who recorded which sample. The last to add or correct any was",
     ),
     "command": LeafWords(_command, _no_command),
     "content": LeafWords(
