@@ -273,11 +273,10 @@ def _samples_in(table: Table, mapping: TableMapping, series: str, twin: str) -> 
     if table.name == _STANDARD_INPUT and NO_LINE_END in table.notes:
         table.notes.remove(NO_LINE_END)
     samples, reader = SampleFile(table.name), SampleReader(table, mapping, None, series or "value")
-    names, runs = set(), []
+    runs = []
     for record in reader.records():
         match record:
             case SampleRun():
-                names.add((record.twin, record.series))
                 runs.append(record)
             case Refusal():
                 raise _error_of(record, table)
@@ -287,13 +286,8 @@ def _samples_in(table: Table, mapping: TableMapping, series: str, twin: str) -> 
                 samples.notes.append(note)
             case Note(text) if not text.startswith("line ") and not _is_plain(text, table):
                 samples.notes.append(text)
-    if twin and (twin, series) in names:
-        names = {(twin, series)}
-    for run in (each for each in runs if (each.twin, each.series) in names):
+    for run in _of_one_series(runs, table.name, (twin, series)):
         _add(samples, run)
-    if len(names) > 1:
-        detail = f"{table.name} has {len(names):,} series; only an import takes more than one"
-        raise LedgerError(Code.BAD_REQUEST, detail)
     if not samples.lines:
         gaps = ", only gaps; --text reads words as texts" if samples.gaps else ""
         raise LedgerError(Code.BAD_REQUEST, f"{table.name} has no samples{gaps}")
@@ -306,6 +300,17 @@ def _samples_in(table: Table, mapping: TableMapping, series: str, twin: str) -> 
     samples.texts = [written(cells[each]) for each in samples.lines]
     samples.zoneless = reader.times.is_utc_assumed
     return samples
+
+
+def _of_one_series(runs: list[SampleRun], name: str, wanted: tuple[str, str]) -> list[SampleRun]:
+    """Returns the runs of a wanted twin and series if there are such, or else of the only one."""
+    names = {(each.twin, each.series) for each in runs}
+    if wanted[0] and wanted in names:
+        return [each for each in runs if (each.twin, each.series) == wanted]
+    if len(names) > 1:
+        detail = f"{name} has {len(names):,} series; only an import takes more than one"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    return runs
 
 
 def _is_plain(note: str, table: Table) -> bool:
