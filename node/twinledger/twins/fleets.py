@@ -29,6 +29,8 @@ RULES_MAX: Final = 256
 _FLEET_WORK: Final = 20
 _MODEL_WORK: Final = 3
 _BYTES_PER_WORK: Final = 128
+_RULE_WORK: Final = 1
+"""The cost of adding one fleet rule to a twin's policy."""
 
 
 def fleet_key(member: str) -> bytes:
@@ -107,7 +109,9 @@ def charged_access(
     raw = state.get(key) or encode_fleet({})
     models = len(decode_fleet(raw))
     budget.charge(_FLEET_WORK + _MODEL_WORK * models + len(raw) // _BYTES_PER_WORK)
-    return load_access(state, twin, time_us)
+    fleet = fleet_of_twin(state, twin)
+    budget.charge(_RULE_WORK * sum([rules.size for rules in fleet.values()]))
+    return Access(twin.owner, load_policy(state, twin.twin_id).with_fleet(fleet, time_us), time_us)
 
 
 def with_model_rules(fleet: Mapping[str, Policy], model: str, rules: Policy) -> dict[str, Policy]:

@@ -46,10 +46,14 @@ class Policy:
     """Permissions, expiry, required number and parties, by path."""
     _fleet: dict[str, list[tuple[str, str]]] = field(default_factory=dict, compare=False)
     """Models with permissions and expiry, by the keys of `_rules`. No changed policy has any."""
+    _chosen: dict[tuple[str, int, int], Rule | None] = field(default_factory=dict, compare=False)
+    """The results of `_fleet_rule`. Up to 64 models share a key, and each change asks for it."""
 
     @property
     def size(self) -> int:
         """The number of its rules plus the parties of its sign-offs."""
+        if not self._sign_offs:
+            return len(self._rules)
         return len(self._rules) + sum(len(sign_off.parties) for sign_off in self.sign_offs)
 
     def encode(self, salt: bytes = bytes(SALT_SIZE)) -> bytes:
@@ -143,10 +147,22 @@ class Policy:
                 if stored is not None and _applies(stored, wanted, time_us):
                     return _read_rule(key, stored)
                 if self._fleet and key in self._fleet:
-                    for model, shared in self._fleet[key]:
-                        if _applies(shared, wanted, time_us):
-                            return FleetRule.of(_read_rule(key, shared), model)
+                    shared = self._fleet_rule(key, wanted, time_us)
+                    if shared is not None:
+                        return shared
         return None
+
+    def _fleet_rule(self, key: str, permission: int, time_us: int) -> Rule | None:
+        """Returns the first fleet rule with a key that names a permission and is in force."""
+        question = (key, permission, time_us)
+        if question not in self._chosen:
+            rule: Rule | None = None
+            for model, stored in self._fleet[key]:
+                if _applies(stored, permission, time_us):
+                    rule = FleetRule.of(_read_rule(key, stored), model)
+                    break
+            self._chosen[question] = rule
+        return self._chosen[question]
 
     def sign_off(self, path: str) -> SignOff | None:
         """Returns the sign-off of a path, or None."""

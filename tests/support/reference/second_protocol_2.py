@@ -195,26 +195,28 @@ class Version2(WithRules, Approvals, Corrections):
     def perform(self, operation: Any) -> Event:
         kind, twin = operation.WhichOneof("kind"), get(self.state, f"twin/{twin_named(operation)}")
         if twin and kind != "create_twin" and (kind in OF_RETIRED_TWINS or not twin["retired"]):
-            self.pay_for_fleet(twin["owner"])
+            self.pay_for_fleet(twin)
         return super().perform(operation)
 
     def begin_twin(self, m: Any, owner: str) -> None:
         self.new_twin = {"owner": owner, "model": m.model}
-        self.pay_for_fleet(owner)
+        self.pay_for_fleet(self.new_twin)
         super().begin_twin(m, owner)
 
     def pay_for_policy(self, twin_id: str) -> None:
-        self.pay_for_fleet(self.record_of(twin_id)["owner"])
+        self.pay_for_fleet(self.record_of(twin_id))
         super().pay_for_policy(twin_id)
 
-    def pay_for_fleet(self, owner: str) -> None:
-        if raw := self.state.get(f"fleet/{owner}"):
+    def pay_for_fleet(self, twin: Map) -> None:
+        if raw := self.state.get(f"fleet/{twin['owner']}"):
             self.pay(20 + 3 * len(decode(raw)) + len(raw) // 128)
+            self.pay(sum(len(lines_of(text)) for text in self.fleet_of(twin).values()))
 
     def fleet_of(self, twin: Map) -> dict[str, str]:
         """A twin's fleet rules, in the form of a `fleet/` record."""
         table = table_of(self.state, twin["model"])
-        names = {key[1:] for key in table if key[0] == "<"} if table else {twin["model"]}
+        lineage = {key[1:] for key in table if key[0] == "<"}
+        names = lineage if twin["model"].startswith("dtmi:") else {twin["model"]}
         fleet = get(self.state, f"fleet/{twin['owner']}") or {}
         return {name: text for name, text in fleet.items() if name in names}
 
