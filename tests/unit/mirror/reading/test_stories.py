@@ -139,7 +139,9 @@ def test_proposals_identities_and_models_are_for_everybody(database: Database):
     )
     assert [each.identity for each in identities] == [ADMIN, GATEWAY]
     with viewed(database, now_us=proposal.proposal.expires_at_us + 1) as view:
-        assert consortium.proposal(view, 1) == replace(proposal, status="expired", plan=None)
+        meaning = ("The limit of signers of a transaction becomes 9.",)
+        expired = replace(proposal, status="expired", plan=None, meaning=meaning)
+        assert consortium.proposal(view, 1) == expired
         assert overview.overview(view, Progress()).counts.open_proposals == 0
 
 
