@@ -13,7 +13,7 @@ from twinledger.client.rule_warnings.rights import Outlook, first_few
 from twinledger.ledger.json_form import to_json
 from twinledger.proofs.wording.phrases import listing
 from twinledger.rule_text.coverage import mistaken_for
-from twinledger.twins.access_rules import Effect, FleetRule
+from twinledger.twins.access_rules import Effect, FleetRule, in_force
 from twinledger.twins.fleets import fleet_name
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.v1 import access_pb2
@@ -46,8 +46,8 @@ async def of_operations(
     for twin_id, cause in causes.items():
         before, after = await present.policy(twin_id), await future.policy(twin_id)
         if before and after:
-            old = [(before.owner, each) for each in before.fleet_rules]
-            new = [(after.owner, each) for each in after.fleet_rules]
+            old = [(before.owner, each) for each in before.fleet_rules if in_force(each, now_us)]
+            new = [(after.owner, each) for each in after.fleet_rules if in_force(each, now_us)]
             warnings += _differences(f"The {cause} ends", twin_id, old, new)
             warnings += _differences(f"The {cause} starts", twin_id, new, old)
     for label in dict.fromkeys(each.put_fleet_rule.model for each in changes):
