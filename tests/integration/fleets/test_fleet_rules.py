@@ -43,6 +43,7 @@ def without_fleet_rules(ledger: SyncLedger) -> Iterator[None]:
 def test_a_fleet_rule_covers_a_later_twin_of_a_subtype_until_it_is_dropped(
     site: Site, ledger: SyncLedger
 ):
+    assert "any version or subtype" in site.type(*NO_PRICE, "--dry-run")
     output = site.type(*NO_PRICE)
     assert "any version or subtype of dtmi:utility:Pack that" in output
     assert "hide nothing from a member that runs a node" in output

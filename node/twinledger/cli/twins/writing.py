@@ -101,7 +101,9 @@ def submits(build: Callable[..., Operation]) -> Callable[..., Any]:
             warnings.extend(await _unknown_member_warnings(ledger, operation))
             return await as_meant(ledger, arguments, lambda meant: attempt(build(**meant)))
 
-        print_result(connection.run(send), warnings, notes=fleet_notes(operation))
+        notes = fleet_notes(operation)  # a dry run prints warnings only
+        warnings += notes if dry_run else []
+        print_result(connection.run(send), warnings, notes=notes)
 
     return submit
 
