@@ -169,7 +169,9 @@ def test_the_parties_are_those_that_the_asker_lacks(seller: Person, anna: Person
     grant = anna.json("access", "grant", "valve-1", "member:maintenance", "read", *ASK, "--dry-run")
     assert (grant["number"], grant["parties"]) == (None, ["member:utility:admin"])
     number = anna.ask("identity", "add", "utility/dora", "--role", "device", "--public-key", KEY)
-    assert "It would be executed" in seller.type("approval", "approve", number, "--dry-run")
+    trial = seller.type("approval", "approve", number, "--dry-run")
+    assert "It would be executed" in trial
+    assert f"with the public key {KEY}" in trial
     assert "IDENTITY_ADMITTED utility/dora" in seller.type("approval", "approve", number)
 
 
@@ -200,11 +202,14 @@ def test_an_expired_approval_cannot_be_approved(seller: Person, buyer: Person):
 
 
 @pytest.mark.full
-def test_the_buyer_sees_which_rules_a_sale_ends(seller: Person, ben: Person, tmp_path: Path):
+def test_the_buyer_sees_which_rules_a_sale_ends(
+    seller: Person, anna: Person, ben: Person, tmp_path: Path
+):
     seller.type("twin", "create", "pack-11", "soh=71")
     rule = tmp_path / "low.rule"
     rule.write_text('rule low\nfor twin "pack-11"\nrequire reported.soh > 0\n')
-    seller.type("rule", "add", rule, "--accept")
+    adding = anna.ask("rule", "add", rule, "--accept")
+    assert "require reported.soh > 0" in seller.type("approval", "approve", adding)
     number = seller.ask("access", "transfer", "pack-11", "maintenance")
     assert "utility/low@1 would END for pack-11" in ben.type("approval", "show", number)
     assert ben.json("approval", "approve", number)["executed"]

@@ -1,7 +1,9 @@
 """The parts of an approval in words, for `--ask` and for `twinledger approval`."""
 
 import json
+import re
 from collections.abc import Sequence
+from typing import Final
 
 import click
 
@@ -13,6 +15,10 @@ from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.operations import describe
 from twinledger.proofs.wording.phrases import listing, name, without_escapes
+from twinledger.twins.rules.printing import print_rule
+
+_SUMMARIZED: Final = frozenset({"register_model", "propose", "vote", "update_node", "replace_node"})
+_SHORTENED: Final = re.compile(r"a (text|list|table) of \d|of binary data|\d samples of")
 
 
 def party_text(parties: Sequence[str], required: int) -> str:
@@ -24,9 +30,18 @@ def party_text(parties: Sequence[str], required: int) -> str:
 def print_operations(operations: Sequence[Operation], *, full: bool) -> None:
     """Prints each operation in words. Words shorten long values, so `full` adds all its fields."""
     for each in operations:
-        click.echo(f"  - {describe(each, done=False)}")
+        words = describe(each, done=False)
+        click.echo(f"  - {words}")
+        # The words leave out a rule's text and a key, and nobody should sign those unseen.
+        if each.HasField("add_rule"):
+            for line in print_rule(each.add_rule.definition).splitlines():
+                click.echo(f"      {printable(line)}")
+        elif key := each.admit_identity.public_key or each.rotate_key.public_key:
+            click.echo(f"      with the public key {key.hex()}")
         if full:
             click.echo(f"    {printable(json.dumps(to_json(each), ensure_ascii=False))}")
+        elif each.WhichOneof("kind") in _SUMMARIZED or _SHORTENED.search(words):
+            click.echo("      (these words leave details out, which its approvers see with --full)")
 
 
 def print_preview(preview: ApprovalPreview, *, full: bool) -> None:

@@ -1,6 +1,7 @@
 """Asks for an approval, after checking that it is needed and that its operations could succeed."""
 
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -14,6 +15,7 @@ from twinledger.client.content.private_paths import overlap
 from twinledger.client.operations import Operation
 from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.records.approvals import SIGNATURES_MISSING, ApprovalPreview, AskedApproval
+from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.asking import AskingTerms, asking
 from twinledger.client.sending.disclosure import PlainValues
 from twinledger.client.sending.guards import check_operations
@@ -85,7 +87,7 @@ class Asker:
         number, receipt, time_us = None, None, self._session.time.now_us
         if not terms.dry_run:
             receipt = await sender.commit_all(transaction, seconds)
-            number, time_us = int(receipt.events[-1].subject), receipt.block_time_us
+            number, time_us = _number(receipt), receipt.block_time_us
         else:
             with suppress_codes(Code.ACCESS_DENIED):  # asking needs no right to read, but this does
                 await sender.simulate_once(transaction[-1:], seconds)
@@ -161,6 +163,13 @@ class Asker:
             return answer
 
         return await self._session.read(attempt, terms.timeout_seconds)
+
+
+def _number(receipt: TransactionReceipt) -> int:
+    with suppress(IndexError, ValueError):
+        return int(receipt.events[-1].subject)
+    detail = f"the receipt of transaction {receipt.transaction_id.hex()} names no approval"
+    raise LedgerError(Code.ANSWER_UNPROVEN, detail)
 
 
 def _asking_for(changes: Sequence[Operation]) -> Operation:

@@ -143,7 +143,8 @@ TWINS: dict[Code, Entry] = {
     Code.SIGN_OFF_MISSING: Entry(
         "This change needs the signatures of several parties, and too few have signed",
         "Let as many of them as the message says sign the same transaction: with --also-sign KEY "
-        "on the command line, or as its authors in the SDK.",
+        "on the command line, or as its authors in the SDK. Under protocol 2 you can ask for their "
+        "approval instead (docs/approvals.md).",
         DENIED,
     ),
     Code.BAD_POLICY_PATH: Entry(

@@ -117,9 +117,10 @@ class Proven:
     @property
     def not_proven(self) -> tuple[str, ...]:
         """The limits of the proof, in plain sentences."""
+        who = "other companies" if "approval" in self.claim.facts else "the companies"
         return (
             *self.claim.not_proven,
-            "That the companies approve of it: their servers sign automatically what is recorded.",
+            f"That {who} approve of it: their servers sign automatically what is recorded.",
             "That this is still the newest: values, and the list of companies, may have changed.",
             "That the times are exact: they are in UTC, by the clocks of the companies' servers.",
             f"Anything at all, if {self._conspiracy} or more of the companies signed falsely.",
