@@ -7,8 +7,8 @@ from typing import Final
 import click
 
 from twinledger.cli.shell.advice import next_command
-from twinledger.cli.shell.approval_rendering import party_text, print_operations, print_preview
 from twinledger.cli.shell.arguments import hex_bytes
+from twinledger.cli.shell.asking.rendering import party_text, print_operations, print_preview
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import ExampledGroup

@@ -29,6 +29,7 @@ from twinledger.twins.access_rules import (
     SignOff,
     Subject,
     in_force,
+    subjects_of,
 )
 from twinledger.twins.operations.exposure import path_of
 from twinledger.twins.operations.kind import TwinOperationKind
@@ -110,8 +111,10 @@ def stand_in(
         record = None if name in others else find_identity(state, name)
         if record is None or record.revoked or not record.valid_at(time_us):
             continue
-        roles = [party.role] if party.role else Role if party.identity else KEEPERS
-        if record.role in roles and record.role is not Role.AUDITOR:
+        may_answer = record.role in KEEPERS or (
+            record.role is Role.DEVICE and (party.identity or party.role)
+        )
+        if may_answer and party.text in subjects_of(record.identity, record.role):
             return record
     return None
 

@@ -228,3 +228,12 @@ def test_a_member_cannot_flood_the_others(seller: Person, buyer: Person):
     assert sum(each["reason"] == "flood" for each in listed) == 256
     for each in listed[:8]:  # other tests of this member need room
         buyer.type("approval", "withdraw", each["number"])
+
+
+@pytest.mark.full
+def test_one_reason_serves_a_command_that_has_its_own(seller: Person, anna: Person):
+    number = anna.ask("consortium", "propose", "rules", "remove_member_percent=60")
+    approval = seller.json("approval", "show", number)
+    assert approval["reason"] == approval["operations"][0]["reason"] == "end of life"
+    assert [seat["party"] for seat in approval["seats"]] == ["member:utility:admin"]
+    assert "PROPOSED" in seller.type("approval", "approve", number)

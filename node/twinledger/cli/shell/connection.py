@@ -19,7 +19,7 @@ from twinledger.cli.shell.advice import (
     next_command,
     remember_identity,
 )
-from twinledger.cli.shell.asking import ask_options, pointing_to_ask
+from twinledger.cli.shell.asking.options import ask_options, pointing_to_ask
 from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS, Command
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.cli.shell.sending import Sending

@@ -7,5 +7,6 @@ Errors are raised as LedgerError.
 Read in this order: `ledger_service` with `outcomes` (submitting), `simulating`, and `proving` with
 `permitted_claims` (proofs); `twin_service` with `updates` and `watchers`;
 `content_service`, `mirror_service`, `consortium_service`, `operator_service` and `health_service`;
-`peer_service` with `peer_proofs`; `holder_service`. `rendering` turns records into messages.
+`approvals`; `peer_service` with `peer_proofs`; `holder_service`. `rendering` turns records into
+messages.
 """

@@ -24,7 +24,9 @@ from twinledger.node.calls.methods import (
     page_size,
     rpc,
 )
-from twinledger.node.services import approvals, older_clients
+from twinledger.node.services import older_clients
+from twinledger.node.services.approvals.listing import list_approvals
+from twinledger.node.services.approvals.previewing import preview_approval
 from twinledger.node.services.rendering import identity_message, member_message, origin_message
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
@@ -149,7 +151,7 @@ class ConsortiumService:
     ) -> pb.ListApprovalsResponse:
         """Returns a page of the approvals that the caller may read."""
         with self.chain.snapshot() as state:
-            return approvals.list_approvals(request, visibility_of(caller, state))
+            return list_approvals(request, visibility_of(caller, state))
 
     @rpc(Audience.PER_CALLER, TRANSACTIONS)
     def preview_approval(
@@ -157,7 +159,7 @@ class ConsortiumService:
     ) -> pb.PreviewApprovalResponse:
         """Returns an approval, or the parties of a new one, and what executing it would do."""
         with self.chain.snapshot() as state:
-            return approvals.preview_approval(request, visibility_of(caller, state), self.chain_id)
+            return preview_approval(request, visibility_of(caller, state), self.chain_id)
 
 
 def _rule_names(state: ChainReader, request: pb.ListRulesRequest) -> Iterator[str]:

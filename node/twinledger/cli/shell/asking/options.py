@@ -11,8 +11,8 @@ from typing import Any, Final
 import click
 
 from twinledger.cli.shell.advice import next_command
-from twinledger.cli.shell.approval_rendering import party_text, print_operations, print_preview
 from twinledger.cli.shell.arguments import seconds_of
+from twinledger.cli.shell.asking.rendering import party_text, print_operations, print_preview
 from twinledger.cli.shell.examples import SharedOption
 from twinledger.cli.shell.options import Command
 from twinledger.cli.shell.output import (

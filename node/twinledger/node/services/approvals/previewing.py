@@ -1,12 +1,11 @@
-"""Lists approvals, and previews one: whom it needs, and what executing it would do now.
+"""Previews an approval: whom it needs, and what executing it would do now.
 
 A preview simulates the signatures of others, as otherwise only admins and auditors may. So anybody
 else gets it only for an approval that asks them, and only from the state that they may read.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from typing import Final
 
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import load_consortium
@@ -15,8 +14,7 @@ from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.state import StateView
 from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.wire import read_message
-from twinledger.node.calls.methods import page_size
-from twinledger.node.calls.readers import check_read
+from twinledger.node.services.approvals.listing import approver, listed
 from twinledger.node.services.simulating import simulate_signed
 from twinledger.queries.approval_parties import least_signer, needed_parties, stand_in, updated_twin
 from twinledger.storage.chain.reader import ChainReader
@@ -32,62 +30,6 @@ from twinledger.twins.records import Origin
 from twinledger.twins.visibility import Visibility
 from twinledger.v1 import consortium_service_pb2 as pb
 from twinledger.v1.operation_pb2 import Operation
-
-_PAGE_BYTES: Final = 1 << 20
-
-
-def list_approvals(
-    request: pb.ListApprovalsRequest, visibility: Visibility[ChainReader]
-) -> pb.ListApprovalsResponse:
-    """Returns a page. Hidden approvals count towards its size, so that its cost is bounded."""
-    state, room = visibility.state, _PAGE_BYTES
-    page = pb.ListApprovalsResponse(height=state.applied_height or 0)
-    size, numbers = page_size(request.page_size), _numbers(request, visibility)
-    for position, number in enumerate(numbers):
-        if position == size or room < 0:
-            page.next_before_number = number + 1
-            break
-        raw = state.get(approvals.approval_key(number)) or b""
-        room -= len(raw)
-        check_read(0)
-        if visibility.reads_approval(approval := ApprovalRecord.decode(number, raw)):
-            page.approvals.append(_listed(approval, visibility))
-    return page
-
-
-def _numbers(
-    request: pb.ListApprovalsRequest, visibility: Visibility[ChainReader]
-) -> Sequence[int]:
-    state = visibility.state
-    newest = approvals.approval_count(state.get(approvals.COUNT_KEY))
-    first = min(newest, request.before_number - 1) if request.before_number else newest
-    if not request.open_only:
-        return range(first, 0, -1)
-    numbers = [
-        entry.number
-        for member in load_consortium(state).members
-        for entry in approvals.load_open_list(state, member.name, visibility.time_us)
-    ]
-    return sorted((each for each in numbers if each <= first), reverse=True)
-
-
-def _listed(approval: ApprovalRecord, visibility: Visibility[ChainReader]) -> pb.ListedApproval:
-    position, waits = approval.seat_of(visibility.reader), False
-    if position is not None and approval.status_at(visibility.time_us) is ApprovalStatus.OPEN:
-        signers = [_approver(seat, visibility) for seat in approval.seats]
-        is_deferred = sum(each is not None for each in signers) >= approval.required
-        own = signers[position]  # another of its party may have a right that this one lacked
-        waits = own is None or (is_deferred and own.identity != visibility.reader.identity)
-    return pb.ListedApproval(
-        number=approval.number, record=approval.encode(), waits_for_caller=waits
-    )
-
-
-def _approver(seat: Seat, visibility: Visibility[ChainReader]) -> IdentityRecord | None:
-    """Returns the identity whose approval counts for a seat, if there is one."""
-    if seat.answer is None or seat.declined:
-        return None
-    return signer_of(visibility.state, seat.answer, visibility.time_us)
 
 
 def preview_approval(
@@ -106,7 +48,7 @@ def preview_approval(
     if approval is None or not visibility.reads_approval(approval):
         raise LedgerError(Code.APPROVAL_NOT_FOUND, f"approval {request.number}")
     response = pb.PreviewApprovalResponse(
-        approval=_listed(approval, visibility), height=state.applied_height or 0
+        approval=listed(approval, visibility), height=state.applied_height or 0
     )
     if request.record_only or approval.status_at(time_us) is not ApprovalStatus.OPEN:
         return response
@@ -132,7 +74,7 @@ def _signers(
     """Returns by party who would sign: the caller, who has approved, or else who could."""
     own, signers = approval.seat_of(visibility.reader), dict[str, IdentityRecord]()
     for position, seat in enumerate(approval.seats):
-        if signer := visibility.reader if position == own else _approver(seat, visibility):
+        if signer := visibility.reader if position == own else approver(seat, visibility):
             signers[seat.party] = signer
     free = [Subject.parse(it.party) for it in approval.seats if not it.declined]
     for party in sorted(free, key=lambda each: (not each.identity, not each.role)):

@@ -1,0 +1,1 @@
+"""`--ask` on every writing command: read ``options``, then ``rendering`` (approvals in words)."""
