@@ -107,8 +107,8 @@ def _samples_at(
     last = last.order_by(_REPLACED.corrected_version.desc()).limit(1)
     if source is AS_RECORDED:
         last = last.where(~true())
-    since = last, last.with_only_columns(_REPLACED.corrected_height)
-    query = select(source, *(each.scalar_subquery() for each in since))
+    height = last.with_only_columns(_REPLACED.corrected_height)
+    query = select(source, last.label("since_version"), height.label("since_height"))
     query = query.where(source.c.series_id == series_id, source.c.time_us.in_(times_us))
     rows = connection.execute(query.order_by(*(source.c[name] for name in _KEY))).all()
     return groupby(rows, attrgetter("time_us"))
@@ -127,9 +127,9 @@ class _SamplesOfTime:
         self._alike = defaultdict[bytes, list[tuple[Values, Values]]](list)
         for row in rows:
             if row.type != schema.WITHDRAWN:
-                since = (row[-2] or row.version, row[-1] or row.height)
+                since = (row.since_version or row.version, row.since_height or row.height)
                 value = sample_of(row.number, row.json)
-                self._alike[sample_bytes(0, value)].append((tuple(row[:-2]), since))
+                self._alike[sample_bytes(0, value)].append((tuple(row)[:-2], since))
 
     def correct(self, changes: Sequence[Row[Any]]) -> Iterator[Values]:
         """Applies rows of `corrections` in order, and yields those of `replaced_samples`."""
