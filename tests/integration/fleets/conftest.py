@@ -1,4 +1,5 @@
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
@@ -26,3 +27,9 @@ def old_site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
 def ledger(site: Site) -> Iterator[SyncLedger]:
     with site.sync() as connected:
         yield connected
+
+
+@pytest.fixture(autouse=True)
+def in_empty_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """An import lists its refused rows in the current folder."""
+    monkeypatch.chdir(tmp_path)

@@ -14,6 +14,7 @@ from twinledger.node.calls.readers import check_read
 from twinledger.node.ordering.submission import Expired, Settled, SubmissionStatus, Waiting
 from twinledger.storage.chain.reader import StoredBlock
 from twinledger.twins.access import READ_ALL
+from twinledger.twins.access_rules import FleetRule, Permission, Rule, SignOff
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content
 from twinledger.twins.records import Origin, Property, Relationship, Series, TwinRecord
@@ -21,6 +22,7 @@ from twinledger.twins.series.range_totals import Totals
 from twinledger.twins.state_kinds import read_leaf
 from twinledger.twins.visibility import sees_detail
 from twinledger.v1 import (
+    access_pb2,
     block_pb2,
     consortium_service_pb2,
     governance_pb2,
@@ -265,3 +267,39 @@ def identity_message(record: IdentityRecord) -> consortium_service_pb2.IdentityR
         valid_from_us=record.valid_from_us,
         valid_until_us=record.valid_until_us,
     )
+
+
+def fleet_rule_message(rule: FleetRule) -> twin_service_pb2.FleetRule:
+    """Renders a fleet rule."""
+    return twin_service_pb2.FleetRule(model=rule.model, rule=rule_message(rule))
+
+
+def rule_message(rule: Rule) -> access_pb2.AccessRule:
+    """Renders a rule."""
+    return access_pb2.AccessRule(
+        path=rule.path,
+        subject=rule.subject.text,
+        effect=cast("Any", int(rule.effect)),
+        permissions=_numbers(rule.permissions),
+        expires_at_us=rule.expires_at_us,
+    )
+
+
+def sign_off_message(sign_off: SignOff) -> access_pb2.SignOff:
+    """Renders a sign-off."""
+    return access_pb2.SignOff(
+        path=sign_off.path,
+        permissions=_numbers(sign_off.permissions),
+        required=sign_off.required,
+        parties=[party.text for party in sign_off.parties],
+        expires_at_us=sign_off.expires_at_us,
+    )
+
+
+def _numbers(permissions: Permission) -> Any:
+    return [permission_number(permission) for permission in permissions]
+
+
+def permission_number(permission: Permission) -> Any:
+    """Renders one permission."""
+    return access_pb2.Permission.Value(f"PERMISSION_{permission.name}")

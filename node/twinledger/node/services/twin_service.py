@@ -2,11 +2,14 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from math import inf
 from typing import Any, ClassVar, Final, NamedTuple
 
+from twinledger.consortium.governance.protocol import load_protocol
+from twinledger.consortium.identities import IdentityRecord, find_identity
+from twinledger.consortium.members import load_consortium
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
@@ -21,8 +24,16 @@ from twinledger.node.calls.methods import (
 )
 from twinledger.node.calls.readers import ReaderThreads, read_each, serialized
 from twinledger.node.ordering.commit_notifier import CommitNotifier
-from twinledger.node.services import older_clients, policies
-from twinledger.node.services.rendering import summary_message, totals_message, twin_message
+from twinledger.node.services import older_clients
+from twinledger.node.services.rendering import (
+    fleet_rule_message,
+    permission_number,
+    rule_message,
+    sign_off_message,
+    summary_message,
+    totals_message,
+    twin_message,
+)
 from twinledger.node.services.updates import Sendable, Updates
 from twinledger.node.services.watchers import Watcher, Watchers
 from twinledger.queries.trace import MAX_TWINS, Direction, trace
@@ -31,6 +42,15 @@ from twinledger.storage.chain.past import PastLeaves
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.chain.store import ChainStore
+from twinledger.twins.access import Access, Ground
+from twinledger.twins.access_rules import (
+    WHOLE_TWIN,
+    FleetRule,
+    Permission,
+    permissions_under,
+    read_path,
+)
+from twinledger.twins.fleets import fleet_rules, load_fleet
 from twinledger.twins.reading import load_twin, relationships
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.series.range_totals import combined, covering_keys, of_periods
@@ -39,6 +59,13 @@ from twinledger.twins.state_kinds import leaf_records
 from twinledger.twins.visibility import Visibility
 from twinledger.v1 import twin_service_pb2 as pb
 
+_GROUNDS: Final = {
+    Ground.OWNER_ADMIN: pb.GROUND_OWNER_ADMIN,
+    Ground.READS_ALL: pb.GROUND_READS_ALL,
+    Ground.RULE: pb.GROUND_RULE,
+    Ground.DEFAULT: pb.GROUND_DEFAULT,
+    Ground.CLOSED: pb.GROUND_CLOSED,
+}
 _MAX_WATCHED: Final = 100
 """The most twins that one call may watch. Each costs some hundred bytes while it is watched."""
 _LIST_SCAN: Final = 10_000
@@ -228,7 +255,7 @@ class TwinService:
     def get_access(self, request: pb.GetAccessRequest, caller: Caller) -> pb.GetAccessResponse:
         """Returns a twin's policy."""
         with self.chain.snapshot() as state:
-            return policies.policy(_for_access(caller, state, request.twin_id), request)
+            return _policy(_for_access(caller, state, request.twin_id), request)
 
     @rpc(Audience.PER_CALLER, FIELDS)
     def explain_access(
@@ -237,13 +264,13 @@ class TwinService:
         """Returns which rule decides what an identity may do."""
         with self.chain.snapshot() as state:
             visibility = _for_access(caller, state, request.twin_id)
-            return policies.explain(visibility, request, caller.protocol)
+            return _explain(visibility, request, caller.protocol)
 
     @rpc(Audience.IDENTITIES, FIELDS)
     def get_fleet_rules(self, request: pb.GetFleetRulesRequest) -> pb.GetFleetRulesResponse:
         """Returns a member's fleet rules."""
         with self.chain.snapshot() as state:
-            return policies.fleet(state, request)
+            return _fleet(state, request)
 
     def _start(self, request: pb.WatchRequest) -> _Position:
         if not request.HasField("after"):
@@ -340,6 +367,83 @@ def _matches(twin: TwinRecord, request: pb.ListTwinsRequest) -> bool:
         and (not request.model or twin.model == request.model)
         and not (request.only_active and twin.retired)
     )
+
+
+def _policy(
+    visibility: Visibility[ChainReader], request: pb.GetAccessRequest
+) -> pb.GetAccessResponse:
+    """Returns as much of a twin's policy as the caller may see."""
+    twin = visibility.load(names.twin_id(request.twin_id))
+    rules, sign_offs, is_partial = visibility.policy(twin)
+    shared = visibility.access(twin).policy.fleet_rules
+    return pb.GetAccessResponse(
+        owner=twin.owner,
+        rules=[rule_message(rule) for rule in rules],
+        sign_offs=[sign_off_message(each) for each in sign_offs],
+        partial=is_partial,
+        height=visibility.state.applied_height or 0,
+        fleet_rules=map(fleet_rule_message, shared),
+    )
+
+
+def _fleet(state: ChainReader, request: pb.GetFleetRulesRequest) -> pb.GetFleetRulesResponse:
+    """Returns a member's fleet rules."""
+    rules = fleet_rules(load_fleet(state, names.member(request.member)))
+    return pb.GetFleetRulesResponse(
+        rules=map(fleet_rule_message, rules), height=state.applied_height or 0
+    )
+
+
+def _explain(
+    visibility: Visibility[ChainReader], request: pb.ExplainAccessRequest, protocol: int
+) -> pb.ExplainAccessResponse:
+    """Returns what an identity may do at a path, and the rule that decides each.
+
+    It names only the permissions of the version in force, and of the caller's `protocol`.
+
+    Raises:
+        LedgerError: TWIN_NOT_FOUND, BAD_POLICY_PATH, IDENTITY_NOT_FOUND or ACCESS_DENIED.
+    """
+    twin = visibility.load(names.twin_id(request.twin_id))
+    path = read_path(request.path, load_consortium(visibility.state).limits.max_path_depth)
+    access = visibility.access(twin)
+    subject = _subject(visibility, access, request.identity)
+    height = visibility.state.applied_height or 0
+    known = permissions_under(min(protocol, load_protocol(visibility.state).at(height + 1)))
+    decisions = [_decision(access, subject, each, path, known) for each in known]
+    return pb.ExplainAccessResponse(decisions=decisions, height=height)
+
+
+def _subject(visibility: Visibility[ChainReader], access: Access, identity: str) -> IdentityRecord:
+    if identity in ("", visibility.reader.identity):
+        return visibility.reader
+    may_ask = access.decide(visibility.reader, Permission.ADMINISTER, WHOLE_TWIN).allowed
+    if not (visibility.whole or may_ask):
+        raise LedgerError(Code.ACCESS_DENIED, "it is for those who administer the twin")
+    record = find_identity(visibility.state, names.identity(identity))
+    if record is None:
+        raise LedgerError(Code.IDENTITY_NOT_FOUND, identity)
+    return record
+
+
+def _decision(
+    access: Access, subject: IdentityRecord, permission: Permission, path: str, known: Permission
+) -> pb.AccessDecision:
+    """Renders a decision. Its rules name only the permissions that the caller knows."""
+    decision = access.decide(subject, permission, path)
+    sign_offs = access.sign_offs(permission, path)
+    message = pb.AccessDecision(
+        permission=permission_number(permission),
+        allowed=decision.allowed and not subject.revoked,
+        ground=_GROUNDS[decision.ground],
+        sign_offs=[
+            sign_off_message(replace(it, permissions=it.permissions & known)) for it in sign_offs
+        ],
+    )
+    if (rule := decision.rule) is not None:
+        message.rule.CopyFrom(rule_message(replace(rule, permissions=rule.permissions & known)))
+        message.fleet_model = rule.model if isinstance(rule, FleetRule) else ""
+    return message
 
 
 def _trace(chain: ChainStore, request: pb.TraceRequest, caller: Caller) -> pb.TraceResponse:
