@@ -231,7 +231,7 @@ def _refuse_if_late(
         time_us = leaf_origin(PROPERTY_FORM, raw).credible_time_us
         if time_us > (operation.observed_at_us or 0):
             detail = f"the {change.label} of {guard.twin.twin_id}"
-            if guard.shows(change.rule_path):
+            if time_us >= 0 and guard.shows(change.rule_path):  # no date is before the year 1
                 detail += f" was observed at {Timestamp(time_us).isoformat()}"
             raise LedgerError(Code.VALUE_IS_LATE, detail)
 

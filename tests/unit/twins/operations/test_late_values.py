@@ -45,3 +45,8 @@ def test_a_value_without_a_credible_time_counts_as_of_its_block(observed_at):
 
 def test_it_needs_a_time():
     assert door(TEN).outcome(opening(None)) == "BAD_CHANGE"
+
+
+def test_a_value_is_late_after_one_from_before_any_calendar():
+    chain = door(-(2**62))
+    assert chain.outcome(opening(-(2**63))) == "VALUE_IS_LATE"
