@@ -5,6 +5,7 @@ forgotten. Each is called with an empty request; the test checks only whether au
 admitted the caller.
 """
 
+import asyncio
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -23,8 +24,10 @@ from tests.support.ledger.wire import admit, revoke
 from tests.support.node_parts.declared import DECLARED
 from tests.support.nodes.rpcs import FILES, METHODS, methods_of
 from tests.support.nodes.single_node import SingleNode, code_of
+from twinledger.client import Identity, Profile, connect
 from twinledger.client.operations import admit_identity
 from twinledger.consortium.identities import endorse_admin
+from twinledger.devnet.preview import vote_for_newest
 from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import IdentityName
@@ -102,11 +105,18 @@ class World:
 DOOR = {"TOKEN_MISSING", "TOKEN_REFUSED", "TOKEN_EXPIRED", "IDENTITY_REVOKED", "ACCESS_DENIED"}
 
 
+async def upgrade(node: SingleNode) -> None:
+    admin = Identity(node.admin.identity, node.key)
+    async with connect(profile=Profile.of_genesis(node.genesis), identity=admin) as ledger:
+        await vote_for_newest([ledger])
+
+
 @pytest.fixture(scope="module")
 def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
     with SingleNode(tmp_path_factory.mktemp("strangers"), peers=0) as node:
+        asyncio.run(upgrade(node))
         by_role = {Role.ADMIN: node.admin}
-        for role in (Role.OPERATOR, Role.DEVICE, Role.AUDITOR):
+        for role in (Role.OPERATOR, Role.DEVICE, Role.AUDITOR, Role.DELEGATE):
             name = IdentityName(f"utility/{role.name.lower()}")
             signer = by_role[role] = Signer(name, SigningKey.generate())
             raw = node.transaction(admit(name, signer.key.public_key, role))
@@ -188,7 +198,7 @@ CALLERS: dict[str, tuple[Callable[[World, str], Metadata], str]] = {
 MEANT: dict[Audience, set[Role]] = {
     Audience.IDENTITIES: set(Role),
     Audience.PER_CALLER: set(Role),
-    Audience.STAFF: {Role.ADMIN, Role.OPERATOR, Role.AUDITOR},
+    Audience.STAFF: {Role.ADMIN, Role.DELEGATE, Role.OPERATOR, Role.AUDITOR},
     Audience.LEDGER_READERS: {Role.ADMIN, Role.AUDITOR},
     Audience.OWN_OPERATORS: {Role.ADMIN, Role.OPERATOR},
 }
