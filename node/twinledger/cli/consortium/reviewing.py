@@ -9,6 +9,7 @@ import click
 from twinledger.cli.consortium.rendering import plan_json, plan_warnings, print_plan
 from twinledger.cli.consortium.upgrading import readiness_json, readiness_text, upgrade_warnings
 from twinledger.cli.content.warnings import removal_warnings
+from twinledger.cli.shell.output import print_warnings
 from twinledger.client import Ledger
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
@@ -49,7 +50,9 @@ class Review:
 
     def print(self) -> None:
         """Prints the plan with all of this."""
-        print_plan(self.planned, self.answering, self.warnings)
+        own = plan_warnings(self.planned, self.answering)
+        print_warnings(each for each in self.warnings if each not in own)
+        print_plan(self.planned, self.answering, own)
         if self.readiness:
             click.echo(f"\n{readiness_text(self.readiness)}")
 
