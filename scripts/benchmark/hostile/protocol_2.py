@@ -38,10 +38,12 @@ from twinledger.twins.operations.rules import ACCEPTED_MAX
 from twinledger.v1.model_pb2 import Model
 from twinledger.v1.operation_pb2 import MigrateTwin, Operation
 from twinledger.v1.rule_pb2 import Expression, RuleDefinition
+from twinledger.v1.telemetry_pb2 import Batch, CorrectSamples, RecountSamples
 
 _UNTOUCHED: Final = 1_000
 """The first plain twin that no earlier attack transfers."""
 _PARTIES: Final = [f"identity:{each.identity}" for each in OTHER_ADMINS]
+_REASON: Final = "r" * 1_000
 _HEIR: Final = "dtmi:utility:Heir;1"
 """A largest model that extends as many as a member can have fleet rules for."""
 _ANCESTORS: Final = [f"dtmi:utility:P{number};1" for number in range(fleets.MODELS_MAX)]
@@ -85,14 +87,16 @@ def _recount(
     number: int, series: str, changes: Sequence[Any], batches: int = 1, hour: int = 0, **column: Any
 ) -> Operation:
     (values,) = column.values()
-    batch = {"times_us": [hour * HOUR_US] * len(values), **column}
-    fields = {"twin_id": _own(number), "series": series, "hour_us": hour * HOUR_US}
-    return Operation(recount_samples=fields | {"batches": [batch] * batches, "changes": changes})
+    parts = [Batch(times_us=[hour * HOUR_US] * len(values), **column)] * batches
+    message = RecountSamples(
+        twin_id=_own(number), series=series, hour_us=hour * HOUR_US, batches=parts, changes=changes
+    )
+    return Operation(recount_samples=message)
 
 
 def _correct(number: int, series: str, changes: Sequence[Any]) -> Operation:
-    fields = {"twin_id": _own(number), "series": series, "reason": "r" * 1_000}
-    return Operation(correct_samples=fields | {"changes": changes})
+    message = CorrectSamples(twin_id=_own(number), series=series, reason=_REASON, changes=changes)
+    return Operation(correct_samples=message)
 
 
 def _withdrawal(value: Any, time_us: int = 0) -> dict[str, Any]:
@@ -204,8 +208,9 @@ def _relationships(chain: Chain) -> Iterator[Attack]:
     listed = [f"{name}/{plain_twin(each)}" for each in targets]
 
     def migrate(number: int) -> list[Operation]:
-        ids = {"twin_id": f"free-{number}", "model": f"dtmi:utility:L{number};1"}
-        return [Operation(migrate_twin=MigrateTwin(relationships=listed, **ids))]
+        twin_id, model = f"free-{number}", f"dtmi:utility:L{number};1"
+        message = MigrateTwin(twin_id=twin_id, model=model, relationships=listed)
+        return [Operation(migrate_twin=message)]
 
     yield Attack("migrate relationships with properties", migrate, at_most=12)
 
@@ -267,7 +272,8 @@ def _before_fleets(chain: Chain) -> None:
     ruled = "dtmi:utility:Ruled;1"
     _prepare(chain, [[extending(ruled, _HEIR)]])
     _prepare(chain, [[op.create_twin(f"ruled-{n}", model=ruled) for n in range(80)]])
-    has = [Expression(call="has", arguments=[{"read": f"reported/{key}"}]) for key in _KEYS[:40]]
+    reads = [Expression(read=f"reported/{key}") for key in _KEYS[:40]]
+    has = [Expression(call="has", arguments=[each]) for each in reads]
     has_none = Expression(call="!", arguments=[Expression(call="||", arguments=has)])
     for number in range(ACCEPTED_MAX):
         rule = RuleDefinition(name=f"f{number}", model=ruled, require=has_none)
@@ -305,7 +311,7 @@ def _fleets(chain: Chain) -> Iterator[Attack]:
 
 
 def _ask(operations: Sequence[Operation], parties: int = 1, required: int = 1) -> list[Operation]:
-    return [op.ask_approval(operations, _PARTIES[:parties], "r" * 1_000, required=required)]
+    return [op.ask_approval(operations, _PARTIES[:parties], _REASON, required=required)]
 
 
 def _asked(chain: Chain, asks: Iterable[list[Operation]]) -> Callable[..., list[Operation]]:
@@ -336,7 +342,7 @@ def _approvals(chain: Chain) -> Iterator[Attack]:
         "many twins with policies": [op.raise_event(_heir(n), "e") for n in range(60)],
     }
     for name, operations in contents.items():
-        yield Attack(f"ask for {name}", partial(_again, *_ask(operations)), each_member)
+        yield Attack(f"ask for {name}", partial(_again, _ask(operations)[0]), each_member)
         yield Attack(
             f"approve {name}", _asked(chain, [_ask(operations)] * 16), _approver, at_most=16
         )
@@ -351,7 +357,7 @@ def _full_list(chain: Chain) -> Iterator[Attack]:
     small = _ask([op.raise_event("asked", "e")], len(_PARTIES))
     others = approvals.load_open_list(chain.stores.chain, "utility", TIME_US)
     room = approvals.OPEN_MAX - len(others)
-    answer, decline = _asked(chain, [small] * room), partial(op.decline, reason="r" * 1_000)
+    answer, decline = _asked(chain, [small] * room), partial(op.decline, reason=_REASON)
     declines = [answer(number, decline)[0] for number in range(room)]
     for party in OTHER_ADMINS[1:]:
         _prepare(chain, [declines[start : start + 50] for start in range(0, room, 50)], [party])
