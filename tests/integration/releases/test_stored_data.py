@@ -5,6 +5,7 @@ The release itself writes everything, answers the questions, and stops. Then thi
 
 import asyncio
 import hashlib
+import json
 import shutil
 import sqlite3
 from collections.abc import Iterator
@@ -305,7 +306,9 @@ def test_proofs_verify_alike_in_both_directions(site, user, answers, release):
     proofs = site.answers["proofs"]
     assert {code for code, _ in proofs.values()} == {0}
     assert len(proofs) == 16
-    assert [*differences(proofs, site.verify(user, "*.proof"), site.height)] == []
+    # A series' record does not show whether its last author recorded a sample or corrected one.
+    reworded = json.loads(json.dumps(proofs).replace("to add any was", "to add or correct any was"))
+    assert [*differences(reworded, site.verify(user, "*.proof"), site.height)] == []
     story.make_proofs(user, "later")
     with program(release, site.folder) as auditor:
         assert [code for code, _ in site.verify(auditor, "later-*.proof").values()] == [0] * 8
