@@ -102,6 +102,8 @@ class Access:
             subjects = subjects_of(caller.identity, role)
             deciding = self.policy.deciding(subjects, permission, path, self.time_us)
             if deciding is not None:
+                if permission is Permission.CORRECT and deciding.effect is Effect.GRANT:
+                    deciding = self._unless_sealed(deciding, subjects, path)
                 return Decision(deciding.effect is Effect.GRANT, Ground.RULE, deciding)
         if caller.member != self.owner:
             return _CLOSED
@@ -110,6 +112,16 @@ class Access:
             if not writing.allowed:
                 return writing
         return _default_decision(self.owner, role, permission)
+
+    def _unless_sealed(self, grant: Rule, subjects: Iterable[str], path: str) -> Rule:
+        """Returns a grant to correct, or the revocation of writing that is at least as deep.
+
+        Otherwise a grant for the whole twin would get around a revocation that a sign-off protects.
+        """
+        writing = self.policy.deciding(subjects, Permission.WRITE, path, self.time_us)
+        if writing is None or writing.effect is Effect.GRANT or len(writing.path) < len(grant.path):
+            return grant
+        return writing
 
     def sign_offs(self, permission: Permission, *paths: str) -> Iterator[SignOff]:
         """Yields every sign-off that applies at these paths; deeper ones add to those above.

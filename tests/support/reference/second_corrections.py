@@ -165,14 +165,22 @@ class Corrections(Transaction):
     """Recounts and corrects samples."""
 
     def may(self, author: Author, permission: int, twin_id: str, record: Map, at: str) -> bool:
-        if permission == CORRECT and not any(
-            bits & CORRECT and subject in author.subjects and holds_at(path, at)
-            for key, bits in self.rules(twin_id).items()
-            for path, subject, _ in [key.split(" ")]
-        ):
+        if permission != CORRECT:
+            return super().may(author, permission, twin_id, record, at)
+        correcting, writing = (
+            [
+                (len(path), effect == "REVOKE")
+                for key, bits in self.rules(twin_id).items()
+                for path, subject, effect in [key.split(" ")]
+                if bits & wanted and subject in author.subjects and holds_at(path, at)
+            ]
+            for wanted in (CORRECT, WRITE)
+        )
+        if not correcting:
             is_staff = author.member == record["owner"] and author.role in STAFF
             return is_staff and super().may(author, WRITE, twin_id, record, at)
-        return super().may(author, permission, twin_id, record, at)
+        (depth, revokes), last = max(correcting), max(writing, default=(0, False))
+        return not revokes and not (last[1] and last[0] >= depth)
 
     def recount_samples(self, m: Any) -> Event:
         record, first = get(self.state, f"twin/{m.twin_id}"), self.authors[0]

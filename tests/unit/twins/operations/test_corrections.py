@@ -178,6 +178,26 @@ def test_an_owner_who_may_not_write_a_series_may_not_correct_it():
     assert chain.outcome(*correcting("meter", "kwh", HOUR, SLIP)) == "ACCESS_DENIED"
 
 
+@pytest.mark.parametrize(
+    ("sealed_at", "granted_at", "outcome"),
+    [
+        ("telemetry/kwh", "", "ACCESS_DENIED"),
+        ("telemetry", "telemetry", "ACCESS_DENIED"),
+        ("telemetry", "telemetry/kwh", "COMMITTED"),
+    ],
+)
+def test_only_a_deeper_grant_to_correct_passes_a_revocation_of_writing(
+    sealed_at, granted_at, outcome
+):
+    chain = ledger()
+    sealed = operations.rule(
+        "member:utility", [Permission.WRITE], path=sealed_at, effect=Effect.REVOKE
+    )
+    grant = operations.rule("member:utility", [Permission.CORRECT], path=granted_at)
+    assert chain.submit(*[operations.put_rule("meter", it) for it in (sealed, grant)]).committed
+    assert chain.outcome(*correcting("meter", "kwh", HOUR, SLIP)) == outcome
+
+
 def test_an_identity_that_may_not_read_cannot_test_guesses_by_recounting():
     chain = ledger()
     stranger = admitted(chain, "maker/op", Role.OPERATOR)
