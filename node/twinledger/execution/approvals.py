@@ -73,7 +73,9 @@ class ApprovalPass:
             and answer.approves
             and approval_ground.signer_of(draft, answer, context.time_us)
         ]
-        if len(answers) < approval.required:
+        # Without an answer of this transaction, the record would give an older one as its end.
+        is_new = any(each.origin.transaction_id == context.transaction_id for each in answers)
+        if len(answers) < approval.required or not is_new:
             return
         above, position, first_effect = Overlay(draft), len(self._events), len(self.effects)
         self._events.append(Event(EventKind.APPROVAL_EXECUTED, subject, 0))

@@ -313,10 +313,7 @@ def close(
     answer: Answer,
     time_us: int,
 ) -> None:
-    """Stores an approval as ended by an answer, and takes it off its member's list.
-
-    The answer can be older than the block, whose time decides which other entries have expired.
-    """
+    """Stores an approval as ended by an answer, and takes it off its member's list."""
     closed = replace(approval, status=status, closed=answer)
     state.put(approval_key(approval.number), closed.encode())
     entries = load_open_list(state, approval.member, time_us)

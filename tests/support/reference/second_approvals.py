@@ -229,7 +229,8 @@ class Approvals(Transaction):
         need(approval["ground"] == self.approval_ground(approval["salt"], approval["twins"]))
         answers = [each for _, each in approval["seats"] if each and each["approves"]]
         approvers = [each for each in answers if self.stands(each)]
-        if len(approvers) < approval["required"]:
+        transactions = [each["origin"]["transaction"] for each in approvers]
+        if len(approvers) < approval["required"] or self.id not in transactions:
             return []
         state, new_set = dict(self.state), self.new_set
         try:

@@ -99,6 +99,18 @@ def test_an_approval_waits_while_its_approvers_lack_a_right(chain):
     assert (reported(chain, "pack"), owner(chain)) == ({"limit": 9}, "maker")
 
 
+def test_an_answer_that_is_taken_back_at_once_executes_nothing_under_an_older_date(chain):
+    colleague = admitted(chain, "utility/op", Role.OPERATOR)
+    removal = operations.update_twin("pack", delete=["spare"])
+    approval = asked(chain, removal, parties=["member:maker", "member:utility"])
+    assert kinds(approving(chain, approval, MAKER)) == ["APPROVED", "APPROVAL_DEFERRED"]
+    chain.submit(operations.update_twin("pack", set={"spare": 1}))
+    both = [it(approval.number, approval.hash) for it in (operations.approve, operations.decline)]
+    assert kinds(chain.submit(*both, by=[colleague])) == ["APPROVED", "DECLINED"]
+    result = approving(chain, approval, MAKER)
+    assert now(chain, approval).closed.origin.transaction_id == result.transaction_id
+
+
 @pytest.mark.parametrize("role", [Role.DEVICE, Role.AUDITOR])
 def test_a_members_devices_and_auditors_cannot_answer_for_it(chain, role):
     approval, identity = asked(chain, SALE), admitted(chain, "maker/x", role)

@@ -186,7 +186,7 @@ def test_both_look_for_a_neighbouring_hour_that_is_decades_away(emptied: int):
     assert chain.outcome(neighbour, *withdrawal) == "COMMITTED"
 
 
-def test_both_drop_expired_approvals_by_block_time_when_an_older_answer_closes_one():
+def test_both_execute_an_approval_only_with_an_answer_of_its_transaction():
     chain, brief = upgraded(Both()), [update("pump", set_("x", 2))]
     operator = admitted(chain, "maker/op", Role.OPERATOR)
     assert chain.outcome(create("pump")) == "COMMITTED"
@@ -198,7 +198,8 @@ def test_both_drop_expired_approvals_by_block_time_when_an_older_answer_closes_o
     chain.append(time_us=chain.now_us + 2)
     approve = operations.approve(approval.number, approval.hash)
     rotate = operations.rotate_key(operator.identity, signer("another key").key.public_key)
-    assert chain.submit(approve, rotate, by=[operator]).events[2].kind == "APPROVAL_EXECUTED"
+    assert len(chain.submit(approve, rotate, by=[operator]).events) == 2
+    assert approving(chain, approval, MAKER).events[1].kind == "APPROVAL_EXECUTED"
     assert record_at(chain, "open-approvals/utility") is None
 
 
