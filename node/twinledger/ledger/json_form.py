@@ -89,6 +89,18 @@ def to_json(content: Any) -> Any:
             return _object_to_json(content)
 
 
+def operation_json(operation: Message) -> Any:
+    """Returns an operation as JSON; None if it holds a malformed value.
+
+    A rejected transaction may hold one. So may an approval, whose rules and models are checked only
+    when it is executed.
+    """
+    try:
+        return to_json(operation)
+    except LedgerError:
+        return None
+
+
 def _object_to_json(content: Any) -> Any:
     if isinstance(content, Message):
         return _message_to_json(content)

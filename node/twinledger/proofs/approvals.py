@@ -14,12 +14,12 @@ from typing import Any, Final, NamedTuple
 
 from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.json_form import operation_json
 from twinledger.ledger.receipt import EventKind, Receipt
 from twinledger.ledger.transaction import operation_messages
 from twinledger.ledger.wire import read_message
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.bundle import MAX_BYTES
-from twinledger.proofs.checking.rendering import operation_json
 from twinledger.proofs.checking.result import CheckedClaim, Proven
 from twinledger.proofs.checking.trust import TrustState, errors_as
 from twinledger.proofs.claims import TransactionClaim

@@ -6,7 +6,7 @@ from typing import Any, Final
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.ledger.errors import Code
-from twinledger.ledger.json_form import record_to_json
+from twinledger.ledger.json_form import operation_json, record_to_json
 from twinledger.ledger.receipt import DETAIL_LENGTH_MAX
 from twinledger.ledger.untrusted import from_node
 from twinledger.twins.approvals import Answer, ApprovalRecord, ApprovalStatus, Seat
@@ -60,8 +60,9 @@ class Approval:
         return [seat.party for seat in self.seats if seat.answer is None]
 
     def to_json(self) -> Any:
-        """Returns its JSON form, which names the asker."""
-        return record_to_json(self, asker=self.asker)
+        """Returns its JSON form, which names the asker. A malformed operation is null."""
+        operations = [*map(operation_json, self.operations)]
+        return record_to_json(self, asker=self.asker, operations=operations)
 
     @classmethod
     def from_message(cls, message: pb.ListedApproval, height: int, now_us: int) -> "Approval":

@@ -2,7 +2,9 @@
 
 from dataclasses import dataclass
 from enum import StrEnum
+from typing import Any
 
+from twinledger.ledger.json_form import operation_json, record_to_json
 from twinledger.mirror.reading.chain import ApprovalAttempt
 from twinledger.twins.records import Origin
 from twinledger.v1.operation_pb2 import Operation
@@ -81,7 +83,7 @@ class RuleChanges:
     """The rules that a twin would lose and gain with its new owner or model.
 
     Attributes:
-        known: False if the twin does not exist, or is hidden and you are not asked.
+        known: False if the twin does not exist, or is hidden and nobody who sees it asks you.
         ending: The versions of rules that would no longer bind it.
         starting: Those that would begin to.
     """
@@ -112,3 +114,7 @@ class ApprovalDetail(ApprovalSummary):
     attempt: ApprovalAttempt | None
     closed: Origin | None
     closing_reason: str
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, in which an operation with a malformed value is null."""
+        return record_to_json(self, operations=[*map(operation_json, self.operations)])

@@ -15,7 +15,7 @@ from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import head_of
-from twinledger.ledger.json_form import record_to_json
+from twinledger.ledger.json_form import operation_json, record_to_json
 from twinledger.ledger.receipt import (
     APPROVAL_KINDS,
     Event,
@@ -86,6 +86,7 @@ class Transaction:
         failed_operation: The index of the operation that failed, according to the node; or None.
         operations: As they were signed. Empty if the bytes are malformed. They and `authors` are
             empty for a reader who neither signed nor reads all: a node gives it only the receipt.
+            In JSON, an operation with a malformed value is null.
         sentences: For each operation, the words that follow its authors (`asked to`, if rejected).
         events: One for each operation, then those of the approvals and rules that it set off.
         approval_attempts: Those approvals; absent if there are none.
@@ -108,7 +109,9 @@ class Transaction:
 
     def to_json(self) -> Any:
         """Returns its JSON form, which has `approval_attempts` only if there are some."""
-        return record_to_json(self, without=() if self.approval_attempts else ["approval_attempts"])
+        without = () if self.approval_attempts else ["approval_attempts"]
+        operations = [*map(operation_json, self.operations)]
+        return record_to_json(self, without=without, operations=operations)
 
 
 def blocks(view: View, *, limit: int = 100, after: str | None = None) -> Page[BlockSummary]:

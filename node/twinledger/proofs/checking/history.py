@@ -13,9 +13,10 @@ from typing import Any
 from twinledger.ledger import domains
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.json_form import operation_json
 from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.proofs import signed_transactions
-from twinledger.proofs.checking.rendering import operation_json, time_text
+from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.result import CheckedClaim
 from twinledger.proofs.checking.transactions import check_effects
 from twinledger.proofs.checking.trust import errors_as

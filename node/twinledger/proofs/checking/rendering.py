@@ -3,11 +3,6 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
-from typing import Any
-
-from twinledger.ledger import json_form
-from twinledger.ledger.errors import LedgerError
-from twinledger.v1 import operation_pb2
 
 
 def time_text(time_us: int) -> str:
@@ -16,11 +11,3 @@ def time_text(time_us: int) -> str:
         return datetime.fromtimestamp(time_us / 1e6, tz=UTC).isoformat(timespec="milliseconds")
     except (ValueError, OverflowError, OSError):
         return f"{time_us} us"
-
-
-def operation_json(operation: operation_pb2.Operation) -> Any:
-    """Returns an operation as JSON; None if it holds a malformed value."""
-    try:
-        return json_form.to_json(operation)
-    except LedgerError:
-        return None

@@ -7,12 +7,13 @@ from collections.abc import Iterable, Sequence
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
+from twinledger.ledger.json_form import operation_json
 from twinledger.ledger.receipt import Event, EventKind, Receipt, effect_id, firings
 from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.ledger.trees.history_proof import decode_path
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.block_paths import check_leaf
-from twinledger.proofs.checking.rendering import operation_json, time_text
+from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.result import CheckedClaim
 from twinledger.proofs.checking.trust import check_included, errors_as
 from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN

@@ -1,5 +1,6 @@
 """Who finds which approvals, what their pages say, and what SQL holds of them."""
 
+import json
 import random
 from contextlib import closing
 
@@ -14,6 +15,7 @@ from tests.support.mirror.story import pruned
 from tests.support.servers.postgres import empty_database
 from twinledger.client import operations as op
 from twinledger.ledger.errors import Code
+from twinledger.ledger.json_form import to_json
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.roles import Role
 from twinledger.mirror.approvals import queries
@@ -172,3 +174,16 @@ def test_each_reader_pages_through_exactly_the_approvals_that_the_node_lets_it_r
     assert len(counts) == len(ROLES)
     with refused(Code.QUESTION_TOO_SLOW):
         numbers(mirrored, "maker/admin", work_max=5)
+
+
+def test_a_malformed_value_in_a_rule_or_a_model_stops_neither_the_mirror_nor_an_answer(mirrored):
+    rule = {"definition": {"require": {"literal": {"double_value": float("nan")}}}}
+    model = {"model": {"id": "\0", "schemas": [{"enum": {"values": [{"value": {}}]}}]}}
+    malformed = op.Operation(add_rule=rule), op.Operation(register_model=model)
+    record = asking(mirrored, *malformed, SALE, by=signer("maker/meter"))
+    expected = [None, None, to_json(SALE)]
+    assert json.loads(mirrored.rows("SELECT operations FROM approvals")[0][0]) == expected
+    assert to_json(ask(mirrored, "maker/admin", queries.get, 1))["operations"] == expected
+    listed = ask(mirrored, "maker/admin", chain.transactions, record.asked.origin.height)
+    assert to_json(listed.items[0])["operations"] == [None]
+    assert check(mirrored.database).findings == ()

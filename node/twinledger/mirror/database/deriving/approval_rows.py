@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from twinledger.ledger.json_form import to_json
+from twinledger.ledger.json_form import operation_json
 from twinledger.ledger.receipt import APPROVAL_KINDS, EventKind, Receipt, Refusal, stored_detail
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.values import json_text, storable
@@ -13,13 +13,14 @@ def approval(key: Values, raw: bytes) -> list[Values]:
     """Returns a record's row of `approvals`, without the number."""
     record = ApprovalRecord.decode(key[0], raw)
     asked, closed = record.asked.origin, record.closed
+    operations = json_text([*map(operation_json, record.messages())])
     ending: Values = (None, None, None)
     if closed is not None:
         ending = (closed.identity, closed.origin.height, storable(closed.reason) or None)
     return [
         (
             *(record.status.value, record.asked.identity, storable(record.reason), record.required),
-            *(record.hash.hex(), json_text(to_json(record.messages())), asked.block_time_us),
+            *(record.hash.hex(), operations, asked.block_time_us),
             *(record.expires_at_us, asked.height, asked.transaction_id.hex(), *ending),
         )
     ]

@@ -4,7 +4,7 @@ import json
 from typing import Final
 
 from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.json_form import to_json
+from twinledger.ledger.json_form import operation_json
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.approvals import queries
 from twinledger.mirror.approvals.answers import (
@@ -189,7 +189,7 @@ def _operations(visit: Visit, approval: ApprovalDetail) -> None:
                 elements.line(f"{_capital(approval.sentences[index])}.")
                 with Tag("details"):
                     Tag("summary", text="exactly, as JSON")
-                    Tag("pre", text=json.dumps(to_json(approval.operations[index])))
+                    Tag("pre", text=json.dumps(operation_json(approval.operations[index])))
     following = str(first + _PAGE) if first + _PAGE < total else None
     sentences.more(visit, following, "More changes", "First page", "from")
 
