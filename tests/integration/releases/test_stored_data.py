@@ -148,6 +148,7 @@ def differences(old: Any, new: Any, newest: int, path: str = "") -> Iterator[str
     """Yields what the new answer lacks or says otherwise.
 
     It may have further fields, other words in an error, and a greater height: a start adds a block.
+    A sentence of a summary may be followed by further ones.
     """
     if isinstance(old, dict) and isinstance(new, dict):
         for key in old.keys() - {"message", "next_step"}:
@@ -157,7 +158,7 @@ def differences(old: Any, new: Any, newest: int, path: str = "") -> Iterator[str
     elif isinstance(old, list | tuple) and isinstance(new, list | tuple) and len(old) == len(new):
         for index, pair in enumerate(zip(old, new, strict=True)):
             yield from differences(*pair, newest, f"{path}[{index}]")
-    elif repr(old) != repr(new):
+    elif repr(old) != repr(new) and not (".summary[" in path and new.startswith(f"{old} ")):
         yield f"{path}: {old!r:.200} became {new!r:.200}"
 
 
