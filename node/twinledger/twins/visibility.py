@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Generic, TypeVar
 
-from twinledger.consortium.identities import IdentityRecord
+from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import StateView
@@ -157,6 +157,18 @@ class Visibility(Generic[State_co]):
         if approval.member != self.reader.member or self.reader.role not in KEEPERS:
             own.clear()
         return all(self._reads_operation(each, own) for each in messages)
+
+    def shows_rules_of(self, twin: TwinRecord, approval: ApprovalRecord) -> bool:
+        """Returns whether the caller sees a twin, or is asked about it by somebody who does.
+
+        Being asked is not enough: anybody can ask a colleague about any twin.
+        """
+        if self.shows(twin):
+            return True
+        given = [it.answer for it in approval.seats if it.answer and it.answer.approves]
+        signers = (find_identity(self.state, it.identity) for it in (approval.asked, *given))
+        is_asked = approval.seat_of(self.reader) is not None
+        return is_asked and any(map(self.access(twin).shows, filter(None, signers)))
 
     def _reads_operation(self, message: Operation, own: set[str]) -> bool:
         field = message.WhichOneof("kind") or ""

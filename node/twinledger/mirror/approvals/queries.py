@@ -227,7 +227,7 @@ def _rule_changes(
     moved = {each.migrate_twin.twin_id or each.transfer_twin.twin_id for each in operations}
     for twin_id in sorted(moved - {""}):
         twin = find_twin(view.state, TwinId(twin_id))
-        if twin is None or not (_is_asked(view, record) or view.visibility.shows(twin)):
+        if twin is None or not view.visibility.shows_rules_of(twin, record):
             yield RuleChanges(twin_id, known=False)
             continue
         _, owner, model = twin_changes.Standing(twin_id, twin.owner, twin.model).after(operations)

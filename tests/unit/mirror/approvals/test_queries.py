@@ -25,6 +25,7 @@ from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.reading import chain, history, twins
 from twinledger.mirror.reading.view import View
+from twinledger.node.services.approvals import previewing
 from twinledger.rule_text import parse_rule
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.approvals import find_approval
@@ -187,3 +188,17 @@ def test_a_malformed_value_in_a_rule_or_a_model_stops_neither_the_mirror_nor_an_
     listed = ask(mirrored, "maker/admin", chain.transactions, record.asked.origin.height)
     assert to_json(listed.items[0])["operations"] == [None]
     assert check(mirrored.database).findings == ()
+
+
+def test_asking_a_colleague_does_not_reveal_the_rules_of_a_hidden_twin(mirrored):
+    mirrored.run(*adopted(parse_rule('rule floor for model "Pack" require soh > 0')))
+    for asker in ("maker/meter", "utility/clerk"):
+        asking(mirrored, SALE, by=signer(asker))
+    assert [ask(mirrored, "maker/clerk", queries.get, n).rule_changes for n in (1, 2)] == [
+        (RuleChanges("pack", known=False),),
+        (RuleChanges("pack", True, ("utility/floor@1",)),),
+    ]
+    reader = ask(mirrored, "maker/clerk", lambda view: view.reader)
+    node = Visibility(mirrored.chain.state, reader, mirrored.chain.now_us)
+    previews = (previewing._binding_changes(node, find_approval(node.state, n)) for n in (1, 2))
+    assert [[each.rule for each in changes] for changes in previews] == [[], ["utility/floor@1"]]

@@ -55,7 +55,7 @@ def preview_approval(
     is_asked = visibility.whole or approval.seat_of(visibility.reader) is not None
     if is_asked or all(map(visibility.knows, approval.twins)):  # anybody can ask about any twin
         response.outdated = outdated(state, approval, time_us)
-        response.binding_changes.extend(_binding_changes(state, approval))
+        response.binding_changes.extend(_binding_changes(visibility, approval))
     asker = signer_of(state, approval.asked, time_us)
     if is_asked and asker and not response.outdated:
         authors = [asker, *_signers(approval, asker, visibility).values()]
@@ -86,8 +86,10 @@ def _signers(
     return signers
 
 
-def _binding_changes(state: StateView, approval: ApprovalRecord) -> Iterator[pb.BindingChange]:
-    messages = approval.messages()
+def _binding_changes(
+    visibility: Visibility[ChainReader], approval: ApprovalRecord
+) -> Iterator[pb.BindingChange]:
+    state, messages = visibility.state, approval.messages()
     for before in filter(None, (find_twin(state, each) for each in approval.twins)):
         after = before
         for each in messages:
@@ -95,7 +97,7 @@ def _binding_changes(state: StateView, approval: ApprovalRecord) -> Iterator[pb.
                 after = replace(after, owner=names.member(each.transfer_twin.new_owner))
             elif each.migrate_twin.twin_id == before.twin_id:
                 after = replace(after, model=each.migrate_twin.model)
-        if after != before:
+        if after != before and visibility.shows_rules_of(before, approval):
             old, new = binding_rules(state, before), binding_rules(state, after)
             for rule in (*old, *new):
                 if (rule in old) != (rule in new):
@@ -121,7 +123,7 @@ def _preview_new(
         simulated_alone=not visibility.whole,
     )
     if visibility.whole or all(map(visibility.knows, approval.twins)):
-        response.binding_changes.extend(_binding_changes(state, approval))
+        response.binding_changes.extend(_binding_changes(visibility, approval))
         response.unreadable_for.extend(_unreadable_for(approval, signers, visibility))
     authors = [asker, *signers.values()] if visibility.whole else [asker]
     with suppress_codes(Code.ACCESS_DENIED):
