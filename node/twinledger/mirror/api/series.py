@@ -91,6 +91,7 @@ _CHANGE_COLUMNS: Final = (
     Column("height", Kind.INTEGER, attrgetter("origin.height")),
     *fields(version=Kind.INTEGER),
     Column("transaction_id", Kind.TEXT, lambda change: change.origin.transaction_id.hex()),
+    *fields(unit=Kind.TEXT),
 )
 
 Zone = Annotated[

@@ -212,7 +212,8 @@ corrections: Final = _table(  # one row for each changed sample
     _required("version", BigInteger),
     *_origin(),
     Index("corrections_by_time", "twin_id", "series", "time_us", "height"),
-    Index("corrections_by_version", "twin_id", "version", "position"),
+    # Unless it is unique, SQLite prefers to read all of a twin's rows for each lookup.
+    Index("corrections_by_version", "twin_id", "version", "position", unique=True),
     Index("corrections_by_height", "height", "transaction_index", "twin_id", "version", "position"),
 )
 rules: Final = _table(

@@ -56,7 +56,7 @@ VIEWS: Final = {
         c.position AS corrected_position, c.height AS corrected_height
         FROM replaced_samples r JOIN series_ids i ON i.series_id = r.series_id
         JOIN corrections c ON c.twin_id = i.twin_id AND c.version = r.corrected_version
-            AND c.position = r.corrected_position
+            AND c.position = r.corrected_position AND c.series = i.series AND c.time_us = r.time_us
         JOIN updates u ON u.twin_id = i.twin_id AND u.version = r.since_version
         JOIN firings f ON f.twin_id = u.twin_id AND f.height = u.height
             AND f.transaction_index = u.transaction_index AND f.position > u.operation_index

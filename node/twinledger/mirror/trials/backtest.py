@@ -11,7 +11,7 @@ from functools import cached_property
 from typing import Any, Final, NamedTuple
 
 from twinledger.ledger.canonical import encode
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.values import from_wire
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
@@ -175,8 +175,9 @@ class Backtest:
         """Returns a sample that was signed as an int, which the ledger may have made a double."""
         value: Any = sample.value
         if model := self.find_model(str(self._values.value("model"))):
-            series = model.series_type(sample.key.removeprefix(SERIES_PREFIX))
-            return sample._replace(value=series.conform(value))
+            with suppress_codes(Code.MODEL_VIOLATION):  # it was corrected under a later model
+                series = model.series_type(sample.key.removeprefix(SERIES_PREFIX))
+                return sample._replace(value=series.conform(value))
         if type(self._values.value(sample.key)) is float:
             return sample._replace(value=numbers.double_if_equal(value))
         return sample

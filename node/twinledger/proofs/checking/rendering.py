@@ -1,4 +1,4 @@
-"""Formats times and operations for the result of a verification."""
+"""Formats times for the result of a verification."""
 
 from __future__ import annotations
 

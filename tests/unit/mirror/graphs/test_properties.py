@@ -19,6 +19,7 @@ from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.graphs import formats, queries
 from twinledger.mirror.reading import twins
+from twinledger.mirror.reading.filtering import filters
 from twinledger.mirror.reading.sql import link_properties
 from twinledger.mirror.reading.view import View
 
@@ -83,3 +84,7 @@ def test_sql_has_them_also_after_a_copy_of_the_state(mirrored, tmp_path):
         with copy.reading(None) as connection:
             pack = twins.get(View.open(connection, "utility/admin", 0), "pack")
         assert pack.outgoing[0].properties == SECOND
+
+
+def test_a_search_in_the_past_leaves_them_out_as_one_in_the_present_does(view):
+    assert twins.page(view.at(view.height - 1), filters.parse_search("xxxx")).items == ()

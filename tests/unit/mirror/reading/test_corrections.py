@@ -12,6 +12,7 @@ from tests.support.execution.ruling import MODEL, adopted, definition
 from tests.support.mirror.correcting import FIRST_US, Correcting
 from tests.support.mirror.story import content, execute, pruned, refused, rows, without_writes
 from tests.support.servers.postgres import empty_database
+from tests.support.twins.build import model, telemetry
 from tests.support.twins.predictions import forecast
 from twinledger.client import operations as op
 from twinledger.client.local_time import Steps
@@ -21,6 +22,8 @@ from twinledger.ledger.roles import Role
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer
+from twinledger.mirror.explorer import vocabulary
+from twinledger.mirror.explorer.pages import corrected
 from twinledger.mirror.predictions import queries
 from twinledger.mirror.predictions.answers import InputCheck
 from twinledger.mirror.reading import rules, twins
@@ -269,3 +272,29 @@ def test_a_forecast_is_scored_by_the_corrected_outcome_and_keeps_the_inputs_that
     fleet.correct("tank", "level", *changes)
     card = fleet.ask(queries.score, "seer")
     assert (card.forecast.mae, card.predictions[0].input_check) == (1.0, InputCheck.MATCHES)
+
+
+def test_sqlite_looks_up_the_correction_of_a_sample_without_reading_the_others(story):
+    if story[0].database.path:
+        for view, lookup in (
+            ("v_samples", "corrections_by_version (twin_id=? AND version=? AND position=?)"),
+            ("v_corrected_firings WHERE twin_id = 'a'", "since_version=? AND time_us=?"),
+        ):
+            assert lookup in str(story[0].rows(f"EXPLAIN QUERY PLAN SELECT * FROM {view}"))
+
+
+def test_a_sample_that_is_corrected_under_a_later_model_keeps_its_unit_and_is_replayed(tmp_path):
+    old = model("dtmi:utility:Tank;1", telemetry("level", "integer"))
+    new = model("dtmi:utility:Tank;2", telemetry("level", "long"))
+    old.contents[0].telemetry.unit, new.contents[0].telemetry.unit = "metre", "centimetre"
+    with Correcting(tmp_path / "mirror.sqlite") as ledger:
+        ledger.run(*map(op.register_model, (old, new)), op.create_twin("tank", model=old.id))
+        ledger.record("tank", "level", [(FIRST_US, 2)])
+        ledger.run(op.Operation(migrate_twin={"twin_id": "tank", "model": new.id}))
+        ledger.correct("tank", "level", SampleChange(FIRST_US, 2, 2**31))
+        (change,) = ledger.ask(corrections.page).items
+        words = corrected.values(change, ledger.ask(vocabulary.of_model, new.id))
+        assert (change.unit, words.split()) == ("metre", ["2", "m", "→", "2,147,483,648", "m"])
+        rule = 'rule high for twin "tank" require telemetry.level < 9'
+        trial = ledger.ask(replaying.try_rule, rule, since_us=0)
+        assert 2**31 in [each.inputs[0].after for each in trial.outcomes]

@@ -57,7 +57,7 @@ _VIEWS: Final = {
         c.position AS corrected_position, c.height AS corrected_height
         FROM replaced_samples r JOIN series_ids i ON i.series_id = r.series_id
         JOIN corrections c ON c.twin_id = i.twin_id AND c.version = r.corrected_version
-            AND c.position = r.corrected_position
+            AND c.position = r.corrected_position AND c.series = i.series AND c.time_us = r.time_us
         JOIN updates u ON u.twin_id = i.twin_id AND u.version = r.since_version
         JOIN firings f ON f.twin_id = u.twin_id AND f.height = u.height
             AND f.transaction_index = u.transaction_index AND f.position > u.operation_index
@@ -86,7 +86,8 @@ def add_corrections(connection: Connection) -> None:
     for name, columns in _TABLES.items():
         additions.create(connection, f"CREATE TABLE {name} ({columns}){{end}}")
     for name, columns in _INDEXES.items():
-        additions.run(connection, f"CREATE INDEX {name} ON {columns}")
+        kind = "UNIQUE INDEX" if name == "corrections_by_version" else "INDEX"
+        additions.run(connection, f"CREATE {kind} {name} ON {columns}")
     # Both databases keep a constant default in the catalogue, and leave the rows alone.
     additions.run(connection, "ALTER TABLE totals ADD corrections BIGINT DEFAULT '0' NOT NULL")
     for name, query in _VIEWS.items():

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import Final
 
+from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.limits import SECOND_US
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.explorer import elements, vocabulary, words
@@ -25,8 +26,13 @@ def subject(change: CorrectedSample, model: Vocabulary) -> str:
 
 def values(change: CorrectedSample, model: Vocabulary) -> str:
     """Returns `58 % → 85 %`, or `58 % → withdrawn`."""
-    new = "withdrawn" if change.withdrawn else model.exact(change.key, change.new)
-    return f"{model.exact(change.key, change.old)} → {new}"
+
+    def exact(value: CanonicalValue) -> str:
+        if change.unit == model.unit(change.key):
+            return model.exact(change.key, value)
+        return words.exact(value, change.unit)  # it was recorded under another model
+
+    return f"{exact(change.old)} → {'withdrawn' if change.withdrawn else exact(change.new)}"
 
 
 def reason(change: CorrectedSample) -> str:

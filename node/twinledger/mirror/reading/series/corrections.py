@@ -13,6 +13,7 @@ from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.reading.answers import SERIES_PREFIX, Page, is_series
 from twinledger.mirror.reading.paging import Paging, check_limit, split
+from twinledger.mirror.reading.series import units
 from twinledger.mirror.reading.sql import large_values, rights, sample_values
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.sql.lookups import of_series
@@ -42,6 +43,7 @@ class CorrectedSample:
         version: The version that the correction gave the twin.
         origin: Who corrected it, and when.
         recorded_version: The version that recorded it; None if the mirror lacks that block.
+        unit: That of both values, from the model under which it was recorded; may be empty.
     """
 
     twin_id: str
@@ -54,6 +56,7 @@ class CorrectedSample:
     version: int
     origin: Origin
     recorded_version: int | None = None
+    unit: str = ""
 
     @property
     def key(self) -> str:
@@ -113,8 +116,15 @@ def readable(view: View) -> Select[Any]:
 
 def of_rows(view: View, rows: Sequence[Row[Any]]) -> list[CorrectedSample]:
     """Returns the changes in rows of `readable`."""
+    eras = {}
     for twin_id, series in {(row.twin_id, row.series) for row in rows}:
         rights.confirm(view, twin_id, [SERIES_PREFIX + series])
+        eras[twin_id, series] = units.eras_of(view, twin_id, SERIES_PREFIX + series)
+
+    def unit_of(row: Row[Any]) -> str:
+        own = eras[row.twin_id, row.series]
+        return own[units.index_at(own, row.recorded_version or row.version)].unit
+
     return [
         CorrectedSample(
             twin_id=row.twin_id,
@@ -127,6 +137,7 @@ def of_rows(view: View, rows: Sequence[Row[Any]]) -> list[CorrectedSample]:
             version=row.version,
             origin=values.origin_of(row),
             recorded_version=row.recorded_version,
+            unit=unit_of(row),
         )
         for row in rows
     ]

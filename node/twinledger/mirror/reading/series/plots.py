@@ -108,13 +108,11 @@ def plot(
 
 
 def _replaced(view: View, chart: Chart, period: Period) -> tuple[Replaced, ...]:
-    eras = units.eras_of(view, chart.twin_id, chart.key)
     where = corrections.within(view, chart.twin_id, chart.key, period)
     changes, _ = corrections.first_of(view, corrections.readable(view).where(*where), _REPLACED_MAX)
 
     def number(change: CorrectedSample, value: object) -> float | None:
-        era = eras[units.index_at(eras, change.recorded_version or change.version)]
-        converting = conversion(era.unit, chart.unit)
+        converting = conversion(change.unit, chart.unit)
         if converting is None or not isinstance(value, int | float):
             return None
         return converting.value(float(value)) if isinstance(value, bool) == chart.boolean else None

@@ -14,7 +14,7 @@ from sqlalchemy import FromClause, Select, and_, case, or_, select, true
 from twinledger.mirror.database import schema, values
 from twinledger.mirror.database.connecting import refuse_when_late, streamed
 from twinledger.mirror.database.deriving.typed_values import Item, Kind, items_of
-from twinledger.mirror.reading.answers import is_series
+from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, is_series
 from twinledger.mirror.reading.filtering.predicates import Predicate
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
@@ -132,4 +132,5 @@ def _property_keys(view: View) -> Iterator[tuple[FromClause, Sql, Sql]]:
     """Yields the rows that name what twins may have had: what they have, and what was removed."""
     present, change = alias(schema.properties, "earlier"), alias(schema.changes, "earlier")
     yield present, present.c.section + "/" + present.c.path, true()
-    yield change, change.c.key, and_(change.c.type.is_(None), change.c.height > view.height)
+    is_removed = and_(change.c.type.is_(None), change.c.height > view.height)
+    yield change, change.c.key, and_(is_removed, ~change.c.key.startswith(RELATIONSHIP_PREFIX))
