@@ -267,3 +267,8 @@ def test_a_single_sample_is_named_with_its_value_if_it_has_exactly_one(
     for batch in operation.record.batches:
         batch.series = "s"
     assert words in describe(operation, done=True)
+
+
+def test_a_vote_that_is_asked_for_says_whose_it_would_be():
+    words = describe(operations.vote(7, bytes(32), approve=True), done=False)
+    assert words.endswith("as the vote of the first signer who may vote, and of their company")

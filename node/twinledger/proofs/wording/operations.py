@@ -86,6 +86,9 @@ def describe(operation: operation_pb2.Operation, *, done: bool) -> str:
         conditions = _conditions(message)
     except LedgerError:
         actions, conditions = [(Verb.MAKE, _UNREADABLE)], []
+    if not done and operation.WhichOneof("kind") in ("propose", "vote"):
+        # An approver must know that it may be the vote of their own company.
+        conditions.append("as the vote of the first signer who may vote, and of their company")
     clauses = [f"{verb.value if done else verb.name.lower()} {rest}" for verb, rest in actions]
     return ", ".join([listing(clauses), *conditions])
 
