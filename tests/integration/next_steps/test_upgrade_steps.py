@@ -113,9 +113,9 @@ def test_a_ledger_whose_nodes_are_not_ready_is_not_stopped_and_a_devnet_gets_the
     refused = user.fail("PROTOCOL_TOO_OLD", *ADD_DELEGATE, *access)
     output = user.fail("NODES_NOT_READY", *printed(Step.PROPOSE_PROTOCOL, refused))
     assert "utility-1 executes up to protocol 1" in output
-    forced = user.type("consortium", "propose", "protocol", 2, 500, "--force", *access)
-    assert "the whole ledger stops" in forced
-    user.fail("NODES_NOT_READY", *printed(Step.VOTE, forced, member="maintenance"))
+    warned = user.type("consortium", "propose", "protocol", 2, 500, *access)
+    assert "the whole ledger stops" in warned
+    user.fail("NODES_NOT_READY", *printed(Step.VOTE, warned, member="maintenance"))
     config = devnet / "nodes" / "utility-1" / "node.toml"
     user.fail("only a devnet", "node", "run", "--config", config, "--preview")
 

@@ -174,6 +174,8 @@ def _show_plan(change: Change, reason: str, connection: Connection) -> None:
 def _propose(change: Change, reason: str, connection: Connection, *, force: bool) -> None:
     """Plans a change and proposes exactly that plan."""
     warnings = one_vote_warnings(connection.co_signers)
+    # Whoever names a height may mean to upgrade the nodes until then, so that is only a warning.
+    is_suggested = isinstance(change, ChangeProtocol) and change.activation_height == _SUGGESTED
 
     async def work(ledger: Ledger) -> TransactionReceipt:
         nonlocal change
@@ -185,7 +187,7 @@ def _propose(change: Change, reason: str, connection: Connection, *, force: bool
         if not wants_json():
             print_basis(now)
         await check_removal(ledger, planned)
-        if readiness and not force:
+        if readiness and not force and (is_suggested or reviewed.is_deciding):
             readiness.require_enough()
         warnings.extend(reviewed.warnings)
         nodes = [readiness_text(readiness)] if readiness else []

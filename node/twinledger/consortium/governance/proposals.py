@@ -89,11 +89,6 @@ class Proposal:
             return self.basis == basis_of(consortium, protocol, self.change)
         return self.ground == ground_of(consortium, protocol)
 
-    def ground_in(self, consortium: Consortium, protocol: Protocol) -> bytes:
-        """Returns the ground for `status_text`: its own if it still stands, else the new one."""
-        is_unmoved = self.stands_on(consortium, protocol)
-        return self.ground if is_unmoved else ground_of(consortium, protocol)
-
     def status_text(self, ground: bytes | None, time_us: int) -> str:
         """Returns its status, or why it cannot pass although open. `ground` is None if unknown."""
         if self.status is Status.OPEN and time_us > self.expires_at_us:
@@ -109,8 +104,9 @@ class Proposal:
 
         An upgrade whose first block would come before the next vote is "height passed".
         """
-        is_open = self.status is Status.OPEN
-        ground = self.ground_in(consortium, protocol) if protocol and is_open else None
+        ground = None
+        if protocol and self.status is Status.OPEN and not self.stands_on(consortium, protocol):
+            ground = ground_of(consortium, protocol)
         text, change = self.status_text(ground, time_us), self.change
         is_late = isinstance(change, ChangeProtocol) and change.activation_height <= height + 1
         return HEIGHT_PASSED if is_late and text == Status.OPEN else text

@@ -118,7 +118,7 @@ def open_among(view: View, numbers: Iterable[int]) -> int:
     """Returns how many of some proposals can still be voted on."""
     consortium, agreed, time_us = current(view), protocol(view), view.visibility.time_us
     records = filter(None, (stored.find_proposal(view.state, each) for each in numbers))
-    texts = (each.status_text(each.ground_in(consortium, agreed), time_us) for each in records)
+    texts = (each.status_in(consortium, agreed, view.newest_height, time_us) for each in records)
     return sum(each == Status.OPEN for each in texts)
 
 
@@ -128,7 +128,7 @@ def proposal(view: View, number: int) -> ProposalDetail:
     if record is None:
         raise LedgerError(Code.PROPOSAL_NOT_FOUND, str(number))
     consortium, agreed = current(view), protocol(view)
-    status = record.status_text(record.ground_in(consortium, agreed), view.visibility.time_us)
+    status = record.status_in(consortium, agreed, view.newest_height, view.visibility.time_us)
     if status != Status.OPEN:
         return ProposalDetail(record, status, meaning=tuple(meaning(record.change)))
     sentences = tuple(meaning(record.change, consortium))
