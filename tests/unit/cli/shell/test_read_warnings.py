@@ -9,6 +9,8 @@ RESTRICTING = [
     op.put_rule("a", op.rule("member:b", [Permission.READ], effect=Effect.REVOKE)),
     op.delete_rule("a", "member:b"),
     op.transfer_twin("a", "b"),
+    op.put_fleet_rule("Pump", op.rule("member:b", [Permission.READ], effect=Effect.REVOKE)),
+    op.delete_fleet_rule("Pump", "member:b"),
 ]
 """One that takes away the right to read, of each kind that can."""
 NEVER_RESTRICTING = {
@@ -20,6 +22,7 @@ NEVER_RESTRICTING = {
     # These end a key or a membership, and hide no twin from a member that stays.
     *("admit_identity", "revoke_identity", "rotate_key"),
     *("propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence"),
+    *("recount_samples", "correct_samples", "ask_approval", "approve", "decline"),
 }
 
 

@@ -44,7 +44,9 @@ def test_a_value_without_a_credible_time_counts_as_of_its_block(observed_at):
 
 
 def test_it_needs_a_time():
-    assert door(TEN).outcome(opening(None)) == "BAD_CHANGE"
+    timeless = opening(TEN)
+    timeless.update_twin.ClearField("observed_at_us")
+    assert door(TEN).outcome(timeless) == "BAD_CHANGE"
 
 
 def test_a_value_is_late_after_one_from_before_any_calendar():
