@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any, Final
 
 import click
-from twinledger.client.sending.asking import asking_terms, refuse_if_asking
 
 from twinledger.cli.shell.arguments import time_of
 from twinledger.cli.shell.completion import twin_argument
@@ -54,6 +53,7 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.samples import check_not_ahead
+from twinledger.client.sending.asking import asking_terms, refuse_if_asking
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import escape_path, path_name, twin_name

@@ -23,7 +23,7 @@ def offered(group: click.Group, line: str) -> list[str]:
         ("de", ["devnet", "demo"]),
         ("--v", ["--version"]),
         ("node r", ["run", "rotate-key", "restore"]),
-        ("twin set pump-7 --exp", ["--expected-version"]),
+        ("twin set pump-7 --expec", ["--expected-version"]),
         ("twin get pump-7 --profile ", ["<file>"]),
         ("devnet up --dir ", ["<dir>"]),
     ],

@@ -312,7 +312,10 @@ def declared(audience: Audience = Audience.ANYBODY, request_bytes: int = FIELDS)
         ({"watch": None}, "Health.Watch needs a handler `watch`"),
         ({"watch": lambda _service, _request: None}, "declared with @rpc"),
         ({"ping": declared()}, "no method for ping"),
-        ({"watch": declared(Audience.STAFF)}, "Watch is for admins, delegates, operators and auditors"),
+        (
+            {"watch": declared(Audience.STAFF)},
+            "Watch is for admins, delegates, operators and auditors",
+        ),
         ({"watch": declared(request_bytes=FIELDS + 1)}, "larger requests than its port"),
     ],
     ids=["no handler", "no audience", "not in the proto", "nobody checks tokens", "too large"],
