@@ -45,7 +45,7 @@ async def enable_preview(layout: Layout) -> list[str]:
         admins = [await stack.enter_async_context(each) for each in connecting]
         await admins[0].catch_up()
         now = await admins[0].consortium(allow_uncertified=True)
-        if now.protocol is not None and now.protocol.at(now.height + 1) >= PREVIEW_VERSION:
+        if now.protocol_in_force >= PREVIEW_VERSION:
             return []
         readiness = await ask_readiness(admins[0], now.consortium, PREVIEW_VERSION)
         readiness.require_enough()

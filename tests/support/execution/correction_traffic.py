@@ -106,15 +106,18 @@ class CorrectionTraffic(ApprovalTraffic):
     def _recounts(
         self, hour: Hour, samples: list[Sample], changes: list[Fields]
     ) -> list[Operation]:
-        shown = [(time, self._disguised(value)) for time, value in samples]
-        shown = self._mostly(shown, (shown[1:], shown * 2, shown[::-1], [(hour[2], 9), *shown[1:]]))
+        presented = [(time, self._disguised(value)) for time, value in samples]
+        presented = self._mostly(
+            presented,
+            (presented[1:], presented * 2, presented[::-1], [(hour[2], 9), *presented[1:]]),
+        )
         cut = self._random.randrange(len(samples)) if self._chance(0.4) else 0
         operations = []
         for start, end in ((0, cut), (cut, None))[not cut :]:
             fields: Fields = {"twin_id": hour[0], "series": hour[1], "changes": changes}
             fields["hour_us"] = hour[2] + self._mostly(0, (1, HOUR_US, -HOUR_US))
             fields["presented"] = self._mostly(start, (0, start + 1, 2**64 - 1))
-            fields["batches"] = _batches(self._mostly("", ("t",)), shown[start:end])
+            fields["batches"] = _batches(self._mostly("", ("t",)), presented[start:end])
             operations.append(Operation(recount_samples=fields))
         return operations
 

@@ -13,7 +13,7 @@ from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.correcting.approving import approve_with, lacks_recount, recountings_for
-from twinledger.client.correcting.recounting import OUTDATED, Recounting
+from twinledger.client.correcting.recounting import RECOUNT_NEEDED, Recounting
 from twinledger.client.operations import Operation
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.verified_reads import Reads, VerifiedReads
@@ -265,7 +265,11 @@ def _require_executable(approval: Approval, preview: ApprovalPreview) -> None:
     if preview.outdated:
         raise LedgerError(Code.APPROVAL_OUTDATED, f"approval {approval.number}: {preview.outdated}")
     receipt = preview.simulation.receipt if preview.simulation else None
-    if receipt and not receipt.committed and receipt.code not in (*SIGNATURES_MISSING, *OUTDATED):
+    if (
+        receipt
+        and not receipt.committed
+        and receipt.code not in (*SIGNATURES_MISSING, *RECOUNT_NEEDED)
+    ):
         error = rejected(receipt)
         error.detail += f". So approval {approval.number} cannot be executed now. {_NOT_SENT}"
         raise error

@@ -45,7 +45,7 @@ class _Checked(NamedTuple):
 async def require_protocol_2(session: Session, timeout_seconds: float | None) -> None:
     """Raises PROTOCOL_TOO_OLD unless the next block can hold approvals, by a node's word."""
     state = await session.read(read_consortium, timeout_seconds)
-    if state.protocol is not None and state.protocol.at(state.height + 1) == 1:
+    if state.protocol_in_force == 1:
         raise LedgerError(Code.PROTOCOL_TOO_OLD, "approvals need version 2")
 
 

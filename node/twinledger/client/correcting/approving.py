@@ -5,7 +5,7 @@ from typing import Final
 
 from twinledger.client.connection.session import Session
 from twinledger.client.correcting.hours import SeriesHours
-from twinledger.client.correcting.recounting import OUTDATED, Recounting
+from twinledger.client.correcting.recounting import RECOUNT_NEEDED, Recounting
 from twinledger.client.operations import Operation
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
@@ -40,7 +40,7 @@ async def recountings_for(
 
 def lacks_recount(receipt: TransactionReceipt) -> bool:
     """Returns whether an approval had all answers, and was deferred for want of a recount."""
-    return any(run.code in OUTDATED for run in receipt.approvals)
+    return any(run.code in RECOUNT_NEEDED for run in receipt.approvals)
 
 
 async def approve_with(

@@ -12,7 +12,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.correcting.consequences import firing_warnings, firings_after, unit_warnings
 from twinledger.client.correcting.hours import Hour, SeriesHours
-from twinledger.client.correcting.recounting import OUTDATED, Recounting, in_corrections
+from twinledger.client.correcting.recounting import RECOUNT_NEEDED, Recounting, in_corrections
 from twinledger.client.models import Models
 from twinledger.client.operations import Operation
 from twinledger.client.reading.best_effort import warn_if_no_series
@@ -212,7 +212,7 @@ class SeriesCorrector:
         try:
             await self.sender.simulate_once([correction], self.timeout_seconds, self._co_authors())
         except Rejected as rejection:
-            if rejection.code not in OUTDATED:
+            if rejection.code not in RECOUNT_NEEDED:
                 raise
         except LedgerError as error:
             if error.code is not Code.ACCESS_DENIED:  # not every writer may simulate

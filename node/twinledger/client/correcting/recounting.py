@@ -25,7 +25,7 @@ from twinledger.ledger.limits import Limits
 from twinledger.proofs.wording.phrases import names
 from twinledger.twins.series.corrections import Corrector, SampleChange
 
-OUTDATED: Final = (Code.HOUR_CHANGED, Code.RECOUNT_MISSING)
+RECOUNT_NEEDED: Final = (Code.HOUR_CHANGED, Code.RECOUNT_MISSING)
 """The rejections that another recount can remove."""
 _ATTEMPTS: Final = 6
 
@@ -92,7 +92,7 @@ class Recounting:
                     self.receipts.append(await commit(transaction))
                     self._note(transaction)
             except Rejected as rejection:
-                if rejection.code not in OUTDATED or not attempts_left:
+                if rejection.code not in RECOUNT_NEEDED or not attempts_left:
                     raise
                 if rejection.code is Code.RECOUNT_MISSING:  # the same identity began another
                     self.presented = 0

@@ -12,7 +12,7 @@ from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import redirected
-from twinledger.client.correcting.recounting import OUTDATED
+from twinledger.client.correcting.recounting import RECOUNT_NEEDED
 from twinledger.client.importing.comparison import Comparison, Write
 from twinledger.client.importing.delivery import (
     SampleWrite,
@@ -203,7 +203,7 @@ class Planner:
             relationships.add(*key, position)
         await relationships.warn_of_hubs(self._session, self._seconds)
         comparison.corrections.reason = self._request.choices.reason
-        has_corrections = state.protocol is not None and state.protocol.at(state.height + 1) > 1
+        has_corrections = state.protocol_in_force > 1
         samples = SampleComparison(comparison, self._session, reads, note, has_corrections)
         for series in staging.series.values():
             await samples.add(series)
@@ -318,7 +318,7 @@ class Planner:
             try:
                 await self._sender.simulate_once([correction], self._seconds)
             except Rejected as rejection:
-                if rejection.code not in OUTDATED:
+                if rejection.code not in RECOUNT_NEEDED:
                     count = planned.drop(series)
                     comparison.refuse(position, cause_of(rejection), rejection.detail, count=count)
             except LedgerError as error:

@@ -26,7 +26,11 @@ from twinledger.client.importing.staging import (
     selected,
 )
 from twinledger.client.reading import twin_requests
-from twinledger.client.reading.series.corrected_hours import corrections_of_hours, withdrawn_samples
+from twinledger.client.reading.series.corrected_hours import (
+    corrections_of_hours,
+    hour_of,
+    withdrawn_samples,
+)
 from twinledger.client.reading.series.recorded_samples import read_samples
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.wire import PAGE_SIZE
@@ -225,7 +229,7 @@ class SampleComparison:
             else:
                 by_hour = defaultdict[int, list[tuple[int, Any]]](list)
                 for sample in samples:
-                    by_hour[sample[0] - sample[0] % HOUR_US].append(sample)
+                    by_hour[hour_of(sample[0])].append(sample)
                 return {start: by_hour[start] for start in starts}
         earlier = await self._fetched(series, starts[: len(starts) // 2], totals)
         return earlier | await self._fetched(series, starts[len(starts) // 2 :], totals)
@@ -287,7 +291,7 @@ class SampleComparison:
 
 
 def _start(hour: Hour) -> int:
-    return hour.times_us[0] - hour.times_us[0] % HOUR_US
+    return hour_of(hour.times_us[0])
 
 
 def _has_equal_times(hour: Hour) -> bool:

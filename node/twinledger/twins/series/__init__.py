@@ -1,4 +1,4 @@
-"""What the state keeps of a series' samples: their totals, and their corrections.
+"""The totals and corrections of a series, which are all that the state keeps of its samples.
 
 Samples themselves stay in their blocks. The operations are in ``twins.operations``.
 

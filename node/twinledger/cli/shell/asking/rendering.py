@@ -9,7 +9,7 @@ import click
 
 from twinledger.cli.shell.rendering import print_differences
 from twinledger.client import ApprovalPreview, Operation
-from twinledger.client.correcting.recounting import OUTDATED
+from twinledger.client.correcting.recounting import RECOUNT_NEEDED
 from twinledger.ledger.escapes import twin_name
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import printable
@@ -52,7 +52,7 @@ def print_preview(preview: ApprovalPreview, *, full: bool) -> None:
     simulation = preview.simulation
     if simulation is None:
         click.echo("\nWhat it would change cannot be shown to this identity.")
-    elif simulation.receipt.code in OUTDATED:
+    elif simulation.receipt.code in RECOUNT_NEEDED:
         click.echo("\nThe hour of its correction has changed. Approving presents the hour again.")
     elif not simulation.receipt.committed:
         fault = ": ".join(filter(None, (simulation.receipt.code, simulation.receipt.detail)))
