@@ -48,7 +48,7 @@ async def approve_with(
     answer: Operation,
     commit: Callable[[Sequence[Operation]], Awaitable[TransactionReceipt]],
 ) -> TransactionReceipt:
-    """Presents the hours, sends an approver's answer with the last part, and returns its receipt."""
+    """Presents the hours, sends an approver's answer with the last part; returns its receipt."""
     *others, last = recountings
     for attempt in range(_ATTEMPTS):
         for each in recountings if attempt else ():

@@ -5,16 +5,15 @@ approval, and a page has one only if a readable approval follows.
 """
 
 from collections.abc import Iterator
-from dataclasses import fields, replace
+from dataclasses import fields
 from typing import Any, Final
 
 from sqlalchemy import Select, or_, select
 
-from twinledger.client.rule_warnings import twin_changes
 from twinledger.ledger import names
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import MemberName, TwinId
+from twinledger.ledger.names import TwinId
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.approvals.answers import (
     ApprovalDetail,
@@ -32,6 +31,7 @@ from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.operations import describe
+from twinledger.queries.approval_outlook import changed_bindings, waits_for
 from twinledger.twins import approval_ground
 from twinledger.twins.access import KEEPERS
 from twinledger.twins.access_rules import subjects_of
@@ -186,7 +186,7 @@ def _summary(view: View, record: ApprovalRecord) -> ApprovalSummary:
         twins=record.twins,
         required=record.required,
         seats=seats,
-        waits_for_you=is_open and _waits(view, record, seats),
+        waits_for_you=is_open and waits_for(view.state, record, view.reader, time_us),
         operation_count=len(record.operations),
         first_sentence=shortened(describe(record.messages()[0], done=False), _SENTENCE_MAX),
     )
@@ -194,18 +194,6 @@ def _summary(view: View, record: ApprovalRecord) -> ApprovalSummary:
 
 def _is_asked(view: View, record: ApprovalRecord) -> bool:
     return view.visibility.whole or record.seat_of(view.reader) is not None
-
-
-def _waits(view: View, record: ApprovalRecord, seats: tuple[PartyAnswer, ...]) -> bool:
-    position = record.seat_of(view.reader)
-    if position is None:
-        return False
-    own = seats[position]
-    if own.origin is None or own.status is not SeatStatus.APPROVED:
-        return True
-    # The reader may have a right that the approver of its party lacked.
-    is_deferred = sum(each.status is SeatStatus.APPROVED for each in seats) >= record.required
-    return is_deferred and view.reader.identity not in own.origin.authors
 
 
 def _answer(view: View, seat: Seat, *, is_open: bool) -> PartyAnswer:
@@ -230,8 +218,5 @@ def _rule_changes(
         if twin is None or not view.visibility.shows_rules_of(twin, record):
             yield RuleChanges(twin_id, known=False)
             continue
-        _, owner, model = twin_changes.Standing(twin_id, twin.owner, twin.model).after(operations)
-        later = replace(twin, owner=MemberName(owner), model=model)
-        old, new = (approval_ground.binding_rules(view.state, each) for each in (twin, later))
-        ending, starting = [x for x in old if x not in new], [x for x in new if x not in old]
+        ending, starting = changed_bindings(view.state, twin, operations)
         yield RuleChanges(twin_id, True, tuple(ending), tuple(starting))

@@ -3,14 +3,13 @@
 from collections.abc import Sequence
 from typing import Final
 
-from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import load_consortium
 from twinledger.node.calls.methods import page_size
 from twinledger.node.calls.readers import check_read
+from twinledger.queries.approval_outlook import waits_for
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins import approvals
-from twinledger.twins.approval_ground import signer_of
-from twinledger.twins.approvals import ApprovalRecord, ApprovalStatus, Seat
+from twinledger.twins.approvals import ApprovalRecord
 from twinledger.twins.visibility import Visibility
 from twinledger.v1 import consortium_service_pb2 as pb
 
@@ -54,19 +53,7 @@ def _numbers(
 
 def listed(approval: ApprovalRecord, visibility: Visibility[ChainReader]) -> pb.ListedApproval:
     """Renders an approval that the caller may read."""
-    position, waits = approval.seat_of(visibility.reader), False
-    if position is not None and approval.status_at(visibility.time_us) is ApprovalStatus.OPEN:
-        signers = [approver(seat, visibility) for seat in approval.seats]
-        is_deferred = sum(each is not None for each in signers) >= approval.required
-        own = signers[position]  # another of its party may have a right that this one lacked
-        waits = own is None or (is_deferred and own.identity != visibility.reader.identity)
+    waits = waits_for(visibility.state, approval, visibility.reader, visibility.time_us)
     return pb.ListedApproval(
         number=approval.number, record=approval.encode(), waits_for_caller=waits
     )
-
-
-def approver(seat: Seat, visibility: Visibility[ChainReader]) -> IdentityRecord | None:
-    """Returns the identity whose approval counts for a seat, if there is one."""
-    if seat.answer is None or seat.declined:
-        return None
-    return signer_of(visibility.state, seat.answer, visibility.time_us)

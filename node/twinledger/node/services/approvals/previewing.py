@@ -5,23 +5,23 @@ else gets it only for an approval that asks them, and only from the state that t
 """
 
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import load_consortium
-from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.state import StateView
 from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.wire import read_message
-from twinledger.node.services.approvals.listing import approver, listed
+from twinledger.node.services.approvals.listing import listed
 from twinledger.node.services.simulating import simulate_signed
+from twinledger.queries.approval_outlook import approver, changed_bindings
 from twinledger.queries.approval_parties import least_signer, needed_parties, stand_in, updated_twin
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.twins import approvals
 from twinledger.twins.access import READ_ALL
 from twinledger.twins.access_rules import WHOLE_TWIN, Subject
-from twinledger.twins.approval_ground import binding_rules, outdated, signer_of
+from twinledger.twins.approval_ground import outdated, signer_of
 from twinledger.twins.approvals import Answer, ApprovalRecord, ApprovalStatus, Seat
 from twinledger.twins.operations.registry import read_operation
 from twinledger.twins.policy import POLICIES
@@ -74,7 +74,8 @@ def _signers(
     """Returns by party who would sign: the caller, who has approved, or else who could."""
     own, signers = approval.seat_of(visibility.reader), dict[str, IdentityRecord]()
     for position, seat in enumerate(approval.seats):
-        if signer := visibility.reader if position == own else approver(seat, visibility):
+        approved = approver(visibility.state, seat, visibility.time_us)
+        if signer := visibility.reader if position == own else approved:
             signers[seat.party] = signer
     free = [Subject.parse(it.party) for it in approval.seats if not it.declined]
     for party in sorted(free, key=lambda each: (not each.identity, not each.role)):
@@ -90,18 +91,11 @@ def _binding_changes(
     visibility: Visibility[ChainReader], approval: ApprovalRecord
 ) -> Iterator[pb.BindingChange]:
     state, messages = visibility.state, approval.messages()
-    for before in filter(None, (find_twin(state, each) for each in approval.twins)):
-        after = before
-        for each in messages:
-            if each.transfer_twin.twin_id == before.twin_id:
-                after = replace(after, owner=names.member(each.transfer_twin.new_owner))
-            elif each.migrate_twin.twin_id == before.twin_id:
-                after = replace(after, model=each.migrate_twin.model)
-        if after != before and visibility.shows_rules_of(before, approval):
-            old, new = binding_rules(state, before), binding_rules(state, after)
-            for rule in (*old, *new):
-                if (rule in old) != (rule in new):
-                    yield pb.BindingChange(twin_id=before.twin_id, rule=rule, ends=rule in old)
+    for twin in filter(None, (find_twin(state, each) for each in approval.twins)):
+        ending, starting = changed_bindings(state, twin, messages)
+        if (ending or starting) and visibility.shows_rules_of(twin, approval):
+            for rule in (*ending, *starting):
+                yield pb.BindingChange(twin_id=twin.twin_id, rule=rule, ends=rule in ending)
 
 
 def _preview_new(

@@ -1,0 +1,48 @@
+"""Whom an open approval waits for, and which rules it would end. Nodes and mirrors both ask."""
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from twinledger.consortium.identities import IdentityRecord
+from twinledger.ledger.names import MemberName
+from twinledger.ledger.state import StateView
+from twinledger.twins.approval_ground import binding_rules, signer_of
+from twinledger.twins.approvals import ApprovalRecord, ApprovalStatus, Seat
+from twinledger.twins.records import TwinRecord
+from twinledger.v1.operation_pb2 import Operation
+
+
+def approver(state: StateView, seat: Seat, time_us: int) -> IdentityRecord | None:
+    """Returns the identity whose approval counts for a seat, if there is one."""
+    if seat.answer is None or seat.declined:
+        return None
+    return signer_of(state, seat.answer, time_us)
+
+
+def waits_for(
+    state: StateView, approval: ApprovalRecord, reader: IdentityRecord, time_us: int
+) -> bool:
+    """Returns whether an approval is open, and an identity's answer could advance it."""
+    position = approval.seat_of(reader)
+    if position is None or approval.status_at(time_us) is not ApprovalStatus.OPEN:
+        return False
+    approvers = [approver(state, seat, time_us) for seat in approval.seats]
+    is_deferred = sum(each is not None for each in approvers) >= approval.required
+    own = approvers[position]  # the reader may have a right that its party's approver lacked
+    return own is None or (is_deferred and own.identity != reader.identity)
+
+
+def changed_bindings(
+    state: StateView, twin: TwinRecord, operations: Iterable[Operation]
+) -> tuple[list[str], list[str]]:
+    """Returns the rules that transfers and migrations would end for a twin, and those to begin."""
+    after = twin
+    for each in operations:
+        if each.transfer_twin.twin_id == twin.twin_id:
+            after = replace(after, owner=MemberName(each.transfer_twin.new_owner))
+        elif each.migrate_twin.twin_id == twin.twin_id:
+            after = replace(after, model=each.migrate_twin.model)
+    if after == twin:
+        return [], []
+    old, new = binding_rules(state, twin), binding_rules(state, after)
+    return [rule for rule in old if rule not in new], [rule for rule in new if rule not in old]
