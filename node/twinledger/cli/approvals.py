@@ -129,7 +129,7 @@ def show(number: int, full: bool, connection: Connection) -> None:
     """
     approval, preview = connection.run(lambda ledger: _read(ledger, number))
     if wants_json():
-        print_json(to_json(approval) | {"preview": preview})
+        print_json(to_json(approval) | {"preview": preview} | warnings_json([]))
         return
     _print_approval(approval, preview, full=full)
     if approval.waits_for_me and not (preview and preview.outdated):

@@ -237,3 +237,17 @@ def test_one_reason_serves_a_command_that_has_its_own(seller: Person, anna: Pers
     assert approval["reason"] == approval["operations"][0]["reason"] == "end of life"
     assert [seat["party"] for seat in approval["seats"]] == ["member:utility:admin"]
     assert "PROPOSED" in seller.type("approval", "approve", number)
+
+
+def test_a_buyer_is_warned_of_the_rights_that_the_seller_keeps(
+    seller: Person, buyer: Person, ben: Person
+):
+    seller.type("twin", "create", "meter-4")
+    seller.type("access", "grant", "meter-4", "member:utility", "write", "transfer")
+    seller.type("access", "grant", "meter-4", "member:maintenance:device", "write")
+    number = seller.ask("access", "transfer", "meter-4", "maintenance")
+    kept = "The policy of meter-4 stays with a transfer: member:utility may write and transfer."
+
+    assert buyer.json("approval", "show", number)["warnings"] == [kept]
+    assert "have an admin read it first" in ben.json("approval", "show", number)["warnings"][0]
+    assert buyer.json("approval", "approve", number)["warnings"] == [kept]

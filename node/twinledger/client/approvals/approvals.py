@@ -8,6 +8,7 @@ from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Count, FiniteSeconds, Seconds
 from twinledger.client import operations
 from twinledger.client.approvals.asker import Asker
+from twinledger.client.approvals.kept_policy import kept_policy_warnings
 from twinledger.client.approvals.reading import ApprovalReads
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
@@ -127,7 +128,10 @@ class Approvals:
         self, number: Count, *, timeout_seconds: Seconds | None = None
     ) -> ApprovalPreview:
         """Returns what executing an approval would do now. It is not proven."""
-        return (await self._plain.one(number, timeout_seconds, with_preview=True))[1]
+        approval, preview = await self._plain.one(number, timeout_seconds, with_preview=True)
+        if approval.status is ApprovalStatus.OPEN:
+            warn(await kept_policy_warnings(self._session, approval.operations))
+        return preview
 
     def list(self, *, closed: bool = False, before: int = 0) -> AsyncGenerator[Approval, None]:
         """Yields the open approvals that this identity may read, or all, the newest first.
@@ -157,6 +161,7 @@ class Approvals:
         approval, preview = await self._reads.one(number, timeout_seconds, with_preview=True)
         _require_open(approval, approval_hash)
         _require_executable(approval, preview)
+        warn(await kept_policy_warnings(self._session, approval.operations))
         recount = partial(recountings_for, self._session, self._series_reads, approval.operations)
         is_ready = preview.simulation is not None and preview.simulation.receipt.committed
         recountings = [] if is_ready else await recount()

@@ -1,0 +1,51 @@
+"""Warns a buyer of the rights that others keep: a transfer leaves a twin's policy as it is."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from twinledger.client.connection.session import Session
+from twinledger.client.operations import Operation
+from twinledger.client.reading.best_effort import best_effort, some
+from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.ledger.json_form import to_json
+from twinledger.ledger.untrusted import printable
+from twinledger.proofs.wording.phrases import listing
+from twinledger.twins.access_rules import Effect, Rule, SignOff, in_force
+
+_TWINS_MAX: Final = 20
+
+
+async def kept_policy_warnings(session: Session, operations: Sequence[Operation]) -> list[str]:
+    """Returns the warnings for the transfers among some operations, by one node's word."""
+    transfers = [each.transfer_twin for each in operations if each.HasField("transfer_twin")]
+    warnings, unseen = [], {each.twin_id for each in transfers}
+    async with best_effort(session, None):
+        for transfer in transfers[:_TWINS_MAX]:
+            policy = await PlainReads(session).policy(transfer.twin_id, None)
+            if not policy.partial:
+                unseen.discard(transfer.twin_id)
+            others = (each for each in policy.rules if _is_against(each, transfer.new_owner))
+            now_us = session.time.now_us
+            if kept := [_text(it) for it in (*others, *policy.sign_offs) if in_force(it, now_us)]:
+                text = f"The policy of {transfer.twin_id} stays with a transfer: {some(kept)}."
+                warnings.append(printable(text))
+    if unseen:
+        warnings.append(
+            f"The policy of {some(unseen)} stays with a transfer, and could not be read in full."
+            " Others may keep rights, so have an admin read it first."
+        )
+    return warnings
+
+
+def _is_against(rule: Rule, buyer: str) -> bool:
+    """Returns whether a rule gives rights to others, or takes some from the buyer."""
+    if rule.effect is Effect.GRANT:
+        return rule.subject.member != buyer
+    return rule.subject.member in (buyer, None)
+
+
+def _text(entry: Rule | SignOff) -> str:
+    actions = listing(to_json(entry.permissions)) + (f" at {entry.path}" if entry.path else "")
+    if isinstance(entry, SignOff):
+        return f"a sign-off guards {actions}"
+    return f"{entry.subject.text} {'may' if entry.effect is Effect.GRANT else 'may not'} {actions}"
