@@ -463,3 +463,35 @@ def test_with_both_keys_a_guarded_correction_needs_no_approval(world: World) -> 
     world.run(*command, "--also-sign", key, "--dry-run")
     world.run(*command, "--also-sign", key)
     assert [value for _, value in world.samples(pack)] == [20, 21, 5]
+
+
+def test_a_number_that_becomes_a_text_is_announced(world: World) -> None:
+    pack = world.twin()
+    result = world.run("twin", "correct", pack, "soh", "2026-01-01T00:15Z", "21,5", "--reason", "r")
+    assert 'is a number, but "21,5" is not, so sums and means will leave it out' in result.stderr
+
+
+def test_a_copy_that_keeps_the_wrong_value_is_announced(world: World) -> None:
+    pack, twins = world.twin(), world.ledger.twins
+    with pytest.warns(LedgerWarning):
+        twins.record(pack, {"soh": [SLIP[1]]})
+    with pytest.warns(LedgerWarning, match="2100 more than once.* 1 more will still count"):
+        twins.correct(pack, "soh", NEW_YEAR + QUARTER, 21, reason="r")
+    twins.withdraw(pack, "soh", NEW_YEAR + QUARTER, old=2100, reason="r")
+    assert [value for _, value in world.samples(pack)] == [20, 21, 5]
+
+
+def test_a_blank_reason_is_refused(world: World) -> None:
+    with refused(Code.BAD_REQUEST):
+        world.ledger.twins.correct(world.twin(), "soh", NEW_YEAR, 21, reason=" ")
+
+
+def test_a_withdrawn_sample_comes_back_as_the_error_says(world: World, tmp_path: Path) -> None:
+    pack, file = world.twin(), tmp_path / "a.csv"
+    world.ledger.twins.withdraw(pack, "soh", NEW_YEAR, reason="r")
+    file.write_text("time,soh\n2026-01-01T00:00Z,20\n")
+    line = "import", file, "--twin", pack, "--yes"
+    refusal = world.run(*line, "--correct", "--reason", "r", code=1)
+    assert "Only that brings back a withdrawn sample" in refusal.stderr
+    world.run(*line, "--on-conflict", "write")
+    assert (NEW_YEAR, 20) in world.samples(pack)

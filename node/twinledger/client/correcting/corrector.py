@@ -1,7 +1,7 @@
 """Checks which samples a caller wants changed, and corrects them hour after hour."""
 
-from collections import defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final, NamedTuple
 
@@ -101,6 +101,8 @@ class SeriesCorrector:
 
     async def run(self, wanted: Iterable[Wanted], *, dry_run: bool = False) -> Corrected:
         """Checks all changes against their hours, and then submits or simulates them."""
+        if self.reason.isspace():
+            raise LedgerError(Code.BAD_REQUEST, "a correction needs a reason that is not blank")
         twin = await self.reads.twin(self.twin_id, self.timeout_seconds)
         by_hour = defaultdict[int, list[Wanted]](list)
         for each in await self._typed(twin, wanted):
@@ -109,9 +111,11 @@ class SeriesCorrector:
         query = self.session, self.reads, self.twin_id, self.series
         hours = SeriesHours(*query, self.copy or Samples(), times_us)
         recountings, sources = list[Recounting](), list[tuple[int, bytes] | None]()
+        doubts = list[str]()
         for hour_us in sorted(by_hour):
             hour = await hours.read(hour_us)
             changes = await self._resolved(twin, hour, by_hour[hour_us])
+            doubts += self._doubts(hour, changes)
             sources += (hour.sources.get(sample_bytes(it.time_us, it.old)) for it in changes)
             for part in in_corrections(changes, self.session.limits):
                 recountings.append(Recounting(hours, hour, part))
@@ -119,6 +123,9 @@ class SeriesCorrector:
         result = Corrected(tuple(it for each in recountings for it in each.changes))
         if not recountings:
             return result
+        warn(doubts[:_NAMED_MAX])
+        if rest := doubts[_NAMED_MAX:]:
+            warn([f"Likewise for {plural(len(rest), 'more sample')} of {self.series}."])
         if known := [each[0] for each in sources if each]:
             models = Models(self.sender, self.reads)
             warn(await unit_warnings(self.session, models, twin, self.series, min(known)))
@@ -173,6 +180,23 @@ class SeriesCorrector:
                 raise LedgerError(Code.BAD_CORRECTION, detail)
             changes.append(replace(change, old=values.pop(keys.index(key))))
         return changes
+
+    def _doubts(self, hour: Hour, changes: Sequence[SampleChange]) -> Iterator[str]:
+        """Yields a warning for each change that may not give the totals that the caller expects."""
+        times_us = {each.time_us for each in changes}
+        left = Counter(sample_bytes(*each) for each in hour.samples if each[0] in times_us)
+        left.subtract(sample_bytes(each.time_us, each.old) for each in changes)
+        for change in changes:
+            if copies := left.pop(sample_bytes(change.time_us, change.old), 0):
+                yield (
+                    f"{self._subject(change.time_us)} has the value {value_phrase(change.old)} more"
+                    f" than once. A change is for one sample: {copies:,} more will still count."
+                )
+            if not change.withdrawn and _is_number(change.old) and not _is_number(change.new):
+                yield (
+                    f"{self._subject(change.time_us)} is a number, but {value_phrase(change.new)}"
+                    " is not, so sums and means will leave it out. A number is written like 75.1."
+                )
 
     async def _no_sample(self, twin: Twin, hour: Hour, time_us: int) -> LedgerError:
         detail = f"{self._subject(time_us)} has no value"
@@ -253,3 +277,7 @@ class SeriesCorrector:
                 self.on_corrected(len(recounting.changes), recounting.receipts)
             done, previous = done + len(recounting.changes), recounting
         return tuple(it for each in recountings for it in each.receipts)
+
+
+def _is_number(value: Value) -> bool:
+    return isinstance(value, int | float) and not isinstance(value, bool)

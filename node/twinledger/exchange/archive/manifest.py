@@ -27,6 +27,10 @@ _NO_PLACE: Final = "this format has no place for them"
 _NOT_FOR_AZURE: Final = "Azure Digital Twins would refuse them"
 _PRUNED: Final = "no node that answered has their blocks"
 _HIDDEN: Final = "export as an admin or auditor to get all"
+_CORRECTED: Final = (
+    "it has the samples as they are corrected; those withdrawn before a series' first hour or"
+    " after its last are not counted"
+)
 _OPENED: Final = (
     "after an import, all identities of the importing member can read all of each,"
     " until the rules are added again"
@@ -51,7 +55,7 @@ class Omission(Enum):
     OUTSIDE_SUCCESSORS = "successors outside the export", "they would lead nowhere"
     UNASKED_SAMPLES = "samples", "add --samples to export them"
     PRUNED_SAMPLES = "samples in pruned blocks", _PRUNED
-    CORRECTED_VALUES = "old values of corrected samples", "it has the samples as they are corrected"
+    CORRECTED_VALUES = "old values of corrected samples", _CORRECTED
     UNASKED_HISTORIES = "histories of twins", "add --history to export them"
     PARTIAL_HISTORIES = "histories of which this identity may read only a part", _HIDDEN
     PRUNED_HISTORIES = "histories with updates in pruned blocks", _PRUNED

@@ -122,7 +122,8 @@ EXCHANGE: dict[Code, Entry] = {
         "The import has other values for the same times or properties",
         "Add --correct --reason TEXT if the recorded samples are wrong, or --on-conflict skip to"
         " leave the new values out. --on-conflict write replaces properties, and adds samples"
-        " beside the recorded ones. Nothing was recorded.",
+        " beside the recorded ones. Only that brings back a withdrawn sample; --correct does not."
+        " Nothing was recorded.",
         EXISTS,
     ),
     Code.SAMPLE_AMBIGUOUS: Entry(

@@ -225,7 +225,8 @@ SERIES: dict[Code, Entry] = {
     ),
     Code.SAMPLE_NOT_FOUND: Entry(
         "The series has no such sample",
-        "Look up the exact time and value of the sample. Somebody may have corrected it already.",
+        "Look up the exact time and value of the sample. Somebody may have corrected it already. "
+        "To bring back a withdrawn one, record it from a file with --on-conflict write.",
         MISSING,
     ),
     Code.HOUR_CHANGED: Entry(
