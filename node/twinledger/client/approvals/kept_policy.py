@@ -25,8 +25,8 @@ async def kept_policy_warnings(session: Session, operations: Sequence[Operation]
             if not policy.partial:
                 unseen.discard(transfer.twin_id)
             others = (each for each in policy.rules if _is_against(each, transfer.new_owner))
-            now_us = session.time.now_us
-            if kept := [_text(it) for it in (*others, *policy.sign_offs) if in_force(it, now_us)]:
+            entries: list[Rule | SignOff] = [*others, *policy.sign_offs]
+            if kept := [_text(each) for each in entries if in_force(each, session.time.now_us)]:
                 text = f"The policy of {transfer.twin_id} stays with a transfer: {some(kept)}."
                 warnings.append(printable(text))
     if unseen:

@@ -115,7 +115,7 @@ class SeriesCorrector:
         for hour_us in sorted(by_hour):
             hour = await hours.read(hour_us)
             changes = await self._resolved(twin, hour, by_hour[hour_us])
-            doubts += self._doubts(hour, changes)
+            doubts += self._doubts(twin, hour, changes)
             sources += (hour.sources.get(sample_bytes(it.time_us, it.old)) for it in changes)
             for part in in_corrections(changes, self.session.limits):
                 recountings.append(Recounting(hours, hour, part))
@@ -181,7 +181,7 @@ class SeriesCorrector:
             changes.append(replace(change, old=values.pop(keys.index(key))))
         return changes
 
-    def _doubts(self, hour: Hour, changes: Sequence[SampleChange]) -> Iterator[str]:
+    def _doubts(self, twin: Twin, hour: Hour, changes: Sequence[SampleChange]) -> Iterator[str]:
         """Yields a warning for each change that may not give the totals that the caller expects."""
         times_us = {each.time_us for each in changes}
         left = Counter(sample_bytes(*each) for each in hour.samples if each[0] in times_us)
@@ -192,7 +192,9 @@ class SeriesCorrector:
                     f"{self._subject(change.time_us)} has the value {value_phrase(change.old)} more"
                     f" than once. A change is for one sample: {copies:,} more will still count."
                 )
-            if not change.withdrawn and _is_number(change.old) and not _is_number(change.new):
+            if change.withdrawn or twin.model.startswith(CHECKED_PREFIX):  # a model checks types
+                continue
+            if _is_number(change.old) and not _is_number(change.new):
                 yield (
                     f"{self._subject(change.time_us)} is a number, but {value_phrase(change.new)}"
                     " is not, so sums and means will leave it out. A number is written like 75.1."

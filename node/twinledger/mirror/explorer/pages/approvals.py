@@ -25,6 +25,7 @@ from twinledger.proofs.wording.operations import subject_phrase
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.records import Origin
 
+_POLICY_STAYS: Final = "Its access rules and sign-offs stay, so others may keep rights to it."
 _PAGE: Final = 25
 _ON_A_TWIN: Final = 5
 _REASON_MAX: Final = 160
@@ -187,6 +188,8 @@ def _operations(visit: Visit, approval: ApprovalDetail) -> None:
         for index in indexes:
             with elements.line(classes="entry"), elements.line(classes="grows"):
                 elements.line(f"{_capital(approval.sentences[index])}.")
+                if not done and approval.operations[index].HasField("transfer_twin"):
+                    elements.line(_POLICY_STAYS, "note")
                 with Tag("details"):
                     Tag("summary", text="exactly, as JSON")
                     Tag("pre", text=json.dumps(operation_json(approval.operations[index])))
