@@ -61,8 +61,16 @@ VIEWS: Final = {
         JOIN firings f ON f.twin_id = u.twin_id AND f.height = u.height
             AND f.transaction_index = u.transaction_index AND f.position > u.operation_index
         WHERE (c.height, c.transaction_index) > (f.height, f.transaction_index) AND EXISTS (
-            SELECT 1 FROM rule_inputs p WHERE p.rule = f.rule AND p.version = f.version AND
-            substr(p.path || '/', 1, length(i.series) + 11) = 'telemetry/' || i.series || '/')""",
+            SELECT 1 FROM firings d JOIN rule_inputs p ON p.rule = d.rule AND p.version = d.version
+            WHERE d.height = f.height AND d.transaction_index = f.transaction_index
+            AND d.position <= f.position AND d.twin_id = f.twin_id AND
+            substr(p.path || '/', 1, length(i.series) + 11) = 'telemetry/' || i.series || '/'
+            AND (d.position = f.position OR EXISTS (
+                SELECT 1 FROM rule_versions k, updates e, rule_inputs q, changes x
+                WHERE k.rule = d.rule AND k.version = d.version AND k.kind = 'derive'
+                AND e.height = d.height AND e.transaction_index = d.transaction_index
+                AND e.operation_index = d.position + 1 AND q.rule = f.rule AND q.version = f.version
+                AND x.twin_id = e.twin_id AND x.key = q.path AND x.version = e.version)))""",
     "v_affected_twins": """u.twin_id, u.version, u.kind, f.height, f.transaction_index, f.position,
         f.rule, f.twin_id AS source_id, f.series, f.time, f.old_json, f.withdrawn, f.json, f.reason
         FROM v_corrected_firings f JOIN updates u ON u.height = f.height

@@ -238,6 +238,27 @@ def test_a_firing_is_flagged_and_still_shows_the_value_that_it_read(fleet):
     ]
 
 
+@pytest.mark.parametrize("kind", _DATABASES)
+def test_a_firing_that_read_a_sample_through_a_derived_property_is_flagged(request, kind):
+    with Correcting(empty_database(request, kind)) as ledger:
+        for name, body in {
+            "wear": "derive wear = 100.0 - telemetry.soh",
+            "warmth": "derive warmth = telemetry.heat",
+            "claim": 'when wear > 30 then create "Claim" related by concerns',
+        }.items():
+            ledger.run(*adopted(definition(body, name)))
+        for name, series in ("a", "soh"), ("b", "heat"):
+            ledger.run(op.create_twin(name, model=MODEL))
+            written = {"soh": [(FIRST_US, 58.0)], "heat": [(FIRST_US, 58.0)]}
+            ledger.run(op.record(name, written))
+            ledger.samples[name, series] = written[series]
+            ledger.correct(name, series, SampleChange(FIRST_US, 58.0, 85.0))
+        query = "SELECT twin_id FROM v_corrected_firings WHERE rule = 'utility/claim'"
+        assert ledger.rows(query) == [("a",)]
+        assert ledger.ask(rules.corrected_creation, claim_of(ledger, "a")).corrections == 1
+        assert ledger.ask(rules.corrected_creation, claim_of(ledger, "b")) is None
+
+
 def test_a_reader_learns_only_of_the_corrections_of_series_that_it_may_read(fleet):
     def grant(twin_id, path):
         fleet.run(op.put_rule(twin_id, op.rule(f"identity:{GUEST}", [Permission.READ], path=path)))

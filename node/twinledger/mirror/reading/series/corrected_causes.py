@@ -30,6 +30,8 @@ _FLAGGED: Final = table(
 class CorrectedCause:
     """A later correction of a sample that a firing's cause wrote, in a series that the rule reads.
 
+    It may read it through a property that a `derive` computed from it in the same transaction.
+
     Attributes:
         was_read: Whether the rule read a sample of this time. It reads only the latest of a series.
     """
