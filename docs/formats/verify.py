@@ -1,6 +1,6 @@
 # A single plain file for readers of the specification: no types, and its numbers written out.
 # ruff: noqa: ANN001, ANN201, B905, C408, D103, INP001, N818, PLR2004, PLW2901, PTH123, RUF007, T201
-"""Verifies a twinledger proof bundle or trace, using only the standard library and PyNaCl.
+"""Verifies a twinledger proof bundle, trace or approval, with the standard library and PyNaCl.
 
     python verify.py FILE CHAIN_ID             for a bundle anchored at genesis
     python verify.py FILE --trusted-head FILE  for one anchored at a head that was verified before
@@ -30,6 +30,7 @@ from nacl.exceptions import BadSignatureError
 
 MAX_BYTES, MAX_NOTE, MAX_LINES, MAX_DEPTH = 16 << 20, 1 << 20, 128, 16
 FIRST_LINE, TRACE_LINE = b"twinledger-proof/v1\n", b"twinledger-trace/v1\n"
+APPROVAL_LINE = b"twinledger-approval/v1\n"
 
 
 class Refused(Exception):
@@ -984,6 +985,8 @@ CHECKS = {
 SIGNED_TRANSACTION = (bytes, [bytes])
 TRANSACTION_BODY = (bytes, [bytes], int, bytes, [bytes])
 AUTHOR = (bytes, bytes, int)
+ASK, REPLY = (bytes, int, [bytes], int, [bytes]), (int, bytes, bytes)
+ASKING, APPROVING, DECLINING = 100, 101, 102
 
 
 def read_message(raw, form, name):
@@ -1059,16 +1062,20 @@ def verify(raw, chain=None, trusted=None):
     return new_trust
 
 
-def verify_trace(raw, chain=None, trusted=None):
-    """Verifies a trace. Returns the ids of its twins, nearest first."""
+def verified_claims(raw, line, counts, chain, trusted):
     name = "PROOF_MALFORMED"
-    need(len(raw) <= MAX_BYTES and raw.startswith(TRACE_LINE), name)
-    bundles, end = read_value(raw, len(TRACE_LINE))
+    need(len(raw) <= MAX_BYTES and raw.startswith(line), name)
+    bundles, end = read_value(raw, len(line))
     check_form(bundles, [bytes])
-    need(end == len(raw) and 0 < len(bundles) <= 2000, name)
+    need(end == len(raw) and len(bundles) in counts, name)
     for each in bundles:
         verify(each, chain, trusted)
-    claims = [read_bundle(each)["claim"] for each in bundles]
+    return [read_bundle(each)["claim"] for each in bundles]
+
+
+def verify_trace(raw, chain=None, trusted=None):
+    """Verifies a trace. Returns the ids of its twins, nearest first."""
+    claims = verified_claims(raw, TRACE_LINE, range(1, 2001), chain, trusted)
     need(all(claim["kind"] == "twin" for claim in claims), "PROOF_INVALID")
     need(len({claim["twin"]["block"]["header"] for claim in claims}) == 1, "PROOF_INVALID")
     unreached = {claim["id"]: claim for claim in claims}
@@ -1081,6 +1088,56 @@ def verify_trace(raw, chain=None, trusted=None):
                 reached += [unreached.pop(target)] if target in unreached else []
     need(len(reached) == len(claims), "PROOF_INVALID")
     return [claim["id"] for claim in reached]
+
+
+def verify_approval(raw, chain=None, trusted=None):
+    """Verifies an approval file. Returns its subject in words."""
+    state, *claims = verified_claims(raw, APPROVAL_LINE, range(2, 261), chain, trusted)
+    name = "PROOF_INVALID"
+    with reading(name):
+        (leaf,) = state["values"]
+        number = int(re.fullmatch(rb"approval/([0-9]{10})", leaf["key"])[1])
+        record = read_value(leaf["value"])[0]
+        asked, seats = record["asked"], record["seats"]
+        replies = [each for each in (*(seat[1] for seat in seats), record["closed"]) if each]
+        ids = [*dict.fromkeys(each["origin"]["transaction"] for each in (asked, *replies))]
+        need([read_receipt(c["receipt"]) for c in claims] == [(i, "COMMITTED") for i in ids], name)
+        signed = dict(zip(ids, claims))
+        events = [[event[:2] for event in read_value(each["receipt"])[0][3]] for each in claims]
+
+        asker, salt, operations = signed_by(asked, signed)
+        index = events[0].index(["APPROVAL_ASKED", str(number)])
+        reason, lifetime, parties, required, wanted = read_message(operations[index][1], ASK, name)
+        salt = domain("twin-salt", salt + struct.pack(">I", index) + b"approval")[:16]
+        content = [asker, text(reason), lifetime, [*map(text, parties)], required, wanted, salt]
+        stored = [record["reason"], record["lifetime_us"], [party for party, _ in seats]]
+        stored += [record["required"], record["operations"], record["salt"]]
+        need(content[1:] == stored, name)
+        digest = domain("approval", encoded(content))
+
+        for reply in (each for each in replies if each != asked):
+            kind = APPROVING if reply["approves"] else DECLINING
+            sent = [message for field, message in signed_by(reply, signed)[2] if field == kind]
+            need([number, digest] in [read_message(each, REPLY, name)[:2] for each in sent], name)
+        executed = any(["APPROVAL_EXECUTED", str(number)] in each for each in events)
+        need(executed == (record["status"] == "executed"), name)
+        approvers = [each["origin"]["authors"][0] for _, each in seats if each and each["approves"]]
+    people = f"asked by {asker!r}, approved by {approvers}"
+    return f"approval {number}, {digest.hex()}, {people}, {'' if executed else 'not '}executed"
+
+
+def signed_by(answer, signed):
+    """Returns an answer's identity, and its transaction's salt and operations (field, message)."""
+    name, origin = "PROOF_INVALID", answer["origin"]
+    body, _ = read_message(signed[origin["transaction"]]["transaction"], SIGNED_TRANSACTION, name)
+    _, authors, _, salt, serialized = read_message(body, TRANSACTION_BODY, name)
+    identity, key, _ = read_message(authors[0], AUTHOR, name)
+    need(([text(identity)], key) == (origin["authors"], answer["public_key"]), name)
+    operations = []
+    for each in serialized:
+        tag, offset = varint(each, 0, name)
+        operations.append((tag >> 3, each[varint(each, offset, name)[1] :]))
+    return text(identity), salt, operations
 
 
 def advanced(trust, claim, head):
@@ -1156,6 +1213,9 @@ def main(arguments):
             first, *others = verify_trace(raw, *anchor)
             need(not rest, "NO_FILE_PROVEN")
             subject = f"trace, from {first!r} to exactly {sorted(others)}"
+        elif raw.startswith(APPROVAL_LINE):
+            subject = verify_approval(raw, *anchor)
+            need(not rest, "NO_FILE_PROVEN")
         else:
             verify(raw, *anchor)
             subject = about(raw)

@@ -62,6 +62,9 @@ def ben(approving: Layout) -> Person:
 
 
 def test_a_twin_is_sold_without_sharing_a_key(seller: Person, buyer: Person):
+    for left in buyer.json("approval", "list", "--limit", 1000)["approvals"]:
+        if left["waits_for_me"]:
+            buyer.type("approval", "decline", left["number"], "--reason", "of another test")
     seller.type("twin", "create", "pack-7", "soh=71")
     assert "--ask --reason" in seller.fail(
         "ACCESS_DENIED", "access", "transfer", "pack-7", "maintenance"

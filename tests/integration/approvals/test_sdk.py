@@ -11,6 +11,7 @@ import pytest
 
 from tests.support.cli.commands import invoke
 from tests.support.nodes.devnets import talking_to
+from tests.support.proofs.verdicts import REFERENCE
 from twinledger.client import (
     ApprovalStatus,
     Code,
@@ -77,8 +78,12 @@ def test_the_proof_of_an_approval_has_each_signature_and_no_part_can_be_swapped(
         facts = proof.proven.claim.facts["approval"]
         assert (facts["hash"], facts["executed_by"]) == (approval.hash.hex(), ["maintenance/ben"])
         record, asking, answer = approvals.decode_approval(proof.raw)
-        _, other_asking, declining = approvals.decode_approval(
-            (await buyer.prove(proofs.approval(other.number))).raw
+        declined = (await buyer.prove(proofs.approval(other.number))).raw
+        _, other_asking, declining = approvals.decode_approval(declined)
+        assert REFERENCE.verify_approval(declined, ben.chain_id).endswith("[], not executed")
+        assert REFERENCE.verify_approval(proof.raw, ben.chain_id) == (
+            f"approval {asked.number}, {approval.hash.hex()}, asked by 'utility/admin',"
+            " approved by ['maintenance/ben'], executed"
         )
         for bundles in (
             [record, asking],
@@ -87,6 +92,8 @@ def test_the_proof_of_an_approval_has_each_signature_and_no_part_can_be_swapped(
         ):
             with pytest.raises(LedgerError, match="PROOF_INVALID"):
                 approvals.verify_approval(approvals.encode_approval(bundles), ben.chain_id)
+            with pytest.raises(REFERENCE.Refused, match="PROOF_INVALID"):
+                REFERENCE.verify_approval(approvals.encode_approval(bundles), ben.chain_id)
 
         # A ledger whose members all lie still cannot put other content under the signatures.
         start, *rest = [verify(each, ben.chain_id) for each in (record, asking, answer)]
