@@ -116,7 +116,7 @@ def calls_of(ledger: Ledger | SyncLedger) -> Iterator[Callable[..., Any]]:
 
 def other_calls() -> Iterator[Callable[..., Any]]:
     yield from (client.connect, client.connect_sync)
-    parts_of_prove = ("answers", "prove_trace", "verified", "with_opening")
+    parts_of_prove = ("answers", "prove_approval", "prove_trace", "verified", "with_opening")
     for module in (operations, proofs):
         for name, function in inspect.getmembers(module, inspect.isfunction):
             is_own = function.__module__ == module.__name__ and not name.startswith("_")
