@@ -490,7 +490,7 @@ def test_a_withdrawn_sample_comes_back_as_the_error_says(world: World, tmp_path:
     pack, file = world.twin(), tmp_path / "a.csv"
     world.ledger.twins.withdraw(pack, "soh", NEW_YEAR, reason="r")
     file.write_text("time,soh\n2026-01-01T00:00Z,20\n")
-    line = "import", file, "--twin", pack, "--yes"
+    line = "import", file, "--twin", pack, "--yes", "--refused", tmp_path / "refused.csv"
     refusal = world.run(*line, "--correct", "--reason", "r", code=1)
     assert "Only that brings back a withdrawn sample" in refusal.stderr
     world.run(*line, "--on-conflict", "write")
