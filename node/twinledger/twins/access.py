@@ -28,6 +28,7 @@ from twinledger.ledger.names import MemberName, is_rule_version
 from twinledger.ledger.roles import Role
 from twinledger.twins.access_rules import (
     WHOLE_TWIN,
+    AnyRule,
     Effect,
     Permission,
     Rule,
@@ -67,7 +68,7 @@ class Decision:
 
     allowed: bool
     ground: Ground
-    rule: Rule | None = None
+    rule: AnyRule | None = None
 
 
 _CLOSED: Final = Decision(False, Ground.CLOSED)
@@ -113,7 +114,7 @@ class Access:
                 return writing
         return _default_decision(self.owner, role, permission)
 
-    def _unless_sealed(self, grant: Rule, subjects: Iterable[str], path: str) -> Rule:
+    def _unless_sealed(self, grant: AnyRule, subjects: Iterable[str], path: str) -> AnyRule:
         """Returns a grant to correct, or the revocation of writing that is at least as deep.
 
         Otherwise a grant for the whole twin would get around a revocation that a sign-off protects.

@@ -149,10 +149,18 @@ class Rule:
 
 
 @dataclass(frozen=True, slots=True)
-class FleetRule(Rule):
-    """A rule of an owner for all its twins of a model, which is named without its version."""
+class FleetRule:
+    """A rule of an owner for all its twins of a model, which is named without its version.
 
-    model: str = ""
+    Its other fields are those of a `Rule`. A compiled frozen dataclass cannot inherit them.
+    """
+
+    path: PolicyPath
+    subject: Subject
+    effect: Effect
+    permissions: Permission
+    expires_at_us: int | None
+    model: str
 
     @staticmethod
     def of(rule: Rule, model: str) -> FleetRule:
@@ -160,6 +168,9 @@ class FleetRule(Rule):
         return FleetRule(
             rule.path, rule.subject, rule.effect, rule.permissions, rule.expires_at_us, model
         )
+
+
+AnyRule = Rule | FleetRule
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,7 +192,7 @@ class SignOff:
     expires_at_us: int | None = None
 
 
-def in_force(item: Rule | SignOff, time_us: int) -> bool:
+def in_force(item: AnyRule | SignOff, time_us: int) -> bool:
     """Returns whether a rule or sign-off has not expired at a block time."""
     return item.expires_at_us is None or time_us < item.expires_at_us
 

@@ -12,6 +12,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import StateDraft, StateView, split_leaf
 from twinledger.twins.access_rules import (
+    AnyRule,
     Effect,
     FleetRule,
     Permission,
@@ -46,7 +47,9 @@ class Policy:
     """Permissions, expiry, required number and parties, by path."""
     _fleet: dict[str, list[tuple[str, str]]] = field(default_factory=dict, compare=False)
     """Models with permissions and expiry, by the keys of `_rules`. No changed policy has any."""
-    _chosen: dict[tuple[str, int, int], Rule | None] = field(default_factory=dict, compare=False)
+    _chosen: dict[tuple[str, int, int], FleetRule | None] = field(
+        default_factory=dict, compare=False
+    )
     """The results of `_fleet_rule`. Up to 64 models share a key, and each change asks for it."""
 
     @property
@@ -131,7 +134,7 @@ class Policy:
 
     def deciding(
         self, subjects: Iterable[str], permission: Permission, path: str, time_us: int
-    ) -> Rule | None:
+    ) -> AnyRule | None:
         """Returns the rule that decides whether subjects have a permission at a path, or None.
 
         The deepest path decides, and there a revocation comes first.
@@ -152,11 +155,11 @@ class Policy:
                         return shared
         return None
 
-    def _fleet_rule(self, key: str, permission: int, time_us: int) -> Rule | None:
+    def _fleet_rule(self, key: str, permission: int, time_us: int) -> FleetRule | None:
         """Returns the first fleet rule with a key that names a permission and is in force."""
         question = (key, permission, time_us)
         if question not in self._chosen:
-            rule: Rule | None = None
+            rule: FleetRule | None = None
             for model, stored in self._fleet[key]:
                 if _applies(stored, permission, time_us):
                     rule = FleetRule.of(_read_rule(key, stored), model)
@@ -195,7 +198,7 @@ class Policy:
             {key: stored for key, stored in self._sign_offs.items() if _in_force(stored, time_us)},
         )
 
-    def with_rule(self, rule: Rule) -> Policy:
+    def with_rule(self, rule: AnyRule) -> Policy:
         """Returns the policy with a rule added or replaced."""
         stored = f"{int(rule.permissions)} {_time(rule.expires_at_us)}"
         key = _rule_key(rule.path, rule.subject, rule.effect)

@@ -112,7 +112,7 @@ class StateIndex:
     keys: Callable[[bytes, bytes], Iterable[bytes]]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(eq=False, slots=True, kw_only=True)
 class StateKind:
     """A family of records in the agreed state.
 
@@ -132,7 +132,7 @@ class StateKind:
     outside_policy: str = ""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(eq=False, slots=True, kw_only=True)
 class StateLeafKind(StateKind):
     """A kind whose records are leaves of the state tree.
 
@@ -148,7 +148,7 @@ class StateLeafKind(StateKind):
     proves_gaps: bool = False
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(eq=False, slots=True, kw_only=True)
 class TwinLeafKind(StateKind):
     """A kind whose records are leaves of a twin's tree. Their keys are PREFIX ID / REST.
 

@@ -8,6 +8,8 @@ import os
 import shutil
 import subprocess
 import sys
+from dataclasses import is_dataclass
+from importlib import import_module
 from importlib.metadata import version
 from pathlib import Path
 
@@ -65,6 +67,18 @@ def test_every_package_with_a_compiled_module_chooses_the_form_first():
     for package in {module.split(".")[1] for module in MODULES}:
         _docstring, first, *_ = ast.parse(SOURCES[f"{package}/__init__.py"]).body
         assert ast.unparse(first) == "import twinledger.compiled"
+
+
+def test_no_compiled_frozen_dataclass_inherits_fields():
+    """The garbage collector would count them twice, and empty objects that are still in use."""
+    heirs = [
+        each
+        for module in map(import_module, MODULES)
+        for each in vars(module).values()
+        if isinstance(each, type) and each.__module__ in MODULES and is_dataclass(each.__base__)
+    ]
+    assert heirs
+    assert [each for each in heirs if each.__dataclass_params__.frozen] == []
 
 
 @pytest.fixture

@@ -25,7 +25,6 @@ from twinledger.client import (
     Ground,
     Operation,
     Permission,
-    Rule,
     SignOff,
     Subject,
     operations,
@@ -33,6 +32,7 @@ from twinledger.client import (
 from twinledger.ledger.escapes import escape_key, with_own_names
 from twinledger.ledger.json_form import record_to_json, to_json
 from twinledger.proofs.wording.phrases import listing
+from twinledger.twins.access_rules import AnyRule
 
 _GROUNDS: Final = {
     Ground.OWNER_ADMIN: "the owner's admins always administer and read its twins",
@@ -361,7 +361,7 @@ def reason(decision: AccessDecision) -> str:
     return sentence
 
 
-def _rule_text(rule: Rule) -> str:
+def _rule_text(rule: AnyRule) -> str:
     may = "may" if rule.effect is Effect.GRANT else "may not"
     return f"{rule.subject.text} {may} {_scope_text(rule)}"
 
@@ -375,7 +375,7 @@ def _sign_off_text(demand: SignOff) -> str:
     return f"{demand.required} of {parties} must sign to {_scope_text(demand)}"
 
 
-def _scope_text(entry: Rule | SignOff) -> str:
+def _scope_text(entry: AnyRule | SignOff) -> str:
     """Returns the permissions, path and expiry: `read and write the whole twin until ...`."""
     part = f"at and below {with_own_names(entry.path)}" if entry.path else "the whole twin"
     expiry = "" if entry.expires_at_us is None else f" until {time_text(entry.expires_at_us)}"

@@ -22,7 +22,7 @@ from twinledger.exchange.archive.manifest import Omission, Source, left_out_of
 from twinledger.exchange.writers.destination import Destination
 from twinledger.exchange.writers.writer import ExportedRelationship, ExportedTwin, Writer
 from twinledger.ledger.content.reference import is_file
-from twinledger.twins.access_rules import Effect, Permission
+from twinledger.twins.access_rules import AnyRule, Effect, Permission
 from twinledger.twins.models.records import CHECKED_PREFIX
 
 _WRITING: Final = "Writing the file"
@@ -207,9 +207,9 @@ def _omissions_of(twin: Twin) -> Counter[Omission]:
 
 
 def _policy_omissions(policy: TwinPolicy) -> Counter[Omission]:
+    rules: list[AnyRule] = [*policy.rules, *policy.fleet_rules]
     restricts = any(
-        rule.effect is Effect.REVOKE and Permission.READ in rule.permissions
-        for rule in (*policy.rules, *policy.fleet_rules)
+        rule.effect is Effect.REVOKE and Permission.READ in rule.permissions for rule in rules
     )
     return Counter(
         {

@@ -8,6 +8,7 @@ from twinledger.ledger.json_form import record_to_json
 from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.twins.access import Ground
 from twinledger.twins.access_rules import (
+    AnyRule,
     FleetRule,
     Permission,
     Rule,
@@ -75,7 +76,7 @@ class AccessDecision:
     permission: Permission
     allowed: bool
     ground: Ground
-    rule: Rule | None
+    rule: AnyRule | None
     sign_offs: tuple[SignOff, ...]
 
     @classmethod

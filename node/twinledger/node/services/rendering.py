@@ -14,7 +14,7 @@ from twinledger.node.calls.readers import check_read
 from twinledger.node.ordering.submission import Expired, Settled, SubmissionStatus, Waiting
 from twinledger.storage.chain.reader import StoredBlock
 from twinledger.twins.access import READ_ALL
-from twinledger.twins.access_rules import FleetRule, Permission, Rule, SignOff
+from twinledger.twins.access_rules import AnyRule, FleetRule, Permission, SignOff
 from twinledger.twins.commands import Command
 from twinledger.twins.content.records import Content
 from twinledger.twins.records import Origin, Property, Relationship, Series, TwinRecord
@@ -274,7 +274,7 @@ def fleet_rule_message(rule: FleetRule) -> twin_service_pb2.FleetRule:
     return twin_service_pb2.FleetRule(model=rule.model, rule=rule_message(rule))
 
 
-def rule_message(rule: Rule) -> access_pb2.AccessRule:
+def rule_message(rule: AnyRule) -> access_pb2.AccessRule:
     """Renders a rule."""
     return access_pb2.AccessRule(
         path=rule.path,

@@ -23,7 +23,7 @@ from twinledger.mirror.database.deriving import approval_rows
 from twinledger.mirror.database.deriving.typed_values import typed_rows
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.values import NO_VALUE, columns, json_text, origin_columns, storable
-from twinledger.twins.access_rules import Permission, Rule
+from twinledger.twins.access_rules import AnyRule, Permission
 from twinledger.twins.approvals import APPROVALS
 from twinledger.twins.content.records import CONTENTS, Content
 from twinledger.twins.fleets import FLEETS, decode_fleet, fleet_rules
@@ -172,7 +172,7 @@ def _fleet_rules(_key: Values, raw: bytes) -> list[Values]:
     return [(rule.subject.text, rule.model, *_rule_columns(rule)) for rule in rules]
 
 
-def _rule_columns(rule: Rule) -> Values:
+def _rule_columns(rule: AnyRule) -> Values:
     reads, permissions = Permission.READ in rule.permissions, " ".join(to_json(rule.permissions))
     return rule.path, to_json(rule.effect), reads, permissions, rule.expires_at_us
 

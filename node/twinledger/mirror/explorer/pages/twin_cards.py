@@ -24,7 +24,7 @@ from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.view import View
 from twinledger.predictions.form import RELATIONSHIP as PREDICTS
 from twinledger.proofs.wording import operations, phrases
-from twinledger.twins.access_rules import Effect, FleetRule, Rule
+from twinledger.twins.access_rules import AnyRule, Effect, FleetRule
 from twinledger.twins.commands import Command
 from twinledger.twins.records import Origin
 
@@ -305,13 +305,14 @@ def readers(around: Surroundings, model: Vocabulary) -> None:
         if twin.contents:
             Tag("p", text="Anything with a lock: only its readers, and their admins and auditors.")
         Tag("p", text=f"{'The rest' if twin.contents else 'By default'}: {who}")
-        for rule in (*rules[:_RULES_MAX], *fleet_rules[:_RULES_MAX]):
+        shown: list[AnyRule] = [*rules[:_RULES_MAX], *fleet_rules[:_RULES_MAX]]
+        for rule in shown:
             Tag("p", text=_rule(rule, model, twin.policy.owner))
         if twin.policy.partial or max(len(rules), len(fleet_rules)) > _RULES_MAX:
             elements.note("It has further access rules, which are not shown here.")
 
 
-def _rule(rule: Rule, model: Vocabulary, owner: str) -> str:
+def _rule(rule: AnyRule, model: Vocabulary, owner: str) -> str:
     may = "may" if rule.effect is Effect.GRANT else "may not"
     rights = phrases.listing(str(each.name).lower() for each in rule.permissions)
     part = model.name(rule.path) if "/" in rule.path else rule.path or "all of it"
