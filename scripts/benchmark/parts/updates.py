@@ -9,6 +9,10 @@ import click
 from scripts.benchmark.chain import BLOCK_US, TIME_US, Chain
 from twinledger.client import operations as op
 from twinledger.consensus import EntryKind
+from twinledger.consortium.governance.changes import ChangeProtocol
+from twinledger.consortium.governance.plan import ground_of
+from twinledger.consortium.governance.protocol import KNOWN_VERSIONS, load_protocol
+from twinledger.consortium.members import load_consortium
 from twinledger.execution.prepare import prepare
 from twinledger.execution.results import Block, Execution, Parent
 from twinledger.execution.step import limits_of, step
@@ -38,6 +42,16 @@ def append(chain: Chain, operations: Iterable[Operation]) -> None:
     _require_committed(done)
 
 
+def use_newest_protocol(chain: Chain) -> None:
+    """Has the chain's only member vote for the newest protocol that this program knows."""
+    state = chain.stores.chain
+    if (version := max(KNOWN_VERSIONS)) > 1:
+        ground = ground_of(load_consortium(state), load_protocol(state))
+        append(chain, [op.propose(ground, ChangeProtocol(version, chain.height + 2))])
+        if load_protocol(state).version != version:
+            raise click.ClickException(f"the vote for protocol {version} did not pass")
+
+
 class NextBlock:
     """A block of one transaction for each operation, which is executed but never stored."""
 
@@ -56,7 +70,7 @@ class NextBlock:
         return time.thread_time() - started, done
 
 
-def update_us(chain: Chain, groups: Iterable[int]) -> Sequence[float]:
+def update_us(chain: Chain, groups: Iterable[int], rounds: int = _ROUNDS) -> Sequence[float]:
     """Returns the least time of an update of `flow`, for each group of twins, taking turns."""
     blocks = [
         NextBlock(
@@ -65,7 +79,7 @@ def update_us(chain: Chain, groups: Iterable[int]) -> Sequence[float]:
         for group in groups
     ]
     least_s = [float("inf")] * len(blocks)
-    for _ in range(_ROUNDS):
+    for _ in range(rounds):
         for number, block in enumerate(blocks):
             seconds, done = block.execute()
             least_s[number] = min(least_s[number], seconds)

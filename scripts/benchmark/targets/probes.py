@@ -8,6 +8,7 @@ in the same manner.
 
 import asyncio
 from collections.abc import Callable, Coroutine
+from contextlib import closing
 from dataclasses import asdict, dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -15,15 +16,18 @@ from statistics import mean
 from typing import Final
 
 from scripts.benchmark import ledgers, measuring
+from scripts.benchmark.chain import Chain
 from scripts.benchmark.cluster import reads
 from scripts.benchmark.load import KEYS, Load
 from scripts.benchmark.machine import cpu_seconds, memory_mb
 from scripts.benchmark.measuring import Figures, Servers, measure
 from scripts.benchmark.parts import storage
+from scripts.benchmark.parts.updates import TWINS, append, update_us, use_newest_protocol
 from scripts.benchmark.speed import growth
 from scripts.benchmark.speed.workloads import KINDS
 from scripts.benchmark.systems import ledger
 from scripts.benchmark.targets.turns import end_turn
+from twinledger.client.operations import create_twin
 from twinledger.devnet.control import Devnet
 
 Named = dict[str, float]
@@ -33,6 +37,7 @@ _SECONDS: Final = 3.0
 _TURN_SECONDS: Final = 1.0
 _TURNS: Final = 6
 """Few, so that the ledger stays new."""
+_EXECUTED_BLOCKS: Final = 2_000
 _READ_SECONDS: Final = 2.0
 _WARM_UP_SECONDS: Final = 1.0
 _IDLE_SECONDS: Final = 10.0
@@ -116,6 +121,18 @@ def _storage(twins: int, age: int, uncounted: int, counted: int) -> Probe:
         return asdict(cost) | {"leveldb_us": cost.leveldb_us, "storage_us": cost.storage_us}
 
     return Probe(run, ((twins, age),))
+
+
+def _execution(folder: Path, scale: Scale) -> Named:
+    """Executes plain updates under the newest protocol, in turns, and returns the last figure."""
+    with closing(Chain.create(folder / "data")) as chain:
+        use_newest_protocol(chain)
+        ids = [f"0-{number}" for number in range(TWINS)]
+        append(chain, [create_twin(it, model="Pump", set={"flow": 0.0}) for it in ids])
+        run = partial(update_us, chain, [0], scale.count(_EXECUTED_BLOCKS))
+        for _ in range(_TURNS - 1):
+            end_turn({"update_us": run()[0]}, ())
+        return {"update_us": run()[0]}
 
 
 async def _workload(name: str, in_flight: int, folder: Path, scale: Scale) -> Named:
@@ -223,6 +240,7 @@ _WORKLOADS: Final = (
 PROBES: Final = {
     "storage-aged": _storage(KEYS, 240_000, 10_000, 50_000),
     "storage-large": _storage(100_000, 0, 20_000, 40_000),
+    "execution": Probe(_execution, turns=_TURNS),
     "ageing": Probe(_live(_ageing), tuple((KEYS, age) for age in _ON_AGED_LEDGER), is_long=True),
     "growth": Probe(_live(_growth), ((_FEW_TWINS, 0), (_MANY_TWINS, 0)), is_long=True),
     "reads": Probe(_live(_reads)),

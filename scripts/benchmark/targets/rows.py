@@ -60,6 +60,7 @@ ROWS: Final = (
     Row("storage-large", "leveldb_us", "LevelDB's CPU at 100,000 twins, µs", _at_most(0.7)),
     Row("storage-large", "storage_us", "the same with our Python, µs", _at_most(0.7)),
     Row("storage-large", "written_kb", "KB written for it"),
+    Row("execution", "update_us", "CPU for executing a plain update, µs", _at_most(1.03)),
     Row("stream-256", "leader_us", "leader's CPU for a streamed update, µs", _at_most(0.9)),
     Row("stream-256", "nodes_us", "all nodes' CPU for a million updates, s"),
     Row("stream-256", "resident_mb", "memory of the largest node, MB", _at_most(1.3)),

@@ -21,7 +21,7 @@ def sender(caller: str = "utility/device", party: str = "utility") -> CallSender
 
 def a_caller() -> Any:
     """Stands for a caller of whom nothing is asked but whose turn it is."""
-    return SimpleNamespace(sender=sender())
+    return SimpleNamespace(sender=sender(), is_outdated=False)
 
 
 AUDITOR: Any = SimpleNamespace(
