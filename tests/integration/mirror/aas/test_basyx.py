@@ -44,5 +44,5 @@ def test_an_import_gets_back_paths_desired_values_and_relationships(plant: Plant
     pump = next(each for each in records if isinstance(each, TwinEntry) and each.id == "pump-7")
     assert pump.reported == {"flow": 12.5, "size/height": 1.5, "stages": [3, 4], "motor/starts": 3}
     assert (pump.model, pump.desired) == (PUMP, {"flow": 15})
-    links = [each[1:] for each in records if isinstance(each, RelationshipEntry)]
+    links = [each[1:4] for each in records if isinstance(each, RelationshipEntry)]
     assert links == [("pump-7", "feeds", "tank")]
