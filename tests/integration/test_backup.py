@@ -11,23 +11,29 @@ import pytest
 
 from tests.support.cli.commands import answer
 from tests.support.nodes.single_node import SingleNode
-from twinledger.client import Identity, Profile
+from twinledger.client import Identity, Profile, connect_sync
 from twinledger.client import operations as op
 from twinledger.consensus import NodeId
 from twinledger.maintenance.auditing.audit import audit_folder
 from twinledger.maintenance.backup import restore_backup
+from twinledger.maintenance.backup_folder import BackupFolder
+from twinledger.node.certifying import heads
 from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.storage.heads.records import size_of
 
 DEADLINE_S = 120.0
 
 
+def save_profile(node: SingleNode) -> None:
+    key = node.folder / "admin.key"
+    Identity(node.admin.identity, node.key).save(key)
+    replace(Profile.of_genesis(node.genesis), key=key).save(node.folder / "profile.toml")
+
+
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SingleNode]:
-    path = tmp_path_factory.mktemp("node")
-    with SingleNode(path) as node:
-        Identity(node.admin.identity, node.key).save(path / "admin.key")
-        profile = replace(Profile.of_genesis(node.genesis), key=path / "admin.key")
-        profile.save(path / "profile.toml")
+    with SingleNode(tmp_path_factory.mktemp("node")) as node:
+        save_profile(node)
         node.submit(node.transaction(op.create_twin("pump-7")))
         yield node
 
@@ -69,6 +75,18 @@ def test_what_was_just_acknowledged_is_in_the_backup(node: SingleNode, tmp_path:
     raw = node.transaction(op.update_twin("pump-7", set={"flow": 2.0}))
     height = node.submit(raw, DEADLINE_S).receipt.height
     assert backed_up(node, tmp_path / "backup") >= height
+
+
+def test_what_was_just_certified_is_certified_in_the_backup(tmp_path: Path, monkeypatch) -> None:
+    """A recovery begins at the backup's certificate, and a node stores its own only later."""
+    monkeypatch.setattr(heads, "SAVE_S", 3_600)
+    with SingleNode(tmp_path) as node:
+        save_profile(node)
+        admin = Identity(node.admin.identity, node.key)
+        with connect_sync(profile=node.folder / "profile.toml", identity=admin) as ledger:
+            height = ledger.submit(op.create_twin("pump-8"), certified=True).height
+        backed_up(node, tmp_path / "backup")
+    assert size_of(BackupFolder(tmp_path / "backup").newest_certificate or b"") > height
 
 
 def test_a_backup_of_a_running_node_under_writes_is_a_sound_chain_without_rights(

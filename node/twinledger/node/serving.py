@@ -299,7 +299,11 @@ def _operator_service(
         archive=components.archive,
         content=components.holdings.alarms,
         backups=BackupSender(
-            resources.stores, folder.snapshots, folder.genesis, folder.path / "last-backup"
+            resources.stores,
+            folder.snapshots,
+            folder.genesis,
+            folder.path / "last-backup",
+            components.heads.unsaved_certificate,
         ),
         setup_warnings=partial(setup_warnings, resources, connections.ports),
         started_s=time.monotonic(),

@@ -81,8 +81,8 @@ def joined(path: Path) -> Path:
 
 
 def backing_up(chain: Chain) -> BackupSender:
-    folder = chain.folder
-    return BackupSender(chain.stores, folder.snapshots, folder.genesis, folder.path / "last-backup")
+    folder, record = chain.folder, chain.folder.path / "last-backup"
+    return BackupSender(chain.stores, folder.snapshots, folder.genesis, record, lambda: None)
 
 
 def sent(source: BackupSender, request: BackupRequest) -> list[BackupResponse]:

@@ -145,6 +145,10 @@ class Heads:
         """The newest certificate."""
         return self.keeper.gathering.certificate
 
+    def unsaved_certificate(self) -> bytes | None:
+        """Returns the newest certificate that was announced, unless the book already has it."""
+        return None if self._unsaved is None else self._unsaved.raw
+
     @property
     def signs(self) -> bool:
         """Whether this node may sign: it has its key's signing mark, and that key is a witness."""

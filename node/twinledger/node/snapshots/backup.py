@@ -8,7 +8,7 @@ no keys.
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -56,6 +56,8 @@ class BackupSender:
     """The signed genesis file."""
     record: Path
     """The file with the time of the last whole backup. It is only advice, and may be absent."""
+    unsaved_certificate: Callable[[], bytes | None]
+    """Returns a certificate newer than the book's. Without it a recovery would lose its blocks."""
     sent_at_us: int = 0
     """That time; 0 if there was none."""
     _gate: Gate = field(default_factory=lambda: Gate(MAX_BACKUPS))
@@ -74,7 +76,8 @@ class BackupSender:
         """
         with self._gate:
             # The certificate first, so that the blocks reach its head.
-            newest = await asyncio.to_thread(lambda: self.stores.heads.newest)
+            unsaved = self.unsaved_certificate()
+            newest = unsaved or await asyncio.to_thread(lambda: self.stores.heads.newest)
             log, last = self.stores.log, self.stores.committed
             yield BackupResponse(genesis=self.genesis)
             yield BackupResponse(certificates=await asyncio.to_thread(self._certificates, last))
