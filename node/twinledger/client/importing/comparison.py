@@ -82,7 +82,8 @@ class Comparison:
         self.creations: list[Write] = []
         self.changes: list[Write] = []
         self.replacements: list[Write] = []
-        self.protocol, self.compared_at_us = 1, 0
+        self.protocol: int = 1
+        self.compared_at_us: int = 0
         self.retirements: list[Write] = []
         self.corrections: PlannedCorrections = PlannedCorrections()
         self.new: Counter[str] = Counter()

@@ -33,7 +33,7 @@ class PlannedCorrections:
 
     def __init__(self) -> None:
         self.reason = ""
-        self.count = 0
+        self.count: int = 0
         self._planned = defaultdict[tuple[str, str], list[_Planned]](list)
         self._names: dict[tuple[str, str], str] = {}
 
@@ -49,7 +49,8 @@ class PlannedCorrections:
 
     def drop(self, series: tuple[str, str]) -> int:
         """Forgets the changes of a series, and returns their number."""
-        self.count -= (count := len(self._planned.pop(series)))
+        count = len(self._planned.pop(series))
+        self.count -= count
         return count
 
     def examples(self) -> tuple[str, ...]:
