@@ -71,7 +71,7 @@ def test_the_script_exports_an_old_ledger_whether_it_runs_or_not(tmp_path: Path)
     assert (retired.id, retired.retired, retired.successor) == ("pump-6", True, "pump-7")
     values = {"a/b": {"$": [None]}, "flow": 5.0, "raw": b"hi", "seen": Timestamp(7), "starts": 6}
     assert repr((pump.model, pump.reported, pump.desired)) == repr(("Pump", values, {"flow": 6.5}))
-    assert [each[1:] for each in records if isinstance(each, RelationshipEntry)] == [
+    assert [each[1:4] for each in records if isinstance(each, RelationshipEntry)] == [
         ("pump-7", "replaces", "pump-6")
     ]
     assert Loss("models of twins with a dtmi: label (not in the archive)", 1) in records

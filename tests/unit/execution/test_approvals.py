@@ -299,6 +299,8 @@ class Walk:
         admin = self.keys[f"{name.partition('/')[0]}/admin"]
         if self.chance.random() < 0.2:
             self.chain.submit(operations.revoke_identity(name), by=[admin])
+            successor = f"{name}{len(self.keys)}"
+            self.keys[successor] = admitted(self.chain, successor, Role.OPERATOR)
             return
         key = signer(f"key {self.chain.newest.header.height}").key
         if self.chain.submit(operations.rotate_key(name, key.public_key), by=[admin]).committed:
