@@ -25,7 +25,10 @@ async function find(query) {
   const complete = (await search(words.join(" "))).slice(0, COMPLETE_MAX);
   for (const { id } of complete) ranked.delete(id);
   const results = [...complete, ...[...ranked.values()].sort((a, b) => b.score - a.score)];
-  return Promise.all(results.slice(0, RESULTS_MAX).map((result) => result.data()));
+  const passages = await Promise.all(results.slice(0, RESULTS_MAX).map((result) => result.data()));
+  // A command that is typed by its name comes first, however many options dilute its passage.
+  const isTyped = ({ meta }) => [typed.join(" "), `twinledger ${typed.join(" ")}`].includes(meta.title);
+  return passages.sort((a, b) => isTyped(b) - isTyped(a));
 }
 
 function entry({ meta, excerpt }) {
