@@ -66,6 +66,7 @@ class Site:
 
     def open(self, page: Page, path: str, login: str = "ada") -> None:
         """Opens a page. Each login fills in the form once."""
+        page.context.clear_cookies()
         page.context.add_cookies(self.cookies.get(login, []))
         page.goto(self.mirror.url + path)
         if login not in self.cookies:
@@ -399,7 +400,8 @@ def test_no_address_breaks_a_page(site, page):
     for form, text in product(forms, (MARKUP, "\0", str(INT_MAX), str(-INT_MAX), "9" * 18, "²")):
         answer = page.request.get(site.mirror.url + form.replace("@", quote(text, safe="")))
         assert answer.status < 500, (form, text)
-        assert "<img" not in answer.text(), (form, text)
+        is_json = "json" in answer.headers["content-type"]  # the guard refuses too long a name
+        assert is_json or "<img" not in answer.text(), (form, text)
 
 
 @pytest.mark.full
