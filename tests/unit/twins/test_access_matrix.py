@@ -56,6 +56,15 @@ rules = st.builds(
     permissions,
     st.sampled_from(EXPIRIES),
 )
+SEALED = [
+    Rule(PolicyPath(path), Subject.parse("everyone"), effect, permission)
+    for path, effect, permission in (
+        ("", Effect.GRANT, Permission.CORRECT),
+        ("reported", Effect.REVOKE, Permission.WRITE),
+        ("reported/a/b", Effect.GRANT, Permission.CORRECT),
+    )
+]
+"""A revocation of writing ends a grant to correct from above, but not a deeper one."""
 
 
 def policy_of(*rules: Rule) -> Policy:
@@ -96,9 +105,17 @@ class NaiveModel:
             Role.AUDITOR: set[Permission](),
         }[role]
         answer = owns and permission in default
+        granted, at = self.last_word(who, permission, path)
         if permission is Permission.CORRECT:
             answer = answer and self.allows(who, Permission.WRITE, path)
-        here = ""
+            writes, writes_at = self.last_word(who, Permission.WRITE, path)
+            if writes is False and writes_at.startswith(at):
+                return False
+        return answer if granted is None else granted
+
+    def last_word(self, who: IdentityRecord, permission: Permission, path: str):
+        """Whether the last rules on the way down grant, and their path; None if there are none."""
+        answer, here = (None, ""), ""
         for segment in [None, *path.split("/")] if path else [None]:
             here = here if segment is None else f"{here}/{segment}".lstrip("/")
             effects = {
@@ -110,12 +127,13 @@ class NaiveModel:
                 and (rule.expires_at_us is None or rule.expires_at_us > NOW_US)
             }
             if effects:
-                answer = Effect.REVOKE not in effects
+                answer = Effect.REVOKE not in effects, here
         return answer
 
 
 @given(st.lists(rules, max_size=12))
 @example([])
+@example(SEALED)
 def test_every_decision_is_the_naive_models(chosen: list[Rule]):
     access = Access(OWNER, policy_of(*chosen), NOW_US)
     model = NaiveModel(access.policy.rules)
@@ -138,6 +156,7 @@ def test_fleet_rules_decide_as_if_they_were_in_the_policy(own, of_model, of_pare
 
 
 @given(st.lists(rules, max_size=12))
+@example(SEALED)
 def test_a_decision_names_the_rule_that_alone_decides_it(chosen: list[Rule]):
     access = Access(OWNER, policy_of(*chosen), NOW_US)
     for who, permission, path in product(WHO, Permission, PATHS):
@@ -145,7 +164,10 @@ def test_a_decision_names_the_rule_that_alone_decides_it(chosen: list[Rule]):
         if decision.ground is Ground.RULE:
             assert decision.rule is not None
             alone = Access(OWNER, policy_of(decision.rule), NOW_US)
-            assert alone.decide(who, permission, path) == decision
+            named = decision.rule.permissions
+            by_writing = permission is Permission.CORRECT and permission not in named
+            asked = Permission.WRITE if by_writing else permission
+            assert alone.decide(who, asked, path) == decision
 
 
 @given(st.lists(rules, max_size=12))
