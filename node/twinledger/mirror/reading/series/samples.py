@@ -194,6 +194,8 @@ def chart(
         warnings += (others_warning(twin_id, path, boolean=result.boolean),)
     if are_days and _is_cut_short(view, result, period):
         warnings += ("The period begins or ends inside a bucket, whose other values do not count.",)
+    if unlisted := result.corrections - sum(each.corrections for each in result.buckets):
+        warnings += (f"Buckets without values are left out, with {unlisted} of the corrections.",)
     return replace(result, warnings=(*warnings, *_in_objects(view, twin, path)))
 
 
