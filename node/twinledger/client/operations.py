@@ -355,6 +355,18 @@ def disable_rule(rule: str, *, everywhere: bool = False) -> Operation:
 
 
 @checked
+def trigger_rule(rule: str, twin_id: TwinName) -> Operation:
+    """Has the ledger do what is due for a rule and a twin (protocol 2); for admins and auditors."""
+    return Operation(trigger_rule=rule_pb2.TriggerRule(twin_id=twin_id, rule=rule))
+
+
+@checked
+def end_rule(rule: str, twin_id: TwinName) -> Operation:
+    """Frees one twin from a rule that followed it to its owner or its model (protocol 2)."""
+    return Operation(end_rule=rule_pb2.EndRule(twin_id=twin_id, rule=rule))
+
+
+@checked
 def retire_twin(
     twin_id: TwinName,
     *,
@@ -424,6 +436,18 @@ def raise_event(twin_id: TwinName, name: PathName, value: Value = None) -> Opera
     if value is not None:
         event.value.CopyFrom(_value(value, "value"))
     return Operation(raise_event=event)
+
+
+@checked
+def close_alarm(
+    twin_id: TwinName, name: PathName, through_version: Count, reason: str = ""
+) -> Operation:
+    """Closes a twin's events of one name, up to the one that made a version (protocol 2)."""
+    return Operation(
+        close_alarm=operation_pb2.CloseAlarm(
+            twin_id=twin_id, name=name, through_version=through_version, reason=reason
+        )
+    )
 
 
 @checked
@@ -604,12 +628,23 @@ def delete_sign_off(
 
 @checked
 def transfer_twin(
-    twin_id: TwinName, new_owner: str, *, expected_version: int | None = None
+    twin_id: TwinName,
+    new_owner: str,
+    *,
+    expected_version: int | None = None,
+    rules: Sequence[str] = (),
 ) -> Operation:
-    """Transfers a twin to another member. An admin or operator of that member must sign too."""
+    """Transfers a twin to another member. An admin or operator of that member must sign too.
+
+    `rules` are the versions of the rules that follow the twin. With any, it takes an admin or a
+    delegate of the new owner.
+    """
     return Operation(
         transfer_twin=operation_pb2.TransferTwin(
-            twin_id=twin_id, new_owner=new_owner, expected_version=expected_version
+            twin_id=twin_id,
+            new_owner=new_owner,
+            expected_version=expected_version,
+            rules=sorted(rules),
         )
     )
 

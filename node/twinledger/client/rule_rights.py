@@ -19,7 +19,8 @@ from twinledger.twins.access_rules import COMMANDS, EVENTS, RELATIONSHIPS, Permi
 from twinledger.twins.fleets import fleet_name
 from twinledger.twins.policy import NO_POLICY, Policy
 from twinledger.twins.rules.deciding import acting_identity
-from twinledger.twins.rules.definitions import ActionKind, read_definition
+from twinledger.twins.rules.definitions import ActionKind
+from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.rule_pb2 import RuleDefinition
 from twinledger.v1.twin_service_pb2 import ListTwinsRequest
 

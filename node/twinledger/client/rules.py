@@ -26,8 +26,9 @@ from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
 from twinledger.rule_text import Checked
-from twinledger.twins.rules.definitions import read_definition, rule_name
+from twinledger.twins.rules.definitions import rule_name
 from twinledger.twins.rules.records import version_name
+from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 from twinledger.v1.rule_pb2 import RuleDefinition
 

@@ -20,10 +20,11 @@ _BY_PACKAGE: Final = {
     "twins": "access access_rules change fleets history policy reading records state_keys "
     "state_kinds tallies tree",
     "twins.models": "records",
-    "twins.rules": "deciding definitions evaluating expressions operands operators records",
+    "twins.rules": "deciding definitions evaluating expressions moments operands operators "
+    "progress records watching",
     "twins.operations": "guard lifecycle parsed registry",
     "execution": "checks faults judge prepare results step transaction trees work",
-    "execution.rules": "book inputs rule_pass",
+    "execution.rules": "book effects inputs rule_pass turn",
 }
 MODULES: Final = frozenset(
     f"twinledger.{package}.{name}"

@@ -85,6 +85,8 @@ class ApprovalPass:
             return
         raise_if_final(error)
         del self._events[position:], self.effects[first_effect:]
+        while context.details and context.details[-1].position > position:
+            context.details.pop()
         self._events.append(Event(EventKind.APPROVAL_DEFERRED, subject, 0))
         asker, detail = approval.asked.identity, stored_detail(error.detail)
         index = context.transaction_index

@@ -95,6 +95,14 @@ class OwnState:
             self._failure = error
             raise
 
+    def keys_after(self, prefix: bytes, after: bytes, count: int) -> list[bytes]:
+        """Returns the first `count` keys with a prefix that are greater than `after`."""
+        try:
+            return self._reader.keys_after(prefix, after, count)
+        except Exception as error:
+            self._failure = error
+            raise
+
     def seen(self, transaction_id: TransactionId, expires_at_us: int) -> bool:
         """Returns whether a block up to the parent used up this id."""
         try:

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from twinledger.compiled import offer_interpreter_lock
+from twinledger.consortium.governance.protocol import load_protocol
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.operations.context import Context
@@ -11,7 +14,7 @@ from twinledger.execution.checks import check_chain, check_protocol, check_signe
 from twinledger.execution.faults import OwnState
 from twinledger.execution.prepare import Prepared
 from twinledger.execution.results import AuthorWork, Consumed, Fault, Update
-from twinledger.execution.rules.book import RuleBook, changed_twins, changes_rules
+from twinledger.execution.rules.book import RuleBook, changed_twins, changes_rules, touched_twins
 from twinledger.execution.rules.rule_pass import RulePass
 from twinledger.execution.transaction import Transaction
 from twinledger.ledger.errors import Code, LedgerError
@@ -27,7 +30,10 @@ from twinledger.ledger.receipt import (
 )
 from twinledger.ledger.state import Overlay
 from twinledger.ledger.transaction import TransactionId
+from twinledger.twins.change import Detail
 from twinledger.twins.rules.deciding import Budget, transaction_budget
+
+_NO_DETAILS: Final[list[Detail]] = []
 
 
 class BlockJudge:
@@ -64,6 +70,7 @@ class BlockJudge:
         self._identities: dict[IdentityName, IdentityRecord] = {}
         """The authors' records in `draft`. An operation that may end a key empties it."""
         self._book = RuleBook(agreed)
+        self._has_details = load_protocol(state).at(height) > 1
         self._approval_pass: ApprovalPass | None = None
         self._rule_pass: RulePass | None = None
         self._work = 0
@@ -148,8 +155,8 @@ class BlockJudge:
             self.refusals.extend(approvals.refusals)
             effects += approvals.effects
         if rules is not None:
-            self.refusals.extend(rules.refusals)
-            effects += rules.effects
+            self.refusals.extend(rules.done.refusals)
+            effects += rules.done.effects
         return encode_receipt(transaction.id, Outcome.COMMITTED, events, effects)
 
     def _count_work(self, transaction: Transaction, author: IdentityRecord, budget: Budget) -> None:
@@ -172,6 +179,7 @@ class BlockJudge:
     ) -> None:
         """Applies the operations in order, then approvals and rules, and appends their events."""
         authors_may_differ = False
+        details: list[Detail] | None = [] if self._has_details else None
         for operation_index, operation in enumerate(transaction.operations):
             offer_interpreter_lock()
             if authors_may_differ:
@@ -187,6 +195,7 @@ class BlockJudge:
                 index,
                 operation_index,
                 budget,
+                details,
             )
             events.append(operation.kind.apply(draft, operation.value, context))
             authors_may_differ = operation.kind.may_end_keys
@@ -205,10 +214,13 @@ class BlockJudge:
         if changes_rules(events):
             # The transaction may yet be rejected, so nothing that it reads may be remembered.
             book, self._book = RuleBook(self._agreed), RuleBook(self._agreed)
-        changed = changed_twins(book, draft, events)
-        if changed:
+        changed = changed_twins(book, draft, events, budget)
+        details: list[Detail] = [*context.details] if context.details else _NO_DETAILS
+        if details:
+            changed += touched_twins(book, draft, events, details, budget)
+        if changed or (details and any(it.kind is EventKind.RULE_TRIGGERED for it in details)):
             self._rule_pass = RulePass(self._state, book, self.draft, context, events, budget)
-            self._rule_pass.run(draft, changed)
+            self._rule_pass.run(draft, changed, details)
 
     def _not_consumed(self, index: int, transaction_id: bytes, error: LedgerError) -> bytes:
         """Records the code alone: a leader can fill a block with tiny transactions that fail."""

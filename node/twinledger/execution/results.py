@@ -15,12 +15,12 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Refusal
-from twinledger.ledger.state import CountedState
+from twinledger.ledger.state import PagedState
 from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.trees.state_tree import PageReader, TreeUpdate
 
 
-class JudgedState(CountedState, Protocol):
+class JudgedState(PagedState, Protocol):
     """The agreed state exactly after the parent block: all that judging a transaction reads."""
 
     def seen(self, transaction_id: TransactionId, expires_at_us: int) -> bool:

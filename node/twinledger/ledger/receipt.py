@@ -85,6 +85,9 @@ class EventKind(StrEnum):
     APPROVAL_WITHDRAWN = "APPROVAL_WITHDRAWN"
     APPROVAL_EXECUTED = "APPROVAL_EXECUTED"
     APPROVAL_DEFERRED = "APPROVAL_DEFERRED"
+    ALARM_CLOSED = "ALARM_CLOSED"
+    RULE_TRIGGERED = "RULE_TRIGGERED"
+    RULE_ENDED = "RULE_ENDED"
 
 
 RULE_KINDS: Final = (EventKind.RULE_FIRED, EventKind.RULE_FAILED)
@@ -102,7 +105,8 @@ class Event:
     Attributes:
         kind: The kind of event.
         subject: The twin, model, identity, proposal (its number), node or witness affected.
-            For a firing, the rule's version and the twin: ``acme/service@2 pump-7``.
+            For a firing, the rule's version and the twin: ``acme/service@2 pump-7``. An action on
+            each related twin adds that twin. For a trigger, the rule and the twin.
         version: The twin's new version; 0 for any other subject.
         effect: The id of the effect, if a rule or an approval generated the operation; else empty.
     """
@@ -113,8 +117,9 @@ class Event:
     effect: bytes = b""
 
     def __str__(self) -> str:
-        if self.kind in RULE_KINDS:
-            return f"{self.kind} {self.subject.replace(' ', ' on ', 1)}"
+        if self.kind in RULE_KINDS or self.kind is EventKind.RULE_TRIGGERED:
+            words = zip(("", "on ", "for "), self.subject.split(" ", 2), strict=False)
+            return f"{self.kind} {' '.join([first + second for first, second in words])}"
         return f"{self.kind} {self.subject}, version {self.version}"
 
 
@@ -273,6 +278,7 @@ class Firing:
         events: The events of its effects, which follow `position`.
         code: The code of the error, if it failed and a node gave the reason; unproven.
         detail: The particulars of that error, only for those who may read everything; unproven.
+        related_id: The twin that an action on each related twin has reached; else empty.
     """
 
     position: int
@@ -282,11 +288,13 @@ class Firing:
     events: tuple[Event, ...]
     code: str = ""
     detail: str = ""
+    related_id: str = ""
 
 
-def firing_event(rule: str, twin_id: str, *, failed: bool) -> Event:
+def firing_event(rule: str, twin_id: str, related_id: str = "", *, failed: bool) -> Event:
     """Returns the event that begins a firing of a rule's version."""
-    return Event(EventKind.RULE_FAILED if failed else EventKind.RULE_FIRED, f"{rule} {twin_id}", 0)
+    subject = f"{rule} {twin_id} {related_id}" if related_id else f"{rule} {twin_id}"
+    return Event(EventKind.RULE_FAILED if failed else EventKind.RULE_FIRED, subject, 0)
 
 
 def firings(events: Sequence[Event], refusals: Iterable[Refusal] = ()) -> list[Firing]:
@@ -295,11 +303,12 @@ def firings(events: Sequence[Event], refusals: Iterable[Refusal] = ()) -> list[F
     starts = [position for position, event in enumerate(events) if event.kind in RULE_KINDS]
     result: list[Firing] = []
     for start, end in zip(starts, [*starts[1:], len(events)], strict=False):
-        rule, _, twin_id = events[start].subject.partition(" ")
+        rule, _, twins = events[start].subject.partition(" ")
+        twin_id, _, related_id = twins.partition(" ")
         failed = events[start].kind is EventKind.RULE_FAILED
         code, detail = reasons.get(start, ("", "")) if failed else ("", "")
         effects = tuple(events[start + 1 : end])
-        result.append(Firing(start, rule, twin_id, failed, effects, code, detail))
+        result.append(Firing(start, rule, twin_id, failed, effects, code, detail, related_id))
     return result
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import Any, Final, Protocol
+from typing import Any, Final, Protocol, cast
 
 from twinledger.ledger.canonical import CanonicalValue, MapForm, decode
 from twinledger.ledger.errors import Code, LedgerError
@@ -30,6 +30,14 @@ class CountedState(StateView, Protocol):
 
     def tally(self, key: bytes) -> int:
         """Returns the count at a key."""
+        ...
+
+
+class PagedState(CountedState, Protocol):
+    """Also reads a bounded range of keys, which an action on each related twin needs."""
+
+    def keys_after(self, prefix: bytes, after: bytes, count: int) -> list[bytes]:
+        """Returns the first `count` keys with a prefix that are greater than `after`, ascending."""
         ...
 
 
@@ -119,6 +127,13 @@ class Overlay:
         """Adds to the count at a key and returns the sum."""
         counted = self._tallies[key] = self.tally(key) + by
         return counted
+
+    def keys_after(self, prefix: bytes, after: bytes, count: int) -> list[bytes]:
+        """Returns what `PagedState` does. The lowest base must be one."""
+        own = [key for key in self._entries if key.startswith(prefix) and key > after]
+        deleted = {key for key in own if self._entries[key] is None}
+        below = cast("PagedState", self._base).keys_after(prefix, after, count + len(deleted))
+        return sorted({*below, *own} - deleted)[:count]
 
     def merge(self, above: Overlay) -> None:
         """Merges the changes of an overlay that is on top of this one."""

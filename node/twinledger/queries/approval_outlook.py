@@ -6,9 +6,10 @@ from dataclasses import replace
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.names import MemberName
 from twinledger.ledger.state import StateView
-from twinledger.twins.approval_ground import binding_rules, signer_of
+from twinledger.twins.approval_ground import signer_of
 from twinledger.twins.approvals import ApprovalRecord, ApprovalStatus, Seat
 from twinledger.twins.records import TwinRecord
+from twinledger.twins.rules.binding import binding_rules
 from twinledger.v1.operation_pb2 import Operation
 
 

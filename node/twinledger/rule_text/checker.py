@@ -14,8 +14,9 @@ from twinledger.rule_text.model_types import TwinModel
 from twinledger.rule_text.parser import parse_with_positions
 from twinledger.rule_text.problems import InvalidRule, Problem, cite
 from twinledger.twins.models.records import CHECKED_PREFIX
-from twinledger.twins.rules.definitions import overlap, read_definition
+from twinledger.twins.rules.definitions import overlap
 from twinledger.twins.rules.printing import print_path
+from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.model_pb2 import Model
 from twinledger.v1.rule_pb2 import Assignment, Expression, RuleAction, RuleDefinition, When
 

@@ -4,13 +4,13 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.escapes import escape_path
+from twinledger.ledger.escapes import escape_path, escape_relationship
 from twinledger.ledger.names import SEGMENT
 from twinledger.ledger.values import to_wire
 from twinledger.rule_text import literals
 from twinledger.rule_text.problems import TextError, cite, left_out, suggestion
 from twinledger.rule_text.syntax import Branch
-from twinledger.twins.rules.expressions import MAX_DEPTH, read_expression
+from twinledger.twins.rules.expressions import BEFORE, MAX_DEPTH, RELATED, read_expression
 from twinledger.twins.rules.functions import FUNCTIONS, Style
 from twinledger.twins.rules.printing import RESERVED, SECTIONS
 from twinledger.v1.rule_pb2 import Expression
@@ -42,6 +42,11 @@ _MACROS: Final = ("exists", "all")
 _NOT_CALLED: Final = frozenset({"neg", "in", "list", "map", "now", *_MACROS})
 """Names in the tree that text never calls as a function."""
 
+_NOT_ALONE: Final = {
+    "related": "related takes a relationship, and a value follows it; write related(feeds).flow",
+    "silent": "silent stands only in the condition of a when, alone or joined by &&",
+}
+
 _Scope = tuple[str, ...]
 
 
@@ -52,6 +57,9 @@ class Positions:
         # Messages have no hash. Protobuf returns the same object for a part while it is held here.
         self._offsets: dict[int, tuple[object, int]] = {}
         self.bare_reads: list[Expression] = []
+        self.bare_silent: set[str] = set()
+        self.edition: int | None = None
+        """The edition that the text states."""
 
     def mark(self, message: object, offset: int) -> None:
         """Notes where a part stands."""
@@ -69,6 +77,31 @@ def fill_expression(message: Expression, tree: Branch, positions: Positions) -> 
         read_expression(message)
     except LedgerError as error:
         raise TextError(tree.meta.start_pos, error.detail or error.message) from None
+
+
+def fill_condition(message: Expression, tree: Branch, positions: Positions) -> list[str]:
+    """Fills the condition of a `when`, and returns the paths of its ``silent(...)``, ascending."""
+    parts = tree.children if tree.data == "both" else [tree]
+    calls = [it for it in parts if it.data == "function" and it.children[0] == "silent"]
+    silent = set()
+    for call in calls:
+        read, marks = Expression(), Positions()
+        if len(call.children[1:]) == 1:
+            fill_expression(read, call.children[1], marks)
+        if not read.read.startswith(SECTIONS):
+            raise TextError(call.meta.start_pos, "silent takes a series or a property of the twin")
+        silent.add(read.read)
+        positions.bare_silent.update(each.read for each in marks.bare_reads)
+    others = [it for it in parts if not any(it is call for call in calls)]
+    if not others:
+        message.literal.bool_value = True
+        positions.mark(message, tree.meta.start_pos)
+    elif len(others) == 1:
+        fill_expression(message, others[0], positions)
+    else:
+        tree.children = others if calls else tree.children
+        fill_expression(message, tree, positions)
+    return sorted(silent)
 
 
 def name_of(token: Branch) -> str:
@@ -155,6 +188,11 @@ class _Builder:
             root, inner = root.children
             fields.append(inner)
         segments = [name_of(each) for each in reversed(fields)]
+        if prefix := _other_source(root, scope):
+            first, *rest = reversed(fields)
+            self._read(message, first, [name_of(each) for each in rest])
+            message.read = prefix + message.read
+            return
         # Further down, any other name is the key of a map.
         skipped = root.data == "name" and root.children[0] in SECTIONS
         if root.data == "name" and all(map(SEGMENT.fullmatch, segments[skipped:])):
@@ -175,6 +213,8 @@ class _Builder:
             self._positions.bare_reads.append(message)
 
     def _function(self, message: Expression, scope: _Scope, name: Branch, *trees: Branch) -> None:
+        if name in _NOT_ALONE:
+            raise TextError(name.start_pos, _NOT_ALONE[name])
         _check_call(name, len(trees), as_method=False)
         self._call(message, str(name), trees, scope)
         if name == "has" and not (message.arguments[0].read or message.arguments[0].call == "."):
@@ -195,6 +235,22 @@ class _Builder:
             case _:
                 advice = f"write it like items.{name}(x, x > 0)"
                 raise TextError(name.start_pos, f"{name} takes a new name and a test; {advice}")
+
+
+def _other_source(root: Branch, scope: _Scope) -> str:
+    """Returns the beginning of a path for ``before`` or ``related(NAME)``; else nothing."""
+    if root.data == "name" and root.children[0] == "before" and "before" not in scope:
+        return BEFORE
+    if root.data != "function" or root.children[0] != "related":
+        return ""
+    tree, parts = root.children[-1], []
+    while getattr(tree, "data", "") == "select":
+        tree, last = tree.children
+        parts.append(last)
+    if len(root.children[1:]) != 1 or tree.data != "name":
+        raise TextError(root.meta.start_pos, _NOT_ALONE["related"])
+    name = ".".join(escape_relationship(name_of(it)) for it in [*tree.children, *reversed(parts)])
+    return f"{RELATED}{name}/"
 
 
 def twin_path(first: Branch, segments: Sequence[str]) -> str:

@@ -1,7 +1,7 @@
 """From the text of a rule or an expression to its message."""
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Final
 
 from twinledger.ledger import names
@@ -10,6 +10,7 @@ from twinledger.ledger.escapes import escape_relationship, watched_id
 from twinledger.ledger.limits import DAY_US, PATH_DEPTH_MAX
 from twinledger.rule_text.expressions import (
     Positions,
+    fill_condition,
     fill_expression,
     name_of,
     path_of,
@@ -18,7 +19,8 @@ from twinledger.rule_text.expressions import (
 from twinledger.rule_text.literals import duration_us
 from twinledger.rule_text.problems import InvalidRule, TextError, problem_at
 from twinledger.rule_text.syntax import Branch, syntax_tree
-from twinledger.twins.rules.definitions import read_definition
+from twinledger.twins.rules.expressions import own_paths
+from twinledger.twins.rules.well_formed import protocol_of_definition, read_definition
 from twinledger.v1.rule_pb2 import Assignment, Expression, RuleAction, RuleDefinition, When
 
 
@@ -46,16 +48,19 @@ def parse_with_positions(text: str) -> tuple[RuleDefinition, Positions]:
     definition, positions = RuleDefinition(), Positions()
     with _reporting(text):
         # Some editors begin a file with a byte order mark.
-        name, scope, kind = syntax_tree(_without_mark(text), "rule").children
+        name, scope, terms, kind = syntax_tree(_without_mark(text), "rule").children
         definition.name = str(name)
         _fill_scope(definition, *scope.children)
         positions.mark(definition, scope.children[1].start_pos)
+        _fill_terms(definition, terms, positions)
         if kind.data == "require":
             fill_expression(definition.require, kind.children[0], positions)
         elif kind.data == "derive":
             _fill_assignment(definition.derive, kind.children[0], positions)
         else:
             _fill_when(definition.when, kind, positions)
+        if positions.edition is None and _needs_second(definition):
+            definition.second.SetInParent()
         with _as_ledger_checks(name.start_pos):
             read_definition(_without_own_reads(definition))
     return definition, positions
@@ -69,7 +74,39 @@ def _without_own_reads(definition: RuleDefinition) -> RuleDefinition:
     """Returns a derive as a require: it may seem to read itself until bare names are resolved."""
     if not definition.HasField("derive"):
         return definition
-    return RuleDefinition(name=definition.name, model="any", require=definition.derive.value)
+    copy = RuleDefinition()
+    copy.CopyFrom(definition)
+    copy.require.CopyFrom(definition.derive.value)
+    return copy
+
+
+def _needs_second(definition: RuleDefinition) -> bool:
+    """Returns whether a rule uses something that only the second edition has."""
+    second = RuleDefinition()
+    second.CopyFrom(_without_own_reads(definition))
+    second.second.SetInParent()
+    with suppress(LedgerError):
+        paths = read_definition(second).paths
+        return protocol_of_definition(definition) > 1 or own_paths(paths) != paths
+    return True  # the checks of the second edition name its fault
+
+
+def _fill_terms(definition: RuleDefinition, tree: Branch, positions: Positions) -> None:
+    for each in tree.children:
+        keyword, *rest = each.children
+        if each.data == "follows":
+            definition.second.follows = True
+        elif each.data == "ends":
+            parties = sorted({*definition.second.parties, *map(str, rest)})
+            definition.second.parties[:] = parties
+        elif rest[0] in ("1", "2"):
+            positions.edition = int(rest[0])
+        else:
+            raise TextError(keyword.start_pos, "there is no such edition; write 1 or 2")
+    if positions.edition == 1 and definition.HasField("second"):
+        raise TextError(tree.meta.start_pos, "subtypes and terms need edition 2")
+    if positions.edition not in (None, 1):
+        definition.second.SetInParent()
 
 
 @contextmanager
@@ -96,7 +133,11 @@ def ledger_words(error: LedgerError) -> str:
     return f"{error.message} {error.next_step}".removesuffix(".")
 
 
-def _fill_scope(definition: RuleDefinition, kind: Branch, subject: Branch) -> None:
+def _fill_scope(
+    definition: RuleDefinition, kind: Branch, subject: Branch, subtypes: Branch
+) -> None:
+    if subtypes is not None:
+        definition.second.subtypes = True
     with _as_ledger_checks(subject.start_pos):
         if kind == "twin":
             definition.twin_id = watched_id(name_of(subject))
@@ -107,9 +148,11 @@ def _fill_scope(definition: RuleDefinition, kind: Branch, subject: Branch) -> No
 
 
 def _fill_when(when: When, tree: Branch, positions: Positions) -> None:
-    condition, dead_time, *actions = tree.children
-    fill_expression(when.condition, condition, positions)
+    condition, duration, dead_time, *actions = tree.children
+    when.silent.extend(fill_condition(when.condition, condition, positions))
     positions.mark(when, tree.meta.start_pos)
+    if duration is not None:
+        when.duration_us = duration_us(duration.children[-1], duration.children[-1].start_pos)
     if dead_time is not None:
         token = dead_time.children[-1]
         when.dead_time_us = duration_us(token, token.start_pos)
@@ -120,7 +163,7 @@ def _fill_when(when: When, tree: Branch, positions: Positions) -> None:
 
 
 def _fill_set(action: RuleAction, positions: Positions, assignments: Branch, on: Branch) -> None:
-    action.set.relationship = _relationship(on)
+    action.set.relationship, action.set.each = _target(on)
     for each in assignments.children:
         _fill_assignment(action.set.assignments.add(), each, positions)
 
@@ -128,7 +171,7 @@ def _fill_set(action: RuleAction, positions: Positions, assignments: Branch, on:
 def _fill_send(action: RuleAction, positions: Positions, *children: Branch) -> None:
     name, value, on, timeout = children
     send = action.send
-    send.name, send.relationship = _path(name), _relationship(on)
+    send.name, (send.relationship, send.each) = _path(name), _target(on)
     send.timeout_us = duration_us(timeout, timeout.start_pos)
     if not 0 < send.timeout_us <= DAY_US:
         raise TextError(timeout.start_pos, "a command cannot have this time; write 1s to 1d")
@@ -175,9 +218,14 @@ def _path(tree: Branch) -> str:
     return path_of([name_of(each) for each in tree.children], tree.meta.start_pos)
 
 
-def _relationship(tree: Branch | None) -> str:
-    if tree is None:
-        return ""
+def _target(tree: Branch | None) -> tuple[str, bool]:
+    """Returns the relationship of an action, and whether it acts on each of its targets."""
+    return (
+        ("", False) if tree is None else (_relationship(tree.children[-1]), len(tree.children) > 1)
+    )
+
+
+def _relationship(tree: Branch) -> str:
     with _as_ledger_checks(tree.meta.start_pos):
         parts = (escape_relationship(name_of(each)) for each in tree.children)
         return names.relationship(".".join(parts))

@@ -49,7 +49,6 @@ _HABITS: Final = {"=": "==", "and": "&&", "&": "&&", "or": "||", "|": "||", "AND
 _UNIT_WORDS: Final = frozenset({"day", "hour", "minute", "min", "second", "sec"})
 _CURLED_QUOTES: Final = frozenset("\u2018\u2019\u201c\u201d\u201e")
 _CLAUSES: Final = (
-    (("for",), "_THEN", "a rule fires as soon as its condition is true, and cannot wait"),
     (("at",), "_RAISE", 'write the dead time before "then"'),
     (("and", ","), "_RAISE", "write one action after the other, with nothing between them"),
     (("else",), "_RAISE", "write a second rule with the opposite condition"),

@@ -10,21 +10,18 @@ from collections.abc import Iterable
 from typing import Final
 
 from twinledger.consortium.identities import IdentityRecord, find_identity
-from twinledger.consortium.storing import is_removed
 from twinledger.ledger import domains
 from twinledger.ledger.canonical import CanonicalValue, encode
-from twinledger.ledger.names import IdentityName, TwinId, member_of
+from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import StateView
 from twinledger.twins.approvals import Answer, ApprovalRecord
 from twinledger.twins.fleets import encode_fleet, fleet_of_twin
 from twinledger.twins.policy import policy_key
 from twinledger.twins.reading import find_twin
-from twinledger.twins.records import TwinRecord
-from twinledger.twins.rules import records as rules
-from twinledger.twins.rules.definitions import model_scope, twin_scope
+from twinledger.twins.rules.binding import binding_rules
 
 TWIN_WORK: Final = 1_000
-"""The cost of one twin's ground: a largest policy, fleet and model, and 32 rules."""
+"""The cost of one twin's ground: a largest policy, fleet and model, and its rules."""
 
 
 def ground_of(state: StateView, twin_ids: Iterable[TwinId], salt: bytes) -> bytes:
@@ -42,21 +39,6 @@ def _terms(state: StateView, twin_id: TwinId) -> bytes:
     policy, fleet = state.get(policy_key(twin_id)), encode_fleet(fleet_of_twin(state, twin))
     binding: list[CanonicalValue] = [*binding_rules(state, twin)]
     return encode([twin.owner, twin.model, twin.retired, policy, fleet, binding])
-
-
-def binding_rules(state: StateView, twin: TwinRecord) -> list[str]:
-    """Returns the versions of rules that bind a twin: those for its model, then its own."""
-    if is_removed(state, twin.owner):
-        return []
-    scopes = (model_scope(twin.model), twin_scope(twin.twin_id))
-    accepted = [name for each in scopes for name in rules.load_binding(state, twin.owner, each)]
-    return [name for name in accepted if _is_in_force(state, name)]
-
-
-def _is_in_force(state: StateView, name: str) -> bool:
-    rule, version = rules.split_version_name(name)
-    is_withdrawn = version <= rules.load_head(state, rule).withdrawn
-    return not is_withdrawn and not is_removed(state, member_of(IdentityName(name)))
 
 
 def signer_of(state: StateView, answer: Answer, time_us: int) -> IdentityRecord | None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final, final
 
 from twinledger.consortium.operations.context import Context
 from twinledger.ledger.canonical import Timestamp
@@ -17,6 +17,62 @@ _REPLACED_BYTES: Final = 2_048
 _REPLACED_WORK: Final = 16
 """The cost of so many bytes. An operation's own work covers a smaller record. Every property can
 be deleted under the limits that allowed it to be written."""
+
+
+@final
+class Detail:
+    """Something that an operation did, which rules of the second edition need and no record has.
+
+    Attributes:
+        position: The position of the operation's event.
+        kind: The kind of that event.
+        twin_id: Its twin.
+        name: The key of the series, or the name of the relationship.
+        times_us: The times of the samples that it recorded, or to which it gave new values.
+        values: Those values, as the series stores them.
+    """
+
+    __slots__ = ("kind", "name", "position", "times_us", "twin_id", "values")
+
+    def __init__(
+        self,
+        position: int,
+        kind: EventKind,
+        twin_id: str,
+        name: str,
+        times_us: list[int],
+        values: list[Any],
+    ) -> None:
+        self.position: Final = position
+        self.kind: Final = kind
+        self.twin_id: Final = twin_id
+        self.name: Final = name
+        self.times_us: Final = times_us
+        self.values: Final = values
+
+    @property
+    def is_correction(self) -> bool:
+        """Whether a correction brought its samples."""
+        return self.kind is EventKind.SAMPLES_CORRECTED
+
+
+def note_samples(
+    context: Context,
+    kind: EventKind,
+    twin_id: str,
+    key: str,
+    times_us: list[int],
+    values: list[Any],
+) -> None:
+    """Leaves the samples of an operation for the rules after its transaction."""
+    if context.details is not None:
+        position = context.operation_index
+        context.details.append(Detail(position, kind, twin_id, key, times_us, values))
+
+
+def note_change(context: Context, kind: EventKind, twin_id: str, name: str = "") -> None:
+    """Leaves a migration, a changed relationship or a trigger for those rules."""
+    note_samples(context, kind, twin_id, name, [], [])
 
 
 def encoded_origin(context: Context, observed_at_us: int | None) -> bytes:

@@ -69,6 +69,7 @@ from twinledger.twins.records import (
     TwinRecord,
     leaf_origin,
 )
+from twinledger.twins.rules import binding, progress
 from twinledger.twins.rules import records as rules
 from twinledger.twins.series.corrections import CORRECTIONS, Correction, series_of_hour_record
 from twinledger.twins.series.recounts import RECOUNTS, Recount
@@ -245,7 +246,7 @@ def _count_series(state: StateDraft, key: bytes, _raw: bytes) -> None:
     tallies.add_series(state, key)
 
 
-def _count_fleet(state: StateDraft, key: bytes, _raw: bytes) -> None:
+def _count_record(state: StateDraft, key: bytes, _raw: bytes) -> None:
     state.count(key, 1)
 
 
@@ -254,6 +255,15 @@ def _state_leaf(
 ) -> StateLeafKind:
     """Returns a kind without indexes whose records can be decoded without their keys."""
     return StateLeafKind(prefix=prefix, readers=readers, decode=lambda _, raw: decode(raw))
+
+
+def _of_rule_and_twin(prefix: bytes, decode: Callable[[bytes], object]) -> StateLeafKind:
+    return StateLeafKind(
+        prefix=prefix,
+        readers=Readers.TWIN_ADMINISTRATORS,
+        decode=lambda _, raw: decode(raw),
+        part=rules.twin_of_fired,
+    )
 
 
 INCOMING: Final = StateIndex("incoming relationship", b"i", _incoming_keys)
@@ -376,12 +386,7 @@ TABLE = KindTable(
         decode=lambda _, raw: rules.decode_binding(raw),
         count=lambda state, key, _: rules.count_binding(state, key, 1),
     ),
-    StateLeafKind(
-        prefix=rules.FIRED,
-        readers=Readers.TWIN_ADMINISTRATORS,
-        decode=lambda _, raw: rules.decode_fired(raw),
-        part=rules.twin_of_fired,
-    ),
+    _of_rule_and_twin(rules.FIRED, rules.decode_fired),
     # Since protocol 2.
     StateLeafKind(
         prefix=CORRECTIONS,
@@ -399,8 +404,23 @@ TABLE = KindTable(
         prefix=FLEETS,
         readers=Readers.EVERYONE,
         decode=lambda _, raw: decode_fleet(raw),
-        count=_count_fleet,
+        count=_count_record,
     ),
+    StateLeafKind(
+        prefix=binding.FAMILIES,
+        readers=Readers.EVERYONE,
+        decode=lambda _, raw: binding.decode_families(raw),
+        count=_count_record,
+    ),
+    _state_leaf(binding.TERMS, Readers.EVERYONE, binding.decode_terms),
+    StateLeafKind(
+        prefix=binding.FOLLOWED,
+        readers=Readers.TWIN_READERS,
+        decode=lambda _, raw: binding.Followed.decode(raw),
+        count=lambda state, _, raw: binding.count_followed(state, raw, 1),
+    ),
+    _of_rule_and_twin(progress.WATCHES, progress.Watch.decode),
+    _of_rule_and_twin(progress.FAN_OUTS, progress.FanOut.decode),
     StateLeafKind(prefix=RELATIONSHIP_TYPES, readers=Readers.EVERYONE, decode=decode_compiled),
     _state_leaf(approvals.COUNT_KEY, Readers.EVERYONE, approvals.approval_count),
     _state_leaf(approvals.OPEN_LISTS, Readers.EVERYONE, approvals.decode_open_list),

@@ -14,7 +14,8 @@ snapshot does. Their keys resemble the common prefixes of the counted records:
 * ``present/ID/PATH``, ``erased/ID/PATH``: those at or below a path of at least two segments that
   are not erased, and that are. With a ``/`` appended: the one at that very path;
 * ``accepted/MEMBER/model``, ``accepted/MEMBER/twin``: see ``rules.records``;
-* ``fleet/MEMBER``: 1 while a member has fleet rules;
+* ``accepted/MEMBER/followed``: the member's twins that a rule has followed;
+* ``fleet/MEMBER``, ``families/MEMBER``: 1 while there is such a record;
 * ``incoming/ID/MEMBER``: the relationships to a twin that a member's identities created.
 """
 

@@ -130,6 +130,9 @@ class Operation(google.protobuf.message.Message):
     ASK_APPROVAL_FIELD_NUMBER: builtins.int
     APPROVE_FIELD_NUMBER: builtins.int
     DECLINE_FIELD_NUMBER: builtins.int
+    CLOSE_ALARM_FIELD_NUMBER: builtins.int
+    TRIGGER_RULE_FIELD_NUMBER: builtins.int
+    END_RULE_FIELD_NUMBER: builtins.int
     @property
     def create_twin(self) -> global___CreateTwin:
         """Creates a twin."""
@@ -282,6 +285,18 @@ class Operation(google.protobuf.message.Message):
     def decline(self) -> global___Decline:
         """Protocol 2. Declines them, or withdraws the approval."""
 
+    @property
+    def close_alarm(self) -> global___CloseAlarm:
+        """Protocol 2. Closes the alarms that events have opened."""
+
+    @property
+    def trigger_rule(self) -> twinledger.v1.rule_pb2.TriggerRule:
+        """Protocol 2. Has the ledger do what is due for a rule."""
+
+    @property
+    def end_rule(self) -> twinledger.v1.rule_pb2.EndRule:
+        """Protocol 2. Frees a twin from a rule that followed it."""
+
     def __init__(
         self,
         *,
@@ -323,10 +338,13 @@ class Operation(google.protobuf.message.Message):
         ask_approval: global___AskApproval | None = ...,
         approve: global___Approve | None = ...,
         decline: global___Decline | None = ...,
+        close_alarm: global___CloseAlarm | None = ...,
+        trigger_rule: twinledger.v1.rule_pb2.TriggerRule | None = ...,
+        end_rule: twinledger.v1.rule_pb2.EndRule | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "approve", b"approve", "ask_approval", b"ask_approval", "correct_samples", b"correct_samples", "create_twin", b"create_twin", "decline", b"decline", "delete_access_rule", b"delete_access_rule", "delete_fleet_rule", b"delete_fleet_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "erase_content", b"erase_content", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_content", b"put_content", "put_fleet_rule", b"put_fleet_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "recount_samples", b"recount_samples", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "share_content", b"share_content", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "approve", b"approve", "ask_approval", b"ask_approval", "correct_samples", b"correct_samples", "create_twin", b"create_twin", "decline", b"decline", "delete_access_rule", b"delete_access_rule", "delete_fleet_rule", b"delete_fleet_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "erase_content", b"erase_content", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_content", b"put_content", "put_fleet_rule", b"put_fleet_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "recount_samples", b"recount_samples", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "share_content", b"share_content", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
-    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "register_model", "migrate_twin", "record", "send_command", "answer_command", "raise_event", "put_content", "share_content", "erase_content", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin", "add_rule", "accept_rule", "disable_rule", "recount_samples", "correct_samples", "put_fleet_rule", "delete_fleet_rule", "ask_approval", "approve", "decline"] | None: ...
+    def HasField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "approve", b"approve", "ask_approval", b"ask_approval", "close_alarm", b"close_alarm", "correct_samples", b"correct_samples", "create_twin", b"create_twin", "decline", b"decline", "delete_access_rule", b"delete_access_rule", "delete_fleet_rule", b"delete_fleet_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "end_rule", b"end_rule", "erase_content", b"erase_content", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_content", b"put_content", "put_fleet_rule", b"put_fleet_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "recount_samples", b"recount_samples", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "share_content", b"share_content", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "trigger_rule", b"trigger_rule", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["accept_rule", b"accept_rule", "add_rule", b"add_rule", "admit_identity", b"admit_identity", "answer_command", b"answer_command", "approve", b"approve", "ask_approval", b"ask_approval", "close_alarm", b"close_alarm", "correct_samples", b"correct_samples", "create_twin", b"create_twin", "decline", b"decline", "delete_access_rule", b"delete_access_rule", "delete_fleet_rule", b"delete_fleet_rule", "delete_sign_off", b"delete_sign_off", "disable_rule", b"disable_rule", "end_rule", b"end_rule", "erase_content", b"erase_content", "kind", b"kind", "migrate_twin", b"migrate_twin", "propose", b"propose", "put_access_rule", b"put_access_rule", "put_content", b"put_content", "put_fleet_rule", b"put_fleet_rule", "put_sign_off", b"put_sign_off", "raise_event", b"raise_event", "record", b"record", "recount_samples", b"recount_samples", "register_model", b"register_model", "relate", b"relate", "replace_node", b"replace_node", "retire_twin", b"retire_twin", "revoke_identity", b"revoke_identity", "rotate_key", b"rotate_key", "send_command", b"send_command", "share_content", b"share_content", "submit_evidence", b"submit_evidence", "transfer_twin", b"transfer_twin", "trigger_rule", b"trigger_rule", "unrelate", b"unrelate", "update_node", b"update_node", "update_twin", b"update_twin", "vote", b"vote", "withdraw", b"withdraw"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["create_twin", "update_twin", "relate", "unrelate", "retire_twin", "register_model", "migrate_twin", "record", "send_command", "answer_command", "raise_event", "put_content", "share_content", "erase_content", "admit_identity", "revoke_identity", "rotate_key", "propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence", "put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off", "transfer_twin", "add_rule", "accept_rule", "disable_rule", "recount_samples", "correct_samples", "put_fleet_rule", "delete_fleet_rule", "ask_approval", "approve", "decline", "close_alarm", "trigger_rule", "end_rule"] | None: ...
 
 global___Operation = Operation
 
@@ -672,6 +690,44 @@ class RaiseEvent(google.protobuf.message.Message):
 global___RaiseEvent = RaiseEvent
 
 @typing.final
+class CloseAlarm(google.protobuf.message.Message):
+    """Closes a twin's events of one name, each of which is an open alarm until then. Needs write at
+    event/NAME. Raises the twin's version by 1, and changes nothing else.
+    """
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TWIN_ID_FIELD_NUMBER: builtins.int
+    NAME_FIELD_NUMBER: builtins.int
+    THROUGH_VERSION_FIELD_NUMBER: builtins.int
+    REASON_FIELD_NUMBER: builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
+    twin_id: builtins.str
+    """The twin; it may be retired."""
+    name: builtins.str
+    """The events' name."""
+    through_version: builtins.int
+    """The twin's version after the last event that is closed: from 1 to its present version."""
+    reason: builtins.str
+    """Why: at most 1,000 bytes."""
+    observed_at_us: builtins.int
+    """When it was decided; microseconds since 1970. Absent: not stated."""
+    def __init__(
+        self,
+        *,
+        twin_id: builtins.str = ...,
+        name: builtins.str = ...,
+        through_version: builtins.int = ...,
+        reason: builtins.str = ...,
+        observed_at_us: builtins.int | None = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "name", b"name", "observed_at_us", b"observed_at_us", "reason", b"reason", "through_version", b"through_version", "twin_id", b"twin_id"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+
+global___CloseAlarm = CloseAlarm
+
+@typing.final
 class AdmitIdentity(google.protobuf.message.Message):
     """Admits an identity. Some author must be an admin of the identity's member."""
 
@@ -945,6 +1001,7 @@ class TransferTwin(google.protobuf.message.Message):
     EXPECTED_VERSION_FIELD_NUMBER: builtins.int
     OBSERVED_AT_US_FIELD_NUMBER: builtins.int
     NEW_OWNER_FIELD_NUMBER: builtins.int
+    RULES_FIELD_NUMBER: builtins.int
     twin_id: builtins.str
     """The twin to transfer."""
     expected_version: builtins.int
@@ -953,6 +1010,12 @@ class TransferTwin(google.protobuf.message.Message):
     """When it happened; microseconds since 1970. Absent: not stated."""
     new_owner: builtins.str
     """The new owner; it must differ from the current one."""
+    @property
+    def rules(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        """Protocol 2. The versions of exactly the rules that follow the twin, ascending: acme/warranty@1.
+        If there are any, an admin or a delegate of the new owner must sign.
+        """
+
     def __init__(
         self,
         *,
@@ -960,9 +1023,10 @@ class TransferTwin(google.protobuf.message.Message):
         expected_version: builtins.int | None = ...,
         observed_at_us: builtins.int | None = ...,
         new_owner: builtins.str = ...,
+        rules: collections.abc.Iterable[builtins.str] | None = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "new_owner", b"new_owner", "observed_at_us", b"observed_at_us", "twin_id", b"twin_id"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["_expected_version", b"_expected_version", "_observed_at_us", b"_observed_at_us", "expected_version", b"expected_version", "new_owner", b"new_owner", "observed_at_us", b"observed_at_us", "rules", b"rules", "twin_id", b"twin_id"]) -> None: ...
     @typing.overload
     def WhichOneof(self, oneof_group: typing.Literal["_expected_version", b"_expected_version"]) -> typing.Literal["expected_version"] | None: ...
     @typing.overload
@@ -1146,8 +1210,8 @@ class AskApproval(google.protobuf.message.Message):
 
     @property
     def operations(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Operation]:
-        """The operations, at most 32,768 bytes together. None is about an approval, puts content or
-        recounts samples.
+        """The operations, at most 32,768 bytes together. None is about an approval, puts content,
+        recounts samples or triggers a rule.
         """
 
     def __init__(

@@ -26,7 +26,8 @@ class Expression(google.protobuf.message.Message):
     ARGUMENTS_FIELD_NUMBER: builtins.int
     read: builtins.str
     """A part of the twin: reported/PATH, desired/PATH, or telemetry/SERIES for its latest sample.
-    The last segments may be keys of a map.
+    The last segments may be keys of a map. In the second edition it may follow before/ for the
+    previous value, or related/NAME/ for the target of the twin's only relationship of that name.
     """
     variable: builtins.str
     """The item of an enclosing exists or all."""
@@ -67,6 +68,7 @@ class RuleDefinition(google.protobuf.message.Message):
     REQUIRE_FIELD_NUMBER: builtins.int
     DERIVE_FIELD_NUMBER: builtins.int
     WHEN_FIELD_NUMBER: builtins.int
+    SECOND_FIELD_NUMBER: builtins.int
     name: builtins.str
     """Its name among the member's rules: 1 to 48 of a-z 0-9 - beginning with a letter."""
     model: builtins.str
@@ -85,6 +87,12 @@ class RuleDefinition(google.protobuf.message.Message):
     def when(self) -> global___When:
         """Acts when a condition becomes true."""
 
+    @property
+    def second(self) -> global___SecondEdition:
+        """Protocol 2. It sees every sample and the passing of time, and may read the paths and raise
+        the events that it names on the twins that it binds.
+        """
+
     def __init__(
         self,
         *,
@@ -94,15 +102,46 @@ class RuleDefinition(google.protobuf.message.Message):
         require: global___Expression | None = ...,
         derive: global___Assignment | None = ...,
         when: global___When | None = ...,
+        second: global___SecondEdition | None = ...,
     ) -> None: ...
-    def HasField(self, field_name: typing.Literal["derive", b"derive", "kind", b"kind", "model", b"model", "require", b"require", "scope", b"scope", "twin_id", b"twin_id", "when", b"when"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["derive", b"derive", "kind", b"kind", "model", b"model", "name", b"name", "require", b"require", "scope", b"scope", "twin_id", b"twin_id", "when", b"when"]) -> None: ...
+    def HasField(self, field_name: typing.Literal["derive", b"derive", "edition", b"edition", "kind", b"kind", "model", b"model", "require", b"require", "scope", b"scope", "second", b"second", "twin_id", b"twin_id", "when", b"when"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["derive", b"derive", "edition", b"edition", "kind", b"kind", "model", b"model", "name", b"name", "require", b"require", "scope", b"scope", "second", b"second", "twin_id", b"twin_id", "when", b"when"]) -> None: ...
+    @typing.overload
+    def WhichOneof(self, oneof_group: typing.Literal["edition", b"edition"]) -> typing.Literal["second"] | None: ...
     @typing.overload
     def WhichOneof(self, oneof_group: typing.Literal["kind", b"kind"]) -> typing.Literal["require", "derive", "when"] | None: ...
     @typing.overload
     def WhichOneof(self, oneof_group: typing.Literal["scope", b"scope"]) -> typing.Literal["model", "twin_id"] | None: ...
 
 global___RuleDefinition = RuleDefinition
+
+@typing.final
+class SecondEdition(google.protobuf.message.Message):
+    """The scope and the terms of a rule of the second edition."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    SUBTYPES_FIELD_NUMBER: builtins.int
+    FOLLOWS_FIELD_NUMBER: builtins.int
+    PARTIES_FIELD_NUMBER: builtins.int
+    subtypes: builtins.bool
+    """Whether it also binds later versions of its registered model, and the subtypes of all those."""
+    follows: builtins.bool
+    """Whether it goes on binding a twin that is transferred or migrated."""
+    @property
+    def parties(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        """The members whose admin or delegate must agree to its end: at most 4, distinct and ascending."""
+
+    def __init__(
+        self,
+        *,
+        subtypes: builtins.bool = ...,
+        follows: builtins.bool = ...,
+        parties: collections.abc.Iterable[builtins.str] | None = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["follows", b"follows", "parties", b"parties", "subtypes", b"subtypes"]) -> None: ...
+
+global___SecondEdition = SecondEdition
 
 @typing.final
 class Assignment(google.protobuf.message.Message):
@@ -138,8 +177,12 @@ class When(google.protobuf.message.Message):
     CONDITION_FIELD_NUMBER: builtins.int
     DEAD_TIME_US_FIELD_NUMBER: builtins.int
     ACTIONS_FIELD_NUMBER: builtins.int
+    DURATION_US_FIELD_NUMBER: builtins.int
+    SILENT_FIELD_NUMBER: builtins.int
     dead_time_us: builtins.int
     """The least time between two firings for one twin, in microseconds."""
+    duration_us: builtins.int
+    """Second edition. How long the condition must be true, in microseconds; at most 3,660 days."""
     @property
     def condition(self) -> global___Expression:
         """The condition."""
@@ -148,15 +191,23 @@ class When(google.protobuf.message.Message):
     def actions(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___RuleAction]:
         """The actions, in order; all take effect or none."""
 
+    @property
+    def silent(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        """Second edition. Properties and series, as in Expression.read, none of which may be written
+        during that time: at most 8, distinct and ascending.
+        """
+
     def __init__(
         self,
         *,
         condition: global___Expression | None = ...,
         dead_time_us: builtins.int = ...,
         actions: collections.abc.Iterable[global___RuleAction] | None = ...,
+        duration_us: builtins.int = ...,
+        silent: collections.abc.Iterable[builtins.str] | None = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["condition", b"condition"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["actions", b"actions", "condition", b"condition", "dead_time_us", b"dead_time_us"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["actions", b"actions", "condition", b"condition", "dead_time_us", b"dead_time_us", "duration_us", b"duration_us", "silent", b"silent"]) -> None: ...
 
 global___When = When
 
@@ -208,8 +259,11 @@ class SetAction(google.protobuf.message.Message):
 
     RELATIONSHIP_FIELD_NUMBER: builtins.int
     ASSIGNMENTS_FIELD_NUMBER: builtins.int
+    EACH_FIELD_NUMBER: builtins.int
     relationship: builtins.str
     """Empty for the twin itself; else the target of its only relationship of this name."""
+    each: builtins.bool
+    """Second edition. It acts on every target of the relationship. One action of a rule may do so."""
     @property
     def assignments(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Assignment]:
         """The properties, at least one."""
@@ -219,8 +273,9 @@ class SetAction(google.protobuf.message.Message):
         *,
         relationship: builtins.str = ...,
         assignments: collections.abc.Iterable[global___Assignment] | None = ...,
+        each: builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["assignments", b"assignments", "relationship", b"relationship"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["assignments", b"assignments", "each", b"each", "relationship", b"relationship"]) -> None: ...
 
 global___SetAction = SetAction
 
@@ -234,12 +289,15 @@ class SendAction(google.protobuf.message.Message):
     NAME_FIELD_NUMBER: builtins.int
     VALUE_FIELD_NUMBER: builtins.int
     TIMEOUT_US_FIELD_NUMBER: builtins.int
+    EACH_FIELD_NUMBER: builtins.int
     relationship: builtins.str
     """Empty for the twin itself; else the target of its only relationship of this name."""
     name: builtins.str
     """The command's name."""
     timeout_us: builtins.int
     """The time from the block's time to the deadline, in microseconds."""
+    each: builtins.bool
+    """Second edition. As in SetAction."""
     @property
     def value(self) -> global___Expression:
         """The request's value. Absent: null."""
@@ -251,9 +309,10 @@ class SendAction(google.protobuf.message.Message):
         name: builtins.str = ...,
         value: global___Expression | None = ...,
         timeout_us: builtins.int = ...,
+        each: builtins.bool = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["value", b"value"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["name", b"name", "relationship", b"relationship", "timeout_us", b"timeout_us", "value", b"value"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["each", b"each", "name", b"name", "relationship", b"relationship", "timeout_us", b"timeout_us", "value", b"value"]) -> None: ...
 
 global___SendAction = SendAction
 
@@ -367,7 +426,7 @@ global___AcceptRule = AcceptRule
 
 @typing.final
 class DisableRule(google.protobuf.message.Message):
-    """Frees the twins of the first author's member from a rule."""
+    """Frees the twins of the first author's member from a rule, except those that it followed."""
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
@@ -386,3 +445,58 @@ class DisableRule(google.protobuf.message.Message):
     def ClearField(self, field_name: typing.Literal["everywhere", b"everywhere", "rule", b"rule"]) -> None: ...
 
 global___DisableRule = DisableRule
+
+@typing.final
+class TriggerRule(google.protobuf.message.Message):
+    """Has the ledger do what is due for a rule and a twin: because time has passed, or because the rule
+    has not reached each related twin yet. Needs an admin or auditor of any member as the first author.
+    The transaction fails with RULE_NOT_DUE if none of its triggers is due.
+    """
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TWIN_ID_FIELD_NUMBER: builtins.int
+    RULE_FIELD_NUMBER: builtins.int
+    twin_id: builtins.str
+    """The twin."""
+    rule: builtins.str
+    """The rule's full name, member/name."""
+    def __init__(
+        self,
+        *,
+        twin_id: builtins.str = ...,
+        rule: builtins.str = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["rule", b"rule", "twin_id", b"twin_id"]) -> None: ...
+
+global___TriggerRule = TriggerRule
+
+@typing.final
+class EndRule(google.protobuf.message.Message):
+    """Frees one twin from a rule that followed it. Needs an admin or a delegate of the twin's owner, and
+    of each of the rule's parties. Raises the twin's version by 1.
+    """
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TWIN_ID_FIELD_NUMBER: builtins.int
+    RULE_FIELD_NUMBER: builtins.int
+    OBSERVED_AT_US_FIELD_NUMBER: builtins.int
+    twin_id: builtins.str
+    """The twin."""
+    rule: builtins.str
+    """The rule's full name, member/name."""
+    observed_at_us: builtins.int
+    """When it was decided; microseconds since 1970. Absent: not stated."""
+    def __init__(
+        self,
+        *,
+        twin_id: builtins.str = ...,
+        rule: builtins.str = ...,
+        observed_at_us: builtins.int | None = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "observed_at_us", b"observed_at_us"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["_observed_at_us", b"_observed_at_us", "observed_at_us", b"observed_at_us", "rule", b"rule", "twin_id", b"twin_id"]) -> None: ...
+    def WhichOneof(self, oneof_group: typing.Literal["_observed_at_us", b"_observed_at_us"]) -> typing.Literal["observed_at_us"] | None: ...
+
+global___EndRule = EndRule

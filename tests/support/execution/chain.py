@@ -104,6 +104,9 @@ class MemoryState:
     def scan(self, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
         return iter(sorted(item for item in self.leaves.items() if item[0].startswith(prefix)))
 
+    def keys_after(self, prefix: bytes, after: bytes, count: int) -> list[bytes]:
+        return sorted(key for key in self.leaves if key.startswith(prefix) and key > after)[:count]
+
     def seen(self, transaction_id: TransactionId, expires_at_us: int) -> bool:
         return transaction_id in self.used
 

@@ -72,6 +72,9 @@ class StoredState(MemoryState):
     def tally(self, key: bytes) -> int:
         return self.store.tally(key)
 
+    def keys_after(self, prefix: bytes, after: bytes, count: int) -> list[bytes]:
+        return self.store.keys_after(prefix, after, count)
+
     def seen(self, transaction_id: TransactionId, expires_at_us: int) -> bool:
         return self.store.seen(transaction_id, expires_at_us)
 

@@ -8,8 +8,8 @@ from click.testing import CliRunner
 from scripts.benchmark.__main__ import main
 from scripts.benchmark.parts import rules
 from twinledger.rule_text import parse_rule
-from twinledger.twins.rules.definitions import read_definition
 from twinledger.twins.rules.expressions import MAX_DEPTH, MAX_NODES, Node
+from twinledger.twins.rules.well_formed import read_definition
 
 
 def run(*arguments: str):

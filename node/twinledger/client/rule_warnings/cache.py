@@ -18,7 +18,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import from_node
 from twinledger.queries.trace import Direction
 from twinledger.twins.models.records import CHECKED_PREFIX
-from twinledger.twins.rules.definitions import read_definition
+from twinledger.twins.rules.well_formed import read_definition
 
 _REMEMBERED_MAX: Final = 10_000
 _TARGET_READS_MAX: Final = 100

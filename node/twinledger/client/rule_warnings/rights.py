@@ -32,7 +32,8 @@ from twinledger.twins.access_rules import (
 )
 from twinledger.twins.fleets import fleet_name
 from twinledger.twins.rules.deciding import acting_identity
-from twinledger.twins.rules.definitions import overlap, read_definition
+from twinledger.twins.rules.definitions import overlap
+from twinledger.twins.rules.well_formed import read_definition
 
 _SPELLED_OUT_MAX: Final = 8
 

@@ -14,7 +14,7 @@ from twinledger.ledger.transaction import TransactionId
 from twinledger.rule_text import InvalidRule
 from twinledger.rule_text.coverage import same_effect
 from twinledger.twins.records import Origin
-from twinledger.twins.rules.definitions import read_definition
+from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 
 _NO_ORIGIN: Final = Origin(TransactionId(b""), (), None, 0, 0, 0)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final, Protocol
+from typing import Any, Final, Protocol
 
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium, Member
@@ -41,6 +41,8 @@ class Context:
         rebuilding: Whether the ledger has committed the operation, and a reader applies it again to
             rebuild its twin (``queries.rebuilding``). The state then holds only that twin and
             the authors only their names, so checks that need more must be left out.
+        details: The list to which operations add what the rules after them need
+            (``twins.change.Detail``). None under protocol 1, and where no rule will run.
     """
 
     __slots__ = (
@@ -48,6 +50,7 @@ class Context:
         "authors",
         "budget",
         "chain_id",
+        "details",
         "height",
         "history_id",
         "operation_index",
@@ -70,6 +73,7 @@ class Context:
         transaction_index: int,
         operation_index: int,
         budget: WorkBudget,
+        details: list[Any] | None = None,
         *,
         rebuilding: bool = False,
         effect_id: bytes = b"",
@@ -84,6 +88,7 @@ class Context:
         self.transaction_index: Final = transaction_index
         self.operation_index: Final = operation_index
         self.budget: Final = budget
+        self.details: Final = details
         self.history_id: Final[bytes] = effect_id or transaction_id
         self.rebuilding: Final = rebuilding
 
@@ -107,6 +112,7 @@ class Context:
             self.transaction_index,
             index,
             budget,
+            self.details,
             effect_id=effect_id,
         )
 

@@ -13,15 +13,25 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName, MemberName, TwinId
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import Overlay
+from twinledger.twins.change import Detail
 from twinledger.twins.reading import load_twin
 from twinledger.twins.records import TwinRecord
-from twinledger.twins.rules import records
-from twinledger.twins.rules.deciding import CAUSES, acting_identity
+from twinledger.twins.rules import binding, records
+from twinledger.twins.rules.deciding import CAUSES, Budget, acting_identity
 from twinledger.twins.rules.definitions import Definition, model_scope, twin_scope
 
 _BYTES_PER_WORK: Final = 8
 _NODE_WORK: Final = 5
-_RULE_CHANGES: Final = frozenset({EventKind.RULE_ACCEPTED, EventKind.RULE_DISABLED})
+_RULE_CHANGES: Final = frozenset(
+    {
+        EventKind.RULE_ACCEPTED,
+        EventKind.RULE_DISABLED,
+        EventKind.TWIN_MIGRATED,
+        EventKind.TWIN_TRANSFERRED,
+    }
+)
+_FOLLOWED_WORK: Final = 10
+"""The cost of each version that has followed a twin."""
 _CACHED_VERSIONS: Final = 256
 _CACHED_BYTES_MAX: Final = 2_048
 """The size of the largest record that stays decoded between blocks."""
@@ -33,22 +43,41 @@ class ActiveRule:
 
     Attributes:
         name: Its name, such as ``acme/service@2``.
+        full_name: That name without the version.
         member: The member that added it.
         definition: Its content.
         work: The cost of reading it from the state.
         paid_by: The index of the last transaction that paid for that. Each pays once.
     """
 
-    __slots__ = ("_author", "definition", "member", "name", "paid_by", "work")
+    __slots__ = (
+        "_author",
+        "_relationships",
+        "definition",
+        "full_name",
+        "member",
+        "name",
+        "paid_by",
+        "work",
+    )
 
     def __init__(self, name: str, definition: Definition, size: int) -> None:
         self.name: Final = name
+        self.full_name: Final[str] = name.partition("@")[0]
         self.member: Final[MemberName] = names.member_of(IdentityName(name))
         self._author: IdentityRecord | None = None
+        self._relationships: list[str] | None = None
         self.definition: Final = definition
         nodes = sum(len(each.to_canonical()) for each in definition.expressions) // 2
         self.work: Final[int] = size // _BYTES_PER_WORK + nodes * _NODE_WORK
         self.paid_by = -1
+
+    @property
+    def relationships(self) -> list[str]:
+        """Those of its definition, which walks through all its expressions to find them."""
+        if self._relationships is None:
+            self._relationships = self.definition.relationships
+        return self._relationships
 
     @property
     def author(self) -> IdentityRecord:
@@ -62,14 +91,18 @@ class ActiveRule:
 class _Accepted:
     """The acceptances of one member, as far as they were needed."""
 
-    __slots__ = ("by_model", "has_models", "has_twins")
+    __slots__ = ("by_family", "by_model", "has_families", "has_followed", "has_models", "has_twins")
 
     def __init__(self, state: Overlay, member: str, *, removed: bool) -> None:
         models = records.binding_count_key(member, "model")
         twins = records.binding_count_key(member, "twin")
         self.has_models: Final = not removed and state.tally(models) > 0
         self.has_twins: Final = not removed and state.tally(twins) > 0
+        self.has_families: Final = not removed and state.tally(binding.families_key(member)) > 0
+        followed = records.binding_count_key(member, "followed")
+        self.has_followed: Final = not removed and state.tally(followed) > 0
         self.by_model: Final[dict[str, list[str]]] = {}
+        self.by_family: Final[dict[str, tuple[list[str], int]]] = {}
 
 
 @final
@@ -87,8 +120,8 @@ class RuleBook:
         self._rules: Final[dict[str, ActiveRule | None]] = {}
         self._none: Final[list[str]] = []
 
-    def accepted_for(self, state: Overlay, twin: TwinRecord) -> list[str]:
-        """Returns the versions that a twin's owner accepted for its model, then for it alone."""
+    def accepted_for(self, state: Overlay, twin: TwinRecord, budget: Budget) -> list[str]:
+        """Returns the versions for a twin, in their order. Some may not be in force."""
         accepted = self._accepted.get(twin.owner)
         if accepted is None:
             removed = self._agreed.member(twin.owner) is None  # nobody could disable its rules
@@ -100,12 +133,31 @@ class RuleBook:
                 cached = records.load_binding(state, twin.owner, model_scope(twin.model))
                 accepted.by_model[twin.model] = cached
             versions = cached
+        if accepted.has_families:
+            family = accepted.by_family.get(twin.model)
+            if family is None:
+                family = binding.family_versions(state, twin.owner, twin.model)
+                accepted.by_family[twin.model] = family
+            budget.charge(family[1])
+            versions = versions + family[0]
         if accepted.has_twins:
-            return versions + records.load_binding(state, twin.owner, twin_scope(twin.twin_id))
+            versions = versions + records.load_binding(state, twin.owner, twin_scope(twin.twin_id))
+        if accepted.has_followed and (followed := binding.load_followed(state, twin.twin_id)):
+            budget.charge(_FOLLOWED_WORK * len(followed))
+            in_force = [each for each in followed if not self._has_ended(state, each)]
+            return binding.with_followed(versions, in_force)
         return versions
 
+    def _has_ended(self, state: Overlay, name: str) -> bool:
+        if name in self._rules:
+            return self._rules[name] is None
+        return binding.has_ended(state, name, self._is_member)
+
+    def _is_member(self, member: MemberName) -> bool:
+        return self._agreed.member(member) is not None
+
     def find(self, state: Overlay, name: str) -> ActiveRule | None:
-        """Returns an accepted version; None if it is withdrawn or its member was removed."""
+        """Returns an accepted version; None if it is not in force."""
         rule = self._rules.get(name)
         if rule is None and name not in self._rules:
             offer_interpreter_lock()
@@ -113,10 +165,7 @@ class RuleBook:
         return rule
 
     def _load(self, state: Overlay, name: str) -> ActiveRule | None:
-        rule, version = records.split_version_name(name)
-        if self._agreed.member(names.member_of(IdentityName(name))) is None:
-            return None
-        if version <= records.load_head(state, rule).withdrawn:
+        if self._has_ended(state, name):
             return None
         raw = state.get(records.version_key(name))
         if raw is None:
@@ -141,31 +190,60 @@ def changes_rules(events: list[Event]) -> bool:
 
 @final
 class Changed:
-    """A twin that operations changed, and the versions that its owner accepted for it."""
+    """A twin that operations changed, and the versions that its owner accepted for it.
 
-    __slots__ = ("accepted", "last_operation", "twin")
+    Attributes:
+        is_written: Whether its values may have changed. Else only its relationships did, or a rule
+            was triggered for it.
+    """
 
-    def __init__(self, twin: TwinRecord, accepted: list[str], last_operation: int) -> None:
+    __slots__ = ("accepted", "is_written", "last_operation", "twin")
+
+    def __init__(
+        self, twin: TwinRecord, accepted: list[str], last_operation: int, is_written: bool = True
+    ) -> None:
+        self.is_written: Final = is_written
         self.twin: Final = twin
         self.accepted: Final = accepted
         self.last_operation = last_operation
 
 
-def changed_twins(book: RuleBook, state: Overlay, events: list[Event]) -> list[Changed]:
+def changed_twins(
+    book: RuleBook, state: Overlay, events: list[Event], budget: Budget
+) -> list[Changed]:
     """Returns the twins with rules among the subjects of events, in the order of their first."""
     changed: list[Changed] = []
-    by_id: dict[str, Changed] | None = None if len(events) == 1 else {}  # most have one
+    by_id: dict[str, Changed | None] | None = None if len(events) == 1 else {}  # most have one
     for position, event in enumerate(events):
         if event.kind not in CAUSES:
             continue
-        earlier = None if by_id is None else by_id.get(event.subject)
-        if earlier is not None:
-            earlier.last_operation = position
+        if by_id is not None and event.subject in by_id:
+            if (earlier := by_id[event.subject]) is not None:
+                earlier.last_operation = position
             continue
         twin = load_twin(state, TwinId(event.subject))
-        accepted = book.accepted_for(state, twin)
+        accepted = book.accepted_for(state, twin, budget)
         if accepted:
             changed.append(Changed(twin, accepted, position))
-            if by_id is not None:
-                by_id[event.subject] = changed[-1]
+        if by_id is not None:
+            by_id[event.subject] = changed[-1] if accepted else None
     return changed
+
+
+def touched_twins(
+    book: RuleBook, state: Overlay, events: list[Event], details: list[Detail], budget: Budget
+) -> list[Changed]:
+    """Returns the other twins with rules whose relationships changed, or that have a trigger."""
+    touched: list[Changed] = []
+    seen: set[str] | None = None
+    for detail in details:
+        if detail.kind in CAUSES:
+            continue
+        if seen is None:
+            seen = {event.subject for event in events if event.kind in CAUSES}
+        if detail.twin_id not in seen:
+            seen.add(detail.twin_id)
+            twin = load_twin(state, TwinId(detail.twin_id))
+            if accepted := book.accepted_for(state, twin, budget):
+                touched.append(Changed(twin, accepted, detail.position, False))
+    return touched

@@ -7,14 +7,15 @@ from typing import Final, final
 from twinledger.execution.rules.book import ActiveRule
 from twinledger.ledger.canonical import MapForm
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import RelationshipName
+from twinledger.ledger.names import RelationshipName, TwinId
 from twinledger.ledger.state import Overlay, decode_last_of_leaf, last_of_leaf
 from twinledger.twins import tallies
 from twinledger.twins.access import Access
 from twinledger.twins.access_rules import RELATIONSHIPS, Permission
+from twinledger.twins.fleets import charged_access
 from twinledger.twins.operations.guard import rules_work
 from twinledger.twins.policy import NO_POLICY
-from twinledger.twins.reading import load_twin
+from twinledger.twins.reading import find_twin, load_twin
 from twinledger.twins.records import (
     PROPERTY_FORM,
     SERIES_FORM,
@@ -24,19 +25,24 @@ from twinledger.twins.records import (
     relationship_origin,
 )
 from twinledger.twins.rules.deciding import (
+    UNREADABLE,
     Budget,
+    acting_identity,
     entry_at,
     leaf_keys,
     stored_in_parts,
     time_of_cause,
 )
 from twinledger.twins.rules.evaluating import MISSING, EvaluationError
+from twinledger.twins.rules.expressions import RELATED, related_path
 from twinledger.twins.state_keys import relationship_key
 
 _LOOKUP_WORK: Final = 5
 _RECORD_BYTES_PER_WORK: Final = 8
 """The bytes of the densest record that are decoded for one unit of work."""
 _RELATED_WORK: Final = 50
+POLICY_WORK: Final = 100
+"""The cost of reading a largest policy."""
 _SERIES: Final = "telemetry/"
 _UNREAD: Final = object()
 _FORBIDDEN: Final = object()
@@ -67,12 +73,30 @@ class Leaf:
             return SeriesSpan.decode(self.raw).latest_us
         return leaf_origin(self.form, self.raw).effective_time_us
 
+    def written_us(self) -> int:
+        """Returns the time of the block that last wrote it."""
+        return leaf_origin(self.form, self.raw).block_time_us
+
 
 @final
 class Inputs:
-    """One twin in one state, as one rule may read it. The state must not change meanwhile."""
+    """One twin in one state, as one rule may read it. The state must not change meanwhile.
 
-    __slots__ = ("_access", "_budget", "_rule", "_state", "_twin", "_values")
+    A rule of the second edition may read what it names of a twin that it binds: the owner has
+    agreed to that text. Of a related twin it may read only what the policy there allows.
+    """
+
+    __slots__ = (
+        "_access",
+        "_budget",
+        "_is_bound",
+        "_related",
+        "_relater",
+        "_rule",
+        "_state",
+        "_twin",
+        "_values",
+    )
 
     def __init__(
         self, state: Overlay, twin: TwinRecord, access: Access, rule: ActiveRule, budget: Budget
@@ -83,6 +107,10 @@ class Inputs:
         self._rule: Final = rule
         self._budget: Final = budget
         self._values: Final[dict[str, object]] = {}
+        self._is_bound = rule.definition.second is not None
+        self._related: dict[str, Inputs | None] | None = None
+        self._relater: tuple[str, ...] = ()
+        """Of a related twin: the members of which one must be allowed to read it too."""
 
     def at(self, state: Overlay) -> Inputs:
         """Returns the twin in an earlier state, read with the rights that the rule has now."""
@@ -94,10 +122,13 @@ class Inputs:
         if value is _UNREAD:
             value = self._values[path] = self._load_value(path)
         if value is _FORBIDDEN:
-            raise EvaluationError(f"{self._rule.member} may not read {path}")
+            readers = " or ".join([self._rule.member, *self._relater[:1]])
+            raise EvaluationError(f"{readers} may not read {path}")
         return value
 
     def _load_value(self, path: str) -> object:
+        if self._is_bound and path.startswith(RELATED):
+            return self._related_value(path)
         if not self._may_read(path):
             return _FORBIDDEN
         leaf = self._leaf_holding(path)
@@ -107,12 +138,67 @@ class Inputs:
             return MISSING
         return entry_at(leaf.value(), leaf.key, path)
 
+    def _related_value(self, path: str) -> object:
+        name, rest = related_path(path)
+        target = self._target(name)
+        try:
+            return MISSING if target is None else target.read(rest)
+        except EvaluationError as error:
+            raise EvaluationError(f"at the target of {name}, {error.reason}") from None
+
+    def _target(self, name: str) -> Inputs | None:
+        """Returns the target of a relationship, or None; EvaluationError if there are several."""
+        if self._related is None:
+            self._related = {}
+        if name in self._related:
+            return self._related[name]
+        state, twin, rule = self._state, self._twin, self._rule
+        self._budget.charge(_RELATED_WORK)
+        # If it counted as missing, a second relationship would get around a guard with `has`.
+        if tallies.named_count(state, twin.twin_id, name) > 1:
+            raise EvaluationError(f"{twin.twin_id} has more than one {name}")
+        target_id = tallies.only_target(state, twin.twin_id, name)
+        other = None if target_id is None else find_twin(state, target_id)
+        target = None
+        if other is not None:
+            access = charged_access(state, other, self._access.time_us, self._budget)
+            if access.policy is not NO_POLICY:
+                self._budget.charge(POLICY_WORK)
+            target = Inputs(state, other, access, rule, self._budget)
+            target._is_bound = False
+            # Else whoever may relate the twin could aim the rule's rights at any other twin.
+            if (maker := self._maker(name, other.twin_id)) != rule.member:
+                second = rule.definition.second
+                follows = second is not None and second.terms.follows
+                target._relater = (maker, twin.owner) if follows else (maker,)
+        self._related[name] = target
+        return target
+
+    def fault_of(self, name: str) -> str:
+        """Returns the words for a related value that the rule was not allowed to read, if any."""
+        target = None if self._related is None else self._related.get(name)
+        for path, value in () if target is None else target._values.items():  # noqa: SLF001
+            if value is _FORBIDDEN:
+                return f"{UNREADABLE} {path} at the target of {name}"
+        return ""
+
+    def _maker(self, name: str, target_id: TwinId) -> str:
+        key = relationship_key(self._twin.twin_id, RelationshipName(name), target_id)
+        return tallies.maker_of(relationship_origin(self._state.get(key) or b""))
+
+    def written_us(self, paths: tuple[str, ...]) -> int:
+        """Returns the last block time at which one of these paths was written; 0 if none was."""
+        leaves = [self._readable_leaf(path) for path in paths]
+        return max([leaf.written_us() for leaf in leaves if leaf is not None], default=0)
+
     def records(self, paths: tuple[str, ...]) -> list[bytes]:
         """Returns the record that holds each path; empty if there is none that it may read."""
         leaves = [self._readable_leaf(path) for path in paths]
         return [b"" if leaf is None else leaf.raw for leaf in leaves]
 
-    def time_of_cause(self, paths: tuple[str, ...], before: Inputs, block_time_us: int) -> int:
+    def time_of_cause(
+        self, paths: tuple[str, ...], before: Inputs, block_time_us: int
+    ) -> int | None:
         """Returns the time of the cause, from those of these paths that were written since."""
         times_us = []
         for path in paths:
@@ -121,7 +207,7 @@ class Inputs:
                 times_us.append(leaf.time_us())
             elif leaf is None and earlier is not None:
                 times_us.append(block_time_us)  # a deletion leaves no time of its own
-        return time_of_cause(times_us, block_time_us)
+        return time_of_cause(times_us, block_time_us) if times_us else None
 
     def related(self, name: str) -> str:
         """Returns the twin that the rule may act on through a relationship.
@@ -135,9 +221,13 @@ class Inputs:
         if target_id is None or not self._may_read(f"{RELATIONSHIPS}/{name}/{target_id}"):
             detail = f"{twin.twin_id} has not exactly one {name} that the rule may read"
             raise LedgerError(Code.NO_RELATED_TWIN, detail)
+        self.require_aim(name, target_id)
+        return target_id
+
+    def require_aim(self, name: str, target_id: TwinId) -> None:
+        """Raises ACCESS_DENIED unless the rule may act through one relationship."""
+        twin, maker = self._twin, self._maker(name, target_id)
         # Else whoever may relate this one twin could aim the rule at any of its owner's.
-        raw = self._state.get(relationship_key(twin.twin_id, RelationshipName(name), target_id))
-        maker = tallies.maker_of(relationship_origin(raw or b""))
         if maker not in (twin.owner, self._rule.member):
             detail = f"the relationship {name} of {twin.twin_id} was made by {maker}, not its owner"
             raise LedgerError(Code.ACCESS_DENIED, detail)
@@ -148,7 +238,6 @@ class Inputs:
         ):
             detail = f"{target_id} has another owner than {twin.twin_id}"
             raise LedgerError(Code.ACCESS_DENIED, detail)
-        return target_id
 
     def leaf(self, key: str) -> Leaf | None:
         """Returns the property or series with exactly this key, whoever may read it."""
@@ -165,6 +254,11 @@ class Inputs:
         return Leaf(key, raw, form)
 
     def _readable_leaf(self, path: str) -> Leaf | None:
+        if self._is_bound and path.startswith(RELATED):
+            name, rest = related_path(path)
+            is_one = tallies.named_count(self._state, self._twin.twin_id, name) <= 1
+            target = self._target(name) if is_one else None
+            return None if target is None else target._readable_leaf(rest)  # noqa: SLF001
         if self._may_read(path):
             return self._leaf_holding(path)
         self._budget.charge(_LOOKUP_WORK)
@@ -181,8 +275,16 @@ class Inputs:
         return None
 
     def _may_read(self, path: str) -> bool:
+        if self._is_bound:
+            return True
         access = self._access
         if access.policy is NO_POLICY:
-            return self._rule.member == access.owner
-        self._budget.charge(rules_work(path, 1))
-        return access.decide(self._rule.author, Permission.READ, path).allowed
+            is_owner = self._rule.member == access.owner
+            return is_owner and (not self._relater or access.owner in self._relater)
+        self._budget.charge(rules_work(path, 1 + len(self._relater)))
+        if not access.decide(self._rule.author, Permission.READ, path).allowed:
+            return False
+        return not self._relater or any(
+            access.decide(acting_identity(f"{each}/@"), Permission.READ, path).allowed
+            for each in self._relater
+        )

@@ -1,101 +1,65 @@
 """The pass over the rules after a transaction's last operation.
 
-It has four stages, and each goes through all the twins that the transaction changed:
+It has six stages, and each goes through all the twins that the transaction changed:
 
 1. every `derive` is brought up to date;
-2. every `when` is decided, and its operations are planned. Nothing changes in this stage, so no
+2. every `when` is decided, and its operations are planned. No twin changes in this stage, so no
    effect of one `when` can start another;
 3. the firings take effect, each with the `derive`s of the twins that it changes, all or nothing;
-4. every `require` must be true, or the transaction is rejected.
+4. every `require` must be true, or the transaction is rejected;
+5. actions on each related twin go on for as long as there is work left;
+6. rules with terms raise an event about whatever may keep them from working.
 
 Whatever takes time is charged to one `Budget`, so the pass is bounded as a whole.
 """
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Final, final
 
 from twinledger.compiled import offer_interpreter_lock
 from twinledger.consortium.operations.context import Context
 from twinledger.execution.faults import OwnState, raise_if_final
-from twinledger.execution.rules.book import ActiveRule, Changed, RuleBook, changed_twins
-from twinledger.execution.rules.inputs import Inputs
-from twinledger.ledger import domains
-from twinledger.ledger.canonical import encode
+from twinledger.execution.rules.book import ActiveRule, Changed, RuleBook
+from twinledger.execution.rules.effects import Effects, is_relinked
+from twinledger.execution.rules.turn import (
+    FIRING_WORK,
+    Bound,
+    Firing,
+    Turn,
+    rule_error,
+    second_seed,
+)
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.receipt import Event, Refusal, firing_event, stored_detail
-from twinledger.ledger.state import Overlay
-from twinledger.twins.access import Access
-from twinledger.twins.access_rules import Permission
-from twinledger.twins.effects import EffectRecord
-from twinledger.twins.fleets import charged_access
-from twinledger.twins.operations.parsed import work_of_operations
-from twinledger.twins.operations.registry import read_operation
-from twinledger.twins.policy import NO_POLICY
-from twinledger.twins.reading import find_twin
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.receipt import Event, EventKind
+from twinledger.ledger.state import Overlay, decode_leaf
+from twinledger.ledger.values import to_wire
+from twinledger.twins import tallies
+from twinledger.twins.change import Detail
 from twinledger.twins.rules import records
-from twinledger.twins.rules.deciding import UNREADABLE, Budget, dead_time_is_over, holds, is_true
-from twinledger.twins.rules.definitions import RuleKind
-from twinledger.twins.rules.evaluating import MISSING, EvaluationError
-from twinledger.twins.rules.planning import Cause, charge_for_value, plan_actions, plan_derive
+from twinledger.twins.rules.deciding import (
+    NOTICE_FAILED,
+    NOTICE_MIGRATED,
+    NOTICE_UNRELATED,
+    Budget,
+    dead_time_is_over,
+    is_true,
+)
+from twinledger.twins.rules.definitions import Action, RuleKind
+from twinledger.twins.rules.evaluating import EvaluationError
+from twinledger.twins.rules.planning import plan_action
+from twinledger.twins.rules.progress import FanOut, fan_out_key
 from twinledger.twins.tree import leaf_salt
-from twinledger.v1.operation_pb2 import Operation
+from twinledger.v1.operation_pb2 import Operation, RaiseEvent
 
-_RULE_WORK: Final = 10
-"""The cost of an accepted rule for each twin, even if it is withdrawn."""
-_POLICY_WORK: Final = 100
-"""The cost of reading a largest policy."""
-_FIRING_WORK: Final = 200
-"""The cost of a firing or failure, with its event and its refusal."""
-_SHARES: Final = 16
-"""The rules of another member's twin get one such share. A firing changes at most 8 twins."""
-_BRIEF_WORK: Final = 500
-"""A pass with less work ends too soon to keep another thread waiting."""
-
-
-@final
-class _Bound:
-    """A changed twin with the rules in force for it. No effect changes its owner or policy."""
-
-    __slots__ = ("access", "last_operation", "rules", "twin")
-
-    def __init__(self, changed: Changed, rules: list[ActiveRule], access: Access) -> None:
-        self.twin: Final = changed.twin
-        self.last_operation: Final = changed.last_operation
-        self.rules: Final = rules
-        self.access: Final = access
-
-
-@final
-class _Firing:
-    """A rule that is to act on a twin.
-
-    Attributes:
-        rule: The rule.
-        bound: The twin.
-        cause: The times.
-        seed: The secret from which the salts of its effects and the ids of new twins follow.
-        operations: Its effects.
-        error: The reason why it has none, if it failed before they were planned.
-    """
-
-    __slots__ = ("bound", "cause", "error", "operations", "rule", "seed")
-
-    def __init__(self, rule: ActiveRule, bound: _Bound, cause: Cause, seed: bytes) -> None:
-        self.rule: Final = rule
-        self.bound: Final = bound
-        self.cause: Final = cause
-        self.seed: Final = seed
-        self.operations: list[Operation] = []
-        self.error: LedgerError | None = None
-
-    def new_id(self, position: int) -> str:
-        """Returns the id of the twin that the action at a position creates."""
-        return f"{self.rule.definition.name}-{leaf_salt(self.seed, position, b'twin')[:6].hex()}"
-
-    def fired_key(self) -> bytes:
-        """Returns the state key of the rule's last firing for the twin."""
-        return records.fired_key(self.cause.twin_id, records.split_version_name(self.rule.name)[0])
+_PAGE: Final = 512
+"""The most related twins that one transaction reaches from one twin."""
+_PAGE_WORK: Final = 1_000
+"""The cost of finding them, and of the record of the progress."""
+_PART_SHARES: Final = 8
+"""The action on one related twin, with that twin's rules, gets one such share of the work."""
 
 
 @final
@@ -103,8 +67,7 @@ class RulePass:
     """The rules after one transaction.
 
     Attributes:
-        effects: The canonical effects, in order.
-        refusals: The reason for each RULE_FAILED.
+        done: Their effects and failures.
         failed_operation: The operation that is named if the pass rejects the transaction.
     """
 
@@ -118,282 +81,208 @@ class RulePass:
         budget: Budget,
     ) -> None:
         """Takes the state before the transaction, its last context, and its events to add to."""
-        self._budget = budget
-        self.effects: Final[list[bytes]] = []
-        self.refusals: Final[list[Refusal]] = []
+        self.done: Final = Effects(own, book, before, context, events, budget)
         self.failed_operation = context.operation_index
         self._own: Final = own
-        self._book: Final = book
         self._before: Final = before
         self._context: Final = context
-        self._events: Final = events
+        self._budget: Final = budget
+        self._is_due = False
 
-    def run(self, draft: Overlay, changed: list[Changed]) -> None:
+    def run(self, draft: Overlay, changed: list[Changed], details: list[Detail]) -> None:
         """Executes the rules of the changed twins on the transaction's draft.
 
         Raises:
-            LedgerError: RULE_VIOLATED, RULE_TOO_COSTLY, or TWIN_RETIRED from a `derive`.
+            LedgerError: RULE_VIOLATED, RULE_TOO_COSTLY, RULE_NOT_DUE, or TWIN_RETIRED from a
+                `derive`.
         """
-        twins = []
+        twins, done = [], self.done
+        by_twin = _by_twin(details)
         for each in changed:
             self.failed_operation = each.last_operation
-            bound = self._bind(draft, each)
-            self._derive_all(draft, bound)
+            bound = done.bind(draft, each, by_twin.get(each.twin.twin_id) or [])
+            if bound.is_written:
+                done.derive_all(draft, bound)
             twins.append(bound)
-        firings: list[_Firing] = []
+        firings: list[Firing] = []
         for bound in twins:
             self.failed_operation = bound.last_operation
             for rule in bound.rules:
                 if rule.definition.kind is RuleKind.WHEN:
                     self._decide(draft, bound, rule, firings)
+        begun: dict[bytes, FanOut] = {}
         for firing in firings:
             self.failed_operation = firing.bound.last_operation
-            self._fire(draft, firing)
+            if done.fire(draft, firing) and firing.values is not None:
+                begun[_fan_out_key(firing.bound, firing.rule)] = _beginning(draft, firing)
         for bound in twins:
             self.failed_operation = bound.last_operation
-            self._require_all(draft, bound, None)
-
-    def _bind(self, state: Overlay, changed: Changed) -> _Bound:
-        rules = []
-        for name in changed.accepted:
-            self._budget.charge(_RULE_WORK)
-            rule = self._book.find(state, name)
-            if rule is not None:
-                if rule.paid_by != self._context.transaction_index:
-                    rule.paid_by = self._context.transaction_index
-                    self._budget.charge(rule.work)
-                rules.append(rule)
-        access = charged_access(state, changed.twin, self._context.time_us, self._budget)
-        if access.policy is not NO_POLICY:
-            self._budget.charge(_POLICY_WORK)
-        return _Bound(changed, rules, access)
-
-    def _inputs(self, state: Overlay, bound: _Bound, rule: ActiveRule) -> Inputs:
-        if self._budget.used > _BRIEF_WORK:
-            offer_interpreter_lock()
-        return Inputs(state, bound.twin, bound.access, rule, self._budget)
-
-    # derive
-
-    def _derive_all(self, state: Overlay, bound: _Bound) -> None:
-        for rule in bound.rules:
-            if rule.definition.kind is RuleKind.DERIVE:
-                self._derive(state, bound, rule)
-
-    def _derive(self, state: Overlay, bound: _Bound, rule: ActiveRule) -> None:
-        definition, inputs = rule.definition, self._inputs(state, bound, rule)
-        value: object = MISSING
-        try:
-            value = self._budget.evaluate(definition.expression, inputs.read, self._context.time_us)
-        except EvaluationError as error:
-            if not error.missing:
-                self._record_failure(rule, bound, _rule_error(error))
-        # An old or forged value must not stay, because a `require` may rely on it.
-        if not self._try_to_derive(state, bound, rule, value) and value is not MISSING:
-            self._try_to_derive(state, bound, rule, MISSING)
-
-    def _try_to_derive(
-        self, state: Overlay, bound: _Bound, rule: ActiveRule, value: object
-    ) -> bool:
-        """Writes a derived property, or records the failure and returns False."""
-        mark = self._mark()
-        refusal = self._own.attempt(self._write_derived, state, bound, rule, value)
-        if refusal is None:
-            return True
-        if refusal.code is Code.TWIN_RETIRED:  # the wrong value would stay for ever
-            detail = f"{bound.twin.twin_id}, whose {rule.definition.path} is yet to be derived"
-            raise LedgerError(Code.TWIN_RETIRED, f"{detail}; retire it in a later transaction")
-        self._undo(mark)
-        self._record_failure(rule, bound, refusal)
-        return False
-
-    def _write_derived(
-        self, state: Overlay, bound: _Bound, rule: ActiveRule, value: object
-    ) -> None:
-        """Sets or deletes a derived property. If that changes nothing, it leaves no trace."""
-        inputs, path = self._inputs(state, bound, rule), rule.definition.path
-        stored = _encoded_value(inputs, path)
-        if value is not MISSING:
-            charge_for_value(value, self._context.limits.max_value_depth, self._budget)
-        if stored == (b"" if value is MISSING else encode(value)):
-            return
-        firing = self._new_firing(bound, rule, inputs)
-        firing.operations.append(plan_derive(rule.definition, value, firing.cause))
-        above, mark = Overlay(state), self._mark()
-        self._apply_effects(above, firing)
-        if _encoded_value(inputs.at(above), path) == stored:  # an int became the stored double
-            self._undo(mark)
-        else:
-            state.merge(above)
-
-    # when
+            done.require_all(draft, bound, None)
+        if self._context.details is not None:
+            self._finish(draft, twins, begun, details)
 
     def _decide(
-        self, state: Overlay, bound: _Bound, rule: ActiveRule, firings: list[_Firing]
+        self, state: Overlay, bound: Bound, rule: ActiveRule, firings: list[Firing]
+    ) -> None:
+        second = rule.definition.second
+        if second is None:
+            if bound.is_written:
+                self._decide_first(state, bound, rule, firings)
+            return
+        is_triggered = (
+            second.is_timed and rule.full_name in bound.triggered and not bound.twin.retired
+        )
+        if bound.is_written or is_triggered or is_relinked(bound, second):
+            offer_interpreter_lock()
+            states = (self._before, state)
+            turn = Turn(self._own, self._context, self._budget, states, bound, rule, second)
+            if turn.take() and is_triggered:
+                self._is_due = True
+            firings += turn.firings
+
+    def _decide_first(
+        self, state: Overlay, bound: Bound, rule: ActiveRule, firings: list[Firing]
     ) -> None:
         """Adds a firing if the rule's condition became true, or cannot be evaluated."""
         definition, now_us = rule.definition, self._context.time_us
-        inputs = self._inputs(state, bound, rule)
+        inputs = self.done.inputs(state, bound, rule)
         try:
             if not is_true(definition.expression, inputs.read, now_us, self._budget):
                 return
         except EvaluationError as error:
-            failed = _Firing(rule, bound, self._cause(bound, now_us), b"")
-            failed.error = _rule_error(error)
+            failed = Firing(rule, bound, self.done.cause(bound, now_us), b"")
+            failed.error = rule_error(error)
             firings.append(failed)
             return
-        if self._held(self._before, inputs, bound, rule, when_new=False):
+        if self.done.held(self._before, inputs, bound, rule, when_new=False):
             return
-        firing = self._new_firing(bound, rule, inputs)
+        firing = self.done.new_firing(bound, rule, inputs)
         last = state.get(firing.fired_key())
         last_us = None if last is None else records.decode_fired(last)
         if dead_time_is_over(definition.dead_time_us, last_us, firing.cause.time_us):
-            firing.error = self._own.attempt(_plan, firing, inputs)
+            firing.error = self._own.attempt(firing.plan, inputs.read, inputs)
             raise_if_final(firing.error)
             firings.append(firing)
 
-    def _held(
-        self, earlier: Overlay, inputs: Inputs, bound: _Bound, rule: ActiveRule, *, when_new: bool
-    ) -> bool:
-        """Returns whether a condition was true in an earlier state; `when_new` without the twin."""
-        if find_twin(earlier, bound.twin.twin_id) is None:
-            return when_new
-        read = inputs.at(earlier).read
-        return holds(rule.definition.expression, read, self._context.time_us, self._budget)
+    def _finish(
+        self, state: Overlay, twins: list[Bound], begun: dict[bytes, FanOut], details: list[Detail]
+    ) -> None:
+        """Runs the stages that only the second edition has."""
+        fan_outs = [
+            (bound, rule, action)
+            for bound in twins
+            for rule in bound.rules
+            if (action := rule.definition.fan_out) is not None
+            and (_fan_out_key(bound, rule) in begun or rule.full_name in bound.triggered)
+        ]
+        self._budget.charge(_PAGE_WORK * len(fan_outs))  # the first may use up all that is left
+        for bound, rule, action in fan_outs:
+            self.failed_operation = bound.last_operation
+            self._continue(state, bound, rule, action, begun)
+        for detail in details:
+            if detail.kind is EventKind.RULE_TRIGGERED and not self._is_due:
+                self.failed_operation = detail.position
+                raise LedgerError(Code.RULE_NOT_DUE, f"{detail.name} for {detail.twin_id}")
+        for bound in twins:
+            self.failed_operation = bound.last_operation
+            for rule in bound.rules:
+                if (second := rule.definition.second) is not None and second.terms.binds:
+                    self._notify(state, bound, rule)
 
-    def _new_firing(self, bound: _Bound, rule: ActiveRule, inputs: Inputs) -> _Firing:
-        context, definition, twin = self._context, rule.definition, bound.twin
-        self._budget.charge(_FIRING_WORK)
-        before = inputs.at(self._before)
-        time_us = inputs.time_of_cause(definition.expression.paths, before, context.time_us)
-        # An author who may only write knows the salt, but neither the history nor others' records.
-        secrets = [context.salt, twin.history_head, *inputs.records(definition.paths)]
-        seed = domains.domain_hash(domains.RULE_SEED, encode([rule.name, *secrets]))
-        return _Firing(rule, bound, self._cause(bound, time_us), seed)
-
-    def _cause(self, bound: _Bound, time_us: int) -> Cause:
-        context = self._context
-        return Cause(bound.twin.twin_id, time_us, context.time_us, context.limits, self._budget)
-
-    def _fire(self, state: Overlay, firing: _Firing) -> None:
-        mark = self._mark()
-        refusal = firing.error or self._own.attempt(self._apply_firing, state, firing)
-        if refusal is not None:
-            self._undo(mark)
-            self._record_failure(firing.rule, firing.bound, refusal)
-
-    def _apply_firing(self, state: Overlay, firing: _Firing) -> None:
-        """Applies the effects of a `when` with the `derive`s that follow from them, or raises."""
-        above, first = Overlay(state), len(self._events)
-        self._apply_effects(above, firing)
-        for changed in changed_twins(self._book, above, self._events[first:]):
-            if changed.twin.owner == firing.bound.twin.owner:
-                self._follow_effects(above, changed, state)
-            else:
-                self._follow_effects_for_other(above, changed, state)
-        if firing.rule.definition.dead_time_us:
-            salt = leaf_salt(firing.seed, first, b"fired")
-            above.put(firing.fired_key(), records.encode_fired(firing.cause.time_us, salt))
-        state.merge(above)
-
-    def _follow_effects(self, state: Overlay, changed: Changed, earlier: Overlay) -> None:
-        bound = self._bind(state, changed)
-        self._derive_all(state, bound)
-        self._require_all(state, bound, earlier)
-
-    def _follow_effects_for_other(self, state: Overlay, changed: Changed, earlier: Overlay) -> None:
-        """Gives another member's rules a share of the work, or they could reject the cause."""
-        whole = self._budget
-        share = self._budget = Budget(whole.limit // _SHARES)
-        try:
-            refusal = self._own.attempt(self._follow_effects, state, changed, earlier)
-        finally:
-            self._budget = whole
-        whole.charge(share.used)
-        if refusal is not None and refusal.code is Code.RULE_TOO_COSTLY:
-            raise LedgerError(Code.RULE_ERROR, f"the rules of {changed.twin.twin_id} cost too much")
-        if refusal is not None:
-            raise refusal
-
-    # require
-
-    def _require_all(self, state: Overlay, bound: _Bound, earlier: Overlay | None) -> None:
-        """Raises RULE_VIOLATED for a `require` that is not true, unless it was not so `earlier`."""
-        for rule in bound.rules:
-            if rule.definition.kind is not RuleKind.REQUIRE:
-                continue
-            condition, inputs = rule.definition.expression, self._inputs(state, bound, rule)
-            if holds(condition, inputs.read, self._context.time_us, self._budget):
-                continue
-            if earlier is None or self._held(earlier, inputs, bound, rule, when_new=True):
-                paths = ", ".join(condition.paths) or "nothing"
-                detail = f"{rule.name} on {bound.twin.twin_id}, which reads {paths}"
-                raise LedgerError(Code.RULE_VIOLATED, self._missing_right(bound, rule) or detail)
-
-    def _missing_right(self, bound: _Bound, rule: ActiveRule) -> str:
-        """Returns the detail for a `require` that may not read one of its paths; else nothing.
-
-        It goes by the policy alone, since the paths that an evaluation reached would betray values.
-        An author who may not read them all could not find this out by trying, and does not get it.
-        It charges no work, because a detail must not change what nodes agree on.
-        """
-        paths, access = rule.definition.expression.paths, bound.access
-        for path in paths:
-            if not access.decide(rule.author, Permission.READ, path).allowed:
-                author = self._context.authors[0]
-                if all(access.decide(author, Permission.READ, each).allowed for each in paths):
-                    return f"{rule.name} on {bound.twin.twin_id}, {UNREADABLE} {path}"
-                break
-        return ""
-
-    # Events and effects.
-
-    def _apply_effects(self, state: Overlay, firing: _Firing) -> None:
-        cause, rule, events = self._context, firing.rule, self._events
-        events.append(firing_event(rule.name, firing.cause.twin_id, failed=False))
-        for message in firing.operations:
-            operation, index = read_operation(message, cause.limits), len(events)
-            salt = leaf_salt(firing.seed, index, b"effect")
-            effect = EffectRecord.of_rule(cause.transaction_id, index, rule.name, salt, message)
-            # Its bytes pay for sealing it, and keep a block's receipts near the size of a block.
-            self._budget.charge(len(effect.raw) + work_of_operations([operation], 1))
-            context = cause.of_effect(effect.id, index, (rule.author,), salt, self._budget)
-            event = operation.kind.apply(state, operation.value, context)
-            events.append(Event(event.kind, event.subject, event.version, context.history_id))
-            self.effects.append(effect.raw)
-
-    def _record_failure(self, rule: ActiveRule, bound: _Bound, error: LedgerError) -> None:
-        raise_if_final(error)
-        self._budget.charge(_FIRING_WORK)
-        index, position = self._context.transaction_index, len(self._events)
-        detail = stored_detail(error.detail)
-        self.refusals.append(Refusal(index, error.code.value, position, rule.name, detail))
-        self._events.append(firing_event(rule.name, bound.twin.twin_id, failed=True))
-
-    def _mark(self) -> tuple[int, int, int]:
-        return len(self._events), len(self.effects), len(self.refusals)
-
-    def _undo(self, mark: tuple[int, int, int]) -> None:
-        """Drops the events, effects and refusals since a mark. Their work stays charged."""
-        del self._events[mark[0] :]
-        del self.effects[mark[1] :]
-        del self.refusals[mark[2] :]
-
-
-def _plan(firing: _Firing, inputs: Inputs) -> None:
-    try:
-        firing.operations = plan_actions(
-            firing.rule.definition, firing.cause, inputs.read, inputs.related, firing.new_id
+    def _continue(
+        self,
+        state: Overlay,
+        bound: Bound,
+        rule: ActiveRule,
+        action: Action,
+        begun: dict[bytes, FanOut],
+    ) -> None:
+        """Takes a rule's fan-out further, if it has just begun or was triggered."""
+        key = _fan_out_key(bound, rule)
+        fan_out, raw = begun.get(key), state.get(key)
+        if fan_out is None:
+            fan_out = None if raw is None else FanOut.decode(raw)
+            if fan_out is None or fan_out.finished or fan_out.version != _version(rule):
+                return
+            self._is_due = True
+        seed = second_seed(
+            rule, self._context, [bound.twin.history_head, raw or b"", *fan_out.values]
         )
-    except EvaluationError as error:
-        raise _rule_error(error) from None
+        after = self._reach(state, bound, rule, action, fan_out, seed)
+        state.put(key, after.encode(leaf_salt(seed, 0, b"fan-out")))
+
+    def _reach(
+        self,
+        state: Overlay,
+        bound: Bound,
+        rule: ActiveRule,
+        action: Action,
+        fan_out: FanOut,
+        seed: bytes,
+    ) -> FanOut:
+        """Acts on the next related twins, each by a firing of its own, and returns the progress."""
+        budget, cause = self._budget, self.done.cause(bound, fan_out.time_us)
+        prefix = f"relationship/{bound.twin.twin_id}/{action.relationship}/".encode()
+        keys = state.keys_after(prefix, prefix + fan_out.cursor.encode(), _PAGE)
+        values = [to_wire(decode_leaf(each)) for each in fan_out.values]
+        inputs, share = self.done.inputs(state, bound, rule), budget.limit // _PART_SHARES
+        cursor, done, failed = fan_out.cursor, 0, 0
+        for key in keys:
+            if budget.used + 2 * share > budget.limit:  # the second share is for what follows
+                break
+            offer_interpreter_lock()
+            budget.charge(FIRING_WORK)
+            cursor = TwinId(key[len(prefix) :].decode())
+            firing = Firing(rule, bound, cause, seed)
+            firing.related_id = cursor
+            firing.operations = plan_action(action, cursor, cause, values)
+            firing.error = self._own.attempt(inputs.require_aim, action.relationship, cursor)
+            if self.done.fire_within(state, firing, share):
+                done += 1
+            else:
+                failed += 1
+        finished = done + failed == len(keys) < _PAGE
+        done, failed = fan_out.done + done, fan_out.failed + failed
+        return replace(fan_out, cursor=cursor, done=done, failed=failed, finished=finished)
+
+    def _notify(self, state: Overlay, bound: Bound, rule: ActiveRule) -> None:
+        """Raises an event for each way around a rule with terms that this transaction may be."""
+        if not bound.details and not bound.failed:
+            return
+        removed = bound.unrelated
+        notices = (
+            (NOTICE_MIGRATED, bound.is_migrated),
+            (NOTICE_UNRELATED, len(removed) > 0 and not removed.isdisjoint(rule.relationships)),
+            (NOTICE_FAILED, rule in bound.failed),
+        )
+        for name, applies in notices:
+            if applies:
+                self._budget.charge(FIRING_WORK)
+                seed = second_seed(rule, self._context, [bound.twin.history_head])
+                firing = Firing(rule, bound, self.done.cause(bound, self._context.time_us), seed)
+                event = RaiseEvent(twin_id=bound.twin.twin_id, name=name, value=to_wire(rule.name))
+                firing.operations = [Operation(raise_event=event)]
+                self.done.notify(state, firing)
 
 
-def _encoded_value(inputs: Inputs, path: str) -> bytes:
-    """Returns the canonical value of a property; empty if there is none."""
-    leaf = inputs.leaf(path)
-    return b"" if leaf is None else leaf.encoded_value()
+def _by_twin(details: list[Detail]) -> dict[str, list[Detail]]:
+    grouped: dict[str, list[Detail]] = {}
+    for detail in details:
+        grouped.setdefault(detail.twin_id, []).append(detail)
+    return grouped
 
 
-def _rule_error(error: EvaluationError) -> LedgerError:
-    return LedgerError(Code.RULE_ERROR, error.reason)
+def _version(rule: ActiveRule) -> int:
+    return records.split_version_name(rule.name)[1]
+
+
+def _fan_out_key(bound: Bound, rule: ActiveRule) -> bytes:
+    return fan_out_key(bound.twin.twin_id, rule.full_name)
+
+
+def _beginning(state: Overlay, firing: Firing) -> FanOut:
+    """Returns the fan-out that a firing begins. It takes the place of any that is not finished."""
+    action, cause = firing.rule.definition.fan_out, firing.cause
+    name = "" if action is None else action.relationship
+    total = tallies.named_count(state, firing.bound.twin.twin_id, name)
+    return FanOut(_version(firing.rule), cause.time_us, firing.values or (), total)

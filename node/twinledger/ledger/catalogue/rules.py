@@ -67,4 +67,27 @@ RULES: dict[Code, Entry] = {
         "The change that caused it stands. Give the twin exactly one relationship of that name.",
         STATE,
     ),
+    Code.RULE_NOT_DUE: Entry(
+        "The rule has nothing to do for this twin now",
+        "Nothing was changed. Its time has not come, another member has triggered it already, or"
+        " it does not bind the twin.",
+        STATE,
+    ),
+    Code.RULE_NOT_FOLLOWING: Entry(
+        "This rule has not followed the twin from an earlier owner or model",
+        "If it binds the twin because your member accepted it, disable it for your member.",
+        STATE,
+    ),
+    Code.RULES_NOT_AGREED: Entry(
+        "The transfer does not list exactly the rules that follow the twin",
+        f"Read each of them with {Step.SHOW_RULE}, and make the transfer again with a client that"
+        " knows protocol 2.",
+        STATE,
+    ),
+    Code.PARTY_MISSING: Entry(
+        "The rule ends only with the consent of its parties",
+        "Put the change up for their approval with --ask, or have an admin or a delegate of each"
+        " of them sign it too. The twin's owner can always retire the twin.",
+        STATE,
+    ),
 }

@@ -36,8 +36,9 @@ from twinledger.twins.access_rules import Permission
 from twinledger.twins.models.records import find_model
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules.deciding import CAUSES, acting_identity
-from twinledger.twins.rules.definitions import Definition, read_definition
+from twinledger.twins.rules.definitions import Definition
 from twinledger.twins.rules.printing import print_rule
+from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.operation_pb2 import Operation
 
 WORK_MAX: Final = 4_000_000

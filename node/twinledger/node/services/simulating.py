@@ -168,6 +168,9 @@ class _ReadableState:
     def scan(self, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
         return self.visibility.state.scan(prefix) if self._shows(prefix) else iter(())
 
+    def keys_after(self, prefix: bytes, after: bytes, count: int) -> list[bytes]:
+        return self.visibility.state.keys_after(prefix, after, count) if self._shows(prefix) else []
+
     def tally(self, key: bytes) -> int:
         # A tally under another prefix, such as `incoming/`, counts the records of many twins.
         of_one_kind = key[: key.find(b"/") + 1] in TABLE.by_prefix

@@ -27,6 +27,7 @@ class ParentState:
 
     def __init__(self, chain: ChainReader, generation_bytes: int = GENERATION_BYTES) -> None:
         self.seen: Final = chain.seen
+        self.keys_after: Final = chain.keys_after
         self.tree_page: Final = chain.trees.tree_page
         self._chain = chain
         self._generation_bytes = generation_bytes

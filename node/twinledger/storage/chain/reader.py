@@ -135,6 +135,10 @@ class ChainReader:
         for key, value in self._view.scan(start, after_prefix(STATE_PREFIX + prefix)):
             yield key[len(STATE_PREFIX) :], value
 
+    def keys_after(self, prefix: bytes, after: bytes, count: int) -> list[bytes]:
+        """Returns the first keys that `scan_after` yields."""
+        return [key for key, _ in islice(self.scan_after(prefix, after), count)]
+
     def seen(self, transaction_id: bytes, expires_at_us: int) -> bool:
         """Returns whether a block consumed the id of a transaction."""
         may_hold = self.may_hold(transaction_id, expires_at_us)

@@ -7,6 +7,7 @@ the refusal through `Guard.discreet`.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
@@ -97,6 +98,12 @@ class CompiledModel(NamedTuple):
     def is_a(self, model_id: str) -> bool:
         """Returns whether it is or extends any version of a model."""
         return look_up(self.table, lineage_key(model_id)) is not None
+
+    def descends_from(self, model_id: str) -> bool:
+        """Returns whether it is or extends this version of a model, or a later one."""
+        name, _, version = model_id.partition(";")
+        tags = re.findall(rf"\n@\w+ {re.escape(name)}(?:;([0-9.]+))? ", self.table)
+        return self.is_a(name) and any(_numbers(each) >= _numbers(version) for each in tags)
 
     def lineage(self) -> list[str]:
         """Returns the ids, without versions, of all models that it is or extends."""
@@ -300,3 +307,7 @@ def _undefined(table: Table, scope: str, name: str) -> str:
             if slack >= 0 and "/" not in other and len(letters ^ set(other.lower())) <= slack:
                 return f"is not defined (did you mean {other}?)"
     return "is not defined"
+
+
+def _numbers(version: str) -> list[int]:
+    return [int(each) for each in version.split(".") if each]

@@ -41,6 +41,7 @@ _NOT_APPROVABLE: Final = {
     **dict.fromkeys(("ask_approval", "approve", "decline"), "it is about an approval itself"),
     "put_content": "it would hold a private value or a file",
     "recount_samples": "a recount goes before the approval of its correction",
+    "trigger_rule": "a trigger needs nobody's consent",
 }
 
 _Parser = Callable[[operation_pb2.Operation, Limits], ParsedOperation]

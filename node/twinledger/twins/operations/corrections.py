@@ -24,7 +24,7 @@ from twinledger.ledger.values import from_wire
 from twinledger.ledger.wire import optional
 from twinledger.twins import numbers, state_keys, tallies
 from twinledger.twins.access_rules import Permission
-from twinledger.twins.change import chained_salt, encoded_origin, store_update
+from twinledger.twins.change import chained_salt, encoded_origin, note_samples, store_update
 from twinledger.twins.models import CompiledModel, model_of
 from twinledger.twins.operations.guard import Guard, rules_work
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
@@ -177,7 +177,9 @@ def correct(state: StateDraft, operation: CorrectSamples, context: Context) -> E
     span = None if raw is None else SeriesSpan.decode(raw)
     if not context.rebuilding:
         model = model_of(state, twin)
-        _check_new_values(operation, model, guard)
+        values = _new_values(operation, model, guard, span)
+        times_us = [change.time_us for change in operation.changes if not change.withdrawn]
+        note_samples(context, EventKind.SAMPLES_CORRECTED, twin.twin_id, path, times_us, values)
         counted, before = _take_recount(state, hour, operation.changes, context)
         if span is None:
             raise LedgerError(Code.DATA_DAMAGED, f"{path} of {twin.twin_id} has only totals")
@@ -195,14 +197,15 @@ def correct(state: StateDraft, operation: CorrectSamples, context: Context) -> E
     return store_update(state, twin, context, EventKind.SAMPLES_CORRECTED)
 
 
-def _check_new_values(operation: CorrectSamples, model: CompiledModel | None, guard: Guard) -> None:
+def _new_values(
+    operation: CorrectSamples, model: CompiledModel | None, guard: Guard, span: SeriesSpan | None
+) -> list[Any]:
+    """Returns the new values as a series stores them, or raises MODEL_VIOLATION."""
     values = [change.new for change in operation.changes if not change.withdrawn]
     if model is None or not values:
-        return
+        return values if span is None else [_typed(each, span) for each in values]
     try:
-        value_type = model.series_type(operation.hour.series)
-        for value in values:
-            value_type.conform(value)
+        return list(map(model.series_type(operation.hour.series).conform, values))
     except LedgerError as error:
         raise guard.discreet(error, state_keys.series_leaf_key(operation.hour.series)) from None
 

@@ -1,18 +1,20 @@
-"""The operation that raises an event on a twin.
+"""The operations that raise an event on a twin, and that close the alarm which it is until then.
 
 An event changes no part of the twin. It raises the version, and so reaches histories and watches.
+The state holds no list of open alarms: they follow from a twin's history.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, TypeVar
 
 from twinledger.consortium.operations.context import Context
+from twinledger.consortium.operations.kind import read_reason, since_protocol_2
 from twinledger.ledger import names
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import Limits
+from twinledger.ledger.limits import PATH_DEPTH_MAX, Limits
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
@@ -21,11 +23,13 @@ from twinledger.twins.access_rules import EVENTS, Permission
 from twinledger.twins.change import store_update
 from twinledger.twins.operations.guard import Guard, rules_work
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
-from twinledger.twins.reading import load_active_twin
+from twinledger.twins.reading import load_active_twin, load_twin
 from twinledger.v1 import operation_pb2
 
 VALUE_BYTES_MAX: Final = 8_192
 """The canonical size of an event's value."""
+
+_Message = TypeVar("_Message", operation_pb2.RaiseEvent, operation_pb2.CloseAlarm)
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +62,28 @@ def raise_event(state: StateDraft, operation: RaiseEvent, context: Context) -> E
     return store_update(state, twin, context, EventKind.EVENT_RAISED)
 
 
-def _disclose(message: operation_pb2.RaiseEvent, viewer: Viewer) -> operation_pb2.RaiseEvent | None:
+def _read_close(message: operation_pb2.CloseAlarm, _limits: Limits) -> operation_pb2.CloseAlarm:
+    names.twin_id(message.twin_id)
+    names.path(message.name, PATH_DEPTH_MAX)
+    read_reason(message.reason, is_required=False)
+    return message
+
+
+def close_alarm(state: StateDraft, operation: operation_pb2.CloseAlarm, context: Context) -> Event:
+    """Adds to a twin's history that its events of a name are closed, up to a version.
+
+    Raises:
+        LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING or VERSION_MISMATCH.
+    """
+    twin = load_twin(state, TwinId(operation.twin_id))
+    Guard.of(state, twin, context).require(Permission.WRITE, (f"{EVENTS}/{operation.name}",), None)
+    if not 1 <= operation.through_version <= twin.version:  # or it would close future alarms
+        detail = f"{twin.twin_id} has had no version {operation.through_version}"
+        raise LedgerError(Code.VERSION_MISMATCH, detail)
+    return store_update(state, twin, context, EventKind.ALARM_CLOSED)
+
+
+def _disclose(message: _Message, viewer: Viewer) -> _Message | None:
     return message if viewer.reads(TwinId(message.twin_id), f"{EVENTS}/{message.name}") else None
 
 
@@ -70,5 +95,14 @@ KINDS: Final = (
         work=120,
         extra_work=lambda event, authors: event.value_bytes + 2 * rules_work(event.path, authors),
         disclose=_disclose,
+    ),
+    TwinOperationKind(
+        message=operation_pb2.CloseAlarm,
+        read=_read_close,
+        apply=close_alarm,
+        work=140,
+        extra_work=lambda alarm, authors: 2 * rules_work(f"{EVENTS}/{alarm.name}", authors),
+        disclose=_disclose,
+        protocol=since_protocol_2,
     ),
 )

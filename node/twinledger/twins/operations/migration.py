@@ -27,7 +27,7 @@ from twinledger.ledger.untrusted import excerpt
 from twinledger.ledger.wire import optional
 from twinledger.twins import state_keys, tallies
 from twinledger.twins.access_rules import RELATIONSHIPS, WHOLE_TWIN, Permission, in_force
-from twinledger.twins.change import store_update
+from twinledger.twins.change import note_change, store_update
 from twinledger.twins.models import CompiledModel, load_model, model_of
 from twinledger.twins.models.relationships import check_relationship_properties
 from twinledger.twins.operations.guard import Guard
@@ -48,6 +48,7 @@ from twinledger.twins.records import (
     TwinRecord,
     relationship_properties,
 )
+from twinledger.twins.rules.binding import carry_over
 from twinledger.twins.state_kinds import PROPERTY, RELATIONSHIP
 from twinledger.v1 import operation_pb2
 
@@ -114,14 +115,15 @@ def migrate(state: StateDraft, operation: MigrateTwin, context: Context) -> Even
     Raises:
         LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
             VERSION_MISMATCH, MODEL_NOT_FOUND, MODEL_UNRELATED, PATH_CONFLICT, PROPERTY_NOT_FOUND,
-            GUARDED_PART, TOO_MANY_PROPERTIES, MIGRATION_OUTDATED or TWIN_DOES_NOT_FIT.
+            GUARDED_PART, TOO_MANY_PROPERTIES, MIGRATION_OUTDATED, TWIN_DOES_NOT_FIT or
+            TOO_MANY_ACCEPTED.
     """
     twin = load_active_twin(state, operation.twin_id)
     guard = Guard.of(state, twin, context)
     if not context.rebuilding:
         _require_rights(guard, operation)
     model = _new_model(state, twin, operation.model)
-    twin = replace(twin, model=model.id)
+    previous, twin = twin, replace(twin, model=model.id)
     guard = Guard(twin, guard.access, guard.authors, rebuilding=guard.rebuilding)
     try:
         count = change_properties(guard, operation, state, context)
@@ -135,6 +137,9 @@ def migrate(state: StateDraft, operation: MigrateTwin, context: Context) -> Even
         if error.code is not Code.MODEL_VIOLATION:
             raise
         raise LedgerError(Code.TWIN_DOES_NOT_FIT, error.detail) from None
+    if context.details is not None:
+        carry_over(state, previous, twin, context)
+        note_change(context, EventKind.TWIN_MIGRATED, twin.twin_id)
     return store_update(state, twin, context, EventKind.TWIN_MIGRATED, count)
 
 

@@ -38,6 +38,7 @@ from twinledger.twins.operations.kind import TwinOperationKind, Viewer, disclose
 from twinledger.twins.policy import RULE_BYTES, Policy, store_policy
 from twinledger.twins.reading import load_active_twin, load_twin
 from twinledger.twins.records import TwinRecord
+from twinledger.twins.rules import binding
 from twinledger.v1 import operation_pb2
 
 
@@ -198,10 +199,16 @@ class TransferTwin:
     expected_version: int | None
     observed_at_us: int | None
     new_owner: MemberName
+    rules: tuple[str, ...]
 
 
 def _read_transfer(message: operation_pb2.TransferTwin, _limits: Limits) -> TransferTwin:
-    return TransferTwin(*_read_twin_fields(message), names.member(message.new_owner))
+    fields, new_owner = _read_twin_fields(message), names.member(message.new_owner)
+    rules = tuple(message.rules[: binding.FOLLOWED_MAX + 1])
+    if len(rules) > binding.FOLLOWED_MAX or not all(map(names.is_rule_version, rules)):
+        detail = f"a transfer lists at most {binding.FOLLOWED_MAX} versions like acme/service@2"
+        raise LedgerError(Code.INVALID_RULE, detail)
+    return TransferTwin(*fields, new_owner, rules)
 
 
 def transfer(state: StateDraft, operation: TransferTwin, context: Context) -> Event:
@@ -209,7 +216,8 @@ def transfer(state: StateDraft, operation: TransferTwin, context: Context) -> Ev
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, TWIN_RETIRED, ACCESS_DENIED, SIGN_OFF_MISSING,
-            VERSION_MISMATCH, MEMBER_NOT_FOUND or ALREADY_OWNER.
+            VERSION_MISMATCH, MEMBER_NOT_FOUND, ALREADY_OWNER, PARTY_MISSING, RULES_NOT_AGREED or
+            TOO_MANY_ACCEPTED.
     """
     twin = load_active_twin(state, operation.twin_id)
     guard = Guard.of(state, twin, context)
@@ -222,7 +230,18 @@ def transfer(state: StateDraft, operation: TransferTwin, context: Context) -> Ev
     # Or the new owner's devices would obey the former owner.
     drop_commands(state, twin.twin_id, context)
     handed = replace(twin, owner=operation.new_owner)
+    if context.details is not None:
+        _require_agreed(binding.carry_over(state, twin, handed, context), operation, context)
     return store_update(state, handed, context, EventKind.TWIN_TRANSFERRED)
+
+
+def _require_agreed(following: list[str], operation: TransferTwin, context: Context) -> None:
+    """Checks that the new owner accepts the rules that follow the twin."""
+    if tuple(following) != operation.rules:
+        detail = f"those that follow {operation.twin_id} are: {', '.join(following) or 'none'}"
+        raise LedgerError(Code.RULES_NOT_AGREED, detail)
+    if following:
+        context.require_voter(operation.new_owner)
 
 
 def _read_twin_fields(message: Any) -> tuple[TwinId, int | None, int | None]:
@@ -307,6 +326,7 @@ KINDS: Final = (
         read=_read_transfer,
         apply=transfer,
         work=1_200,
+        protocol=lambda message: 2 if message.rules else 1,
         disclose=disclose_whole,
     ),
 )

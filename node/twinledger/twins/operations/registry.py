@@ -73,6 +73,7 @@ def _register_all() -> dict[str, Kind]:
             *events.KINDS,
             *content.KINDS,
             *corrections.KINDS,
+            rules.END,
         ],
         consortium_kinds=[
             *identities.KINDS,
@@ -84,6 +85,7 @@ def _register_all() -> dict[str, Kind]:
             *fleets.KINDS,
             *approvals.kinds(read_operation),
             corrections.RECOUNT,
+            rules.TRIGGER,
         ],
     )
 

@@ -17,7 +17,7 @@ from twinledger.ledger.values import from_wire
 from twinledger.ledger.wire import optional
 from twinledger.twins import state_keys
 from twinledger.twins.access_rules import RELATIONSHIPS, Permission
-from twinledger.twins.change import encoded_origin, store_update
+from twinledger.twins.change import encoded_origin, note_change, store_update
 from twinledger.twins.models import model_of
 from twinledger.twins.models.relationships import check_relationship_properties
 from twinledger.twins.operations.guard import Guard
@@ -94,6 +94,7 @@ def relate(state: StateDraft, operation: Relate, context: Context) -> Event:
     )
     origin = encoded_origin(context, operation.observed_at_us)
     state.put(key, encode_relationship(origin, salt, operation.encoded))
+    note_change(context, EventKind.RELATED, source.twin_id, operation.name)
     return store_update(state, source, context, EventKind.RELATED)
 
 
@@ -129,6 +130,7 @@ def unrelate(state: StateDraft, operation: Unrelate, context: Context) -> Event:
     maker = maker_of(relationship_origin(raw))
     count_relationship(state, operation.source_id, operation.target_id, maker, -1)
     count_named(state, source.twin_id, operation.name, operation.target_id, -1)
+    note_change(context, EventKind.UNRELATED, source.twin_id, operation.name)
     return store_update(state, source, context, EventKind.UNRELATED)
 
 

@@ -1,26 +1,33 @@
-"""The operations that add, accept and disable rules. They update no twin, and are public."""
+"""The operations that add, accept, trigger and end rules."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import Final
+from collections.abc import Iterable, Iterator
+from typing import Final, TypeVar
 
 from google.protobuf.message import Message
 
 from twinledger.consortium.operations.context import Context
-from twinledger.consortium.operations.kind import OperationKind
+from twinledger.consortium.operations.kind import OperationKind, since_protocol_2
 from twinledger.consortium.rules import MEMBERS_MAX
+from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
+from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Event, EventKind
+from twinledger.ledger.roles import VOTERS
 from twinledger.ledger.state import StateDraft
 from twinledger.ledger.untrusted import excerpt
 from twinledger.ledger.wire import is_repeated
-from twinledger.twins.change import encoded_origin
+from twinledger.twins.access import READ_ALL
+from twinledger.twins.change import encoded_origin, note_change, store_update
 from twinledger.twins.models import load_model
-from twinledger.twins.rules import records
-from twinledger.twins.rules.definitions import Definition, read_definition, rule_name
-from twinledger.twins.rules.records import Acceptance, RuleHead
+from twinledger.twins.operations.kind import TwinOperationKind, disclose_whole
+from twinledger.twins.reading import load_twin
+from twinledger.twins.rules import binding, records
+from twinledger.twins.rules.definitions import FAMILY, Definition, rule_name
+from twinledger.twins.rules.records import RuleHead
+from twinledger.twins.rules.well_formed import protocol_of_definition, read_definition
 from twinledger.v1 import rule_pb2
 
 ACCEPTED_MAX: Final = 16
@@ -32,6 +39,10 @@ _BYTE_WORK: Final = 4
 """The cost of reading and storing a byte of the densest rule."""
 _OFFER_WORK: Final = 10
 """The cost of checking and storing one member to which a rule is offered."""
+_FAMILIES_WORK: Final = 400
+"""The cost of rewriting a member's longest list of rules with subtypes."""
+
+_ForTwin = TypeVar("_ForTwin", rule_pb2.TriggerRule, rule_pb2.EndRule)
 
 
 def _read_add(message: rule_pb2.AddRule, _limits: Limits) -> rule_pb2.AddRule:
@@ -71,6 +82,9 @@ def add_rule(state: StateDraft, operation: rule_pb2.AddRule, context: Context) -
     state.put(records.rule_key(rule), RuleHead(operation.version, head.withdrawn).encode())
     record = records.encode_version(definition, offered_to, encoded_origin(context, None))
     state.put(records.version_key(name), record)
+    if definition.second is not None:
+        _require_members(definition.second.terms.parties, context)
+        binding.store_terms(state, name, definition.second.terms)
     return Event(EventKind.RULE_ADDED, name, 0)
 
 
@@ -84,13 +98,18 @@ def _read_offer(operation: rule_pb2.AddRule, definition: Definition, context: Co
     if len(operation.offered_to) > MEMBERS_MAX:
         raise LedgerError(Code.INVALID_RULE, f"it is offered to more than {MEMBERS_MAX} members")
     offered_to = list(operation.offered_to)
-    members = {str(each.name) for each in context.agreed.members}
-    for member in offered_to:
-        if member not in members:  # else whoever joins under a mistyped name would have the offer
-            raise LedgerError(Code.MEMBER_NOT_FOUND, excerpt(member))
+    _require_members(offered_to, context)
     if offered_to != sorted(set(offered_to)):
         raise LedgerError(Code.INVALID_RULE, "offered_to must be distinct and ascending")
     return offered_to
+
+
+def _require_members(named: Iterable[str], context: Context) -> None:
+    """Raises MEMBER_NOT_FOUND, or whoever joins under a mistyped name would be meant."""
+    members = {str(each.name) for each in context.agreed.members}
+    for member in named:
+        if member not in members:
+            raise LedgerError(Code.MEMBER_NOT_FOUND, excerpt(member))
 
 
 def _add_work(operation: rule_pb2.AddRule, _authors: int) -> int:
@@ -106,8 +125,8 @@ def accept_rule(state: StateDraft, operation: rule_pb2.AcceptRule, context: Cont
     """Binds the twins of the first author's member by one version, in place of any other.
 
     Raises:
-        LedgerError: ACCESS_DENIED, UNKNOWN_RULE, RULE_WITHDRAWN, RULE_NOT_OFFERED or
-            TOO_MANY_ACCEPTED.
+        LedgerError: ACCESS_DENIED, UNKNOWN_RULE, RULE_WITHDRAWN, RULE_NOT_OFFERED, PARTY_MISSING
+            or TOO_MANY_ACCEPTED.
     """
     member, rule = context.first_member, operation.rule
     context.require_voter(member)
@@ -119,15 +138,31 @@ def accept_rule(state: StateDraft, operation: rule_pb2.AcceptRule, context: Cont
         raise LedgerError(Code.RULE_WITHDRAWN, name)
     records.require_offered(name, records.offer_of_version(raw), member)
     scope = records.scope_of_version(raw)
-    _end_acceptance(state, rule, member)
+    previous = records.find_acceptance(state, rule, member)
+    is_again = previous is not None and previous.version == operation.version
+    # A new acceptance would restart the rule's clocks.
+    if not is_again or binding.find_terms(state, name) is None:
+        _end_acceptance(state, rule, member, context)
+        _add_to_scope(state, member, scope, name, context)
+        record = records.encode_acceptance(operation.version, scope, encoded_origin(context, None))
+        state.put(records.acceptance_key(rule, member), record)
+    return Event(EventKind.RULE_ACCEPTED, name, 0)
+
+
+def _add_to_scope(state: StateDraft, member: str, scope: str, name: str, context: Context) -> None:
+    if scope.startswith(FAMILY):
+        context.budget.charge(_FAMILIES_WORK)
+        families = binding.load_families(state, member)
+        if len(families) >= binding.FAMILY_RULES_MAX:
+            detail = f"{member} has accepted {len(families)} for models with their subtypes"
+            raise LedgerError(Code.TOO_MANY_ACCEPTED, detail)
+        binding.store_families(state, member, {**families, name: scope.removeprefix(FAMILY)})
+        return
     accepted = records.load_binding(state, member, scope)
     if len(accepted) >= ACCEPTED_MAX:
         detail = f"{member} has accepted {ACCEPTED_MAX} for the {scope.replace('/', ' ', 1)}"
         raise LedgerError(Code.TOO_MANY_ACCEPTED, detail)
     records.store_binding(state, member, scope, [*accepted, name])
-    record = records.encode_acceptance(operation.version, scope, encoded_origin(context, None))
-    state.put(records.acceptance_key(rule, member), record)
-    return Event(EventKind.RULE_ACCEPTED, name, 0)
 
 
 def _read_disable(message: rule_pb2.DisableRule, _limits: Limits) -> rule_pb2.DisableRule:
@@ -139,7 +174,8 @@ def disable_rule(state: StateDraft, operation: rule_pb2.DisableRule, context: Co
     """Frees the twins of the first author's member from a rule, or those of every member.
 
     Raises:
-        LedgerError: ACCESS_DENIED, UNKNOWN_RULE, RULE_WITHDRAWN or RULE_NOT_ACCEPTED.
+        LedgerError: ACCESS_DENIED, UNKNOWN_RULE, RULE_WITHDRAWN, PARTY_MISSING or
+            RULE_NOT_ACCEPTED.
     """
     member, rule = context.first_member, operation.rule
     if operation.everywhere:
@@ -148,33 +184,88 @@ def disable_rule(state: StateDraft, operation: rule_pb2.DisableRule, context: Co
     head = records.load_head(state, rule)
     if head.latest == 0:
         raise LedgerError(Code.UNKNOWN_RULE, rule)
-    was_accepted = _end_acceptance(state, rule, member)
+    was_accepted = _end_acceptance(state, rule, member, context)
     if operation.everywhere:
         if not rule.startswith(f"{member}/"):
             detail = f"only the member that added {rule} may disable it everywhere"
             raise LedgerError(Code.ACCESS_DENIED, detail)
         if head.withdrawn == head.latest:
             raise LedgerError(Code.RULE_WITHDRAWN, rule)
+        if (terms := binding.find_terms(state, rule)) is not None:
+            binding.require_parties(state, terms, context, f"this ends {rule} for every member")
+            state.delete(binding.terms_key(rule))
         state.put(records.rule_key(rule), RuleHead(head.latest, head.latest).encode())
     elif not was_accepted:
         raise LedgerError(Code.RULE_NOT_ACCEPTED, f"{rule} by {member}")
     return Event(EventKind.RULE_DISABLED, rule, 0)
 
 
-def _end_acceptance(state: StateDraft, rule: str, member: str) -> bool:
-    """Removes a member's acceptance of a rule, and returns whether there was one."""
-    key = records.acceptance_key(rule, member)
-    raw = state.get(key)
-    if raw is None:
+def _end_acceptance(state: StateDraft, rule: str, member: str, context: Context) -> bool:
+    """Removes a member's acceptance of a rule, and returns whether there was one; PARTY_MISSING."""
+    acceptance = records.find_acceptance(state, rule, member)
+    if acceptance is None:
         return False
-    acceptance = Acceptance.decode(raw)
     name = records.version_name(rule, acceptance.version)
-    others = [
-        each for each in records.load_binding(state, member, acceptance.scope) if each != name
-    ]
-    records.store_binding(state, member, acceptance.scope, others)
-    state.delete(key)
+    _require_consent(state, name, context, f"this ends {name} for {member}")
+    if acceptance.scope.startswith(FAMILY):
+        context.budget.charge(_FAMILIES_WORK)
+        families = binding.load_families(state, member).items()
+        binding.store_families(state, member, {it: of for it, of in families if it != name})
+    else:
+        accepted = records.load_binding(state, member, acceptance.scope)
+        others = [each for each in accepted if each != name]
+        records.store_binding(state, member, acceptance.scope, others)
+    state.delete(records.acceptance_key(rule, member))
     return True
+
+
+def _require_consent(state: StateDraft, name: str, context: Context, action: str) -> None:
+    terms = binding.find_terms(state, name)
+    if terms is not None and binding.is_in_force(state, name):
+        binding.require_parties(state, terms, context, action)
+
+
+def _read_for_twin(message: _ForTwin, _limits: Limits) -> _ForTwin:
+    names.twin_id(message.twin_id)
+    rule_name(message.rule)
+    return message
+
+
+def trigger_rule(state: StateDraft, operation: rule_pb2.TriggerRule, context: Context) -> Event:
+    """Has the rules after the transaction look at one rule and one twin.
+
+    Its outcome depends on the twin's values, so only those who may read everything can send it.
+
+    Raises:
+        LedgerError: ACCESS_DENIED or TWIN_NOT_FOUND.
+    """
+    if context.authors[0].role not in READ_ALL:
+        raise LedgerError(Code.ACCESS_DENIED, "only an admin or an auditor may trigger a rule")
+    twin = load_twin(state, TwinId(operation.twin_id))
+    note_change(context, EventKind.RULE_TRIGGERED, twin.twin_id, operation.rule)
+    return Event(EventKind.RULE_TRIGGERED, f"{operation.rule} {twin.twin_id}", 0)
+
+
+def end_rule(state: StateDraft, operation: rule_pb2.EndRule, context: Context) -> Event:
+    """Frees a twin from a rule that followed it. What its owner has accepted binds it still.
+
+    Raises:
+        LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, RULE_NOT_FOLLOWING or PARTY_MISSING.
+    """
+    twin, rule = load_twin(state, TwinId(operation.twin_id)), operation.rule
+    if not context.rebuilding:
+        if not any(each.role in VOTERS and each.member == twin.owner for each in context.authors):
+            detail = f"only an admin or a delegate of the owner of {twin.twin_id} may do this"
+            raise LedgerError(Code.ACCESS_DENIED, detail)
+        followed = binding.load_followed(state, twin.twin_id)
+        name = next((each for each in followed if each.startswith(f"{rule}@")), None)
+        if name is None:
+            raise LedgerError(Code.RULE_NOT_FOLLOWING, f"{rule} and {twin.twin_id}")
+        _require_consent(state, name, context, f"this ends {name} for {twin.twin_id}")
+        binding.store_followed(state, twin, [each for each in followed if each != name], context)
+        if name not in binding.accepted_versions(state, twin, context.budget):
+            binding.forget(state, twin.twin_id, name)
+    return store_update(state, twin, context, EventKind.RULE_ENDED)
 
 
 KINDS: Final = (
@@ -184,6 +275,7 @@ KINDS: Final = (
         apply=add_rule,
         work=400,
         extra_work=_add_work,
+        protocol=lambda message: protocol_of_definition(message.definition),
         may_end_keys=False,
     ),
     OperationKind(
@@ -200,4 +292,24 @@ KINDS: Final = (
         work=400,
         may_end_keys=False,
     ),
+)
+"""They update no twin, and are public."""
+
+TRIGGER: Final = OperationKind(
+    message=rule_pb2.TriggerRule,
+    read=_read_for_twin,
+    apply=trigger_rule,
+    work=100,
+    may_end_keys=False,
+    protocol=since_protocol_2,
+)
+"""It updates no twin, but only those who may read everything may see it."""
+
+END: Final = TwinOperationKind(
+    message=rule_pb2.EndRule,
+    read=_read_for_twin,
+    apply=end_rule,
+    work=500,
+    disclose=disclose_whole,
+    protocol=since_protocol_2,
 )

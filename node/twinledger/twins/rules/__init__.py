@@ -4,7 +4,9 @@ Expressions are a subset of CEL, specified in ``docs/formats``, "Rules". Read ``
 failures and steps), ``operators`` and ``conversions`` (what the functions do), ``functions`` (their
 table), ``expressions`` (the checked tree) and ``evaluating``.
 
-Rules are made of them. Read ``definitions`` (a checked rule), ``records`` (rules in the state),
-``deciding`` (whether one acts) and ``planning`` (its operations). ``execution.rules`` runs them.
+Rules are made of them. Read ``definitions`` (a rule), ``well_formed`` (its checks), ``records``
+(rules in the state), ``deciding`` (whether one acts) and ``planning`` (its operations). The second
+edition adds ``binding`` (subtypes and terms), ``moments`` (every sample), ``watching`` (time) and
+``progress`` (what it remembers). ``execution.rules`` runs them.
 Only readers need ``printing`` (a rule as text) and ``listing`` (the records that describe one).
 """

@@ -39,6 +39,11 @@ CAUSES: Final = frozenset(
 UNREADABLE: Final = "which lacks the right to read"
 """In the detail of a RULE_VIOLATED, the words before a path that the rule may not read."""
 
+NOTICE_MIGRATED: Final = "rule-migrated"
+NOTICE_UNRELATED: Final = "rule-unrelated"
+NOTICE_FAILED: Final = "rule-failed"
+"""The events that a rule with terms raises by itself. Their value is the rule's version."""
+
 Read: TypeAlias = Callable[[str], object]
 """Returns the value at a path of a twin, or `MISSING`."""
 

@@ -1,17 +1,23 @@
-"""A version of a rule as execution holds it: read from its message, stored as a canonical value."""
+"""A version of a rule as execution holds it, and its forms as a message and in the state."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from enum import StrEnum
 from typing import Any, Final
 
 from twinledger.ledger import names
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, PATH_DEPTH_MAX
+from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.untrusted import excerpt
-from twinledger.twins.rules.expressions import Node, node_from_canonical, read_expression
+from twinledger.twins.rules.expressions import (
+    BEFORE,
+    RELATED,
+    Node,
+    node_from_canonical,
+    own_paths,
+    related_path,
+)
 from twinledger.v1 import rule_pb2
 
 DEFINITION_BYTES_MAX: Final = 16_384
@@ -19,6 +25,11 @@ DEFINITION_BYTES_MAX: Final = 16_384
 ACTIONS_MAX: Final = 8
 ASSIGNMENTS_MAX: Final = 32
 """The properties that one action sets."""
+PARTIES_MAX: Final = 4
+SILENT_MAX: Final = 8
+DURATION_US_MAX: Final = 3_660 * DAY_US
+FAMILY: Final = "family/"
+"""Begins the scope of a rule for a model, its later versions, and the subtypes of all those."""
 
 
 class RuleKind(StrEnum):
@@ -48,9 +59,10 @@ class Action:
         value: The value of the command or event.
         timeout_us: The time from the block's time to the command's deadline.
         assignments: The paths and values of the properties that it sets.
+        each: Whether it acts on every target of the relationship.
     """
 
-    __slots__ = ("assignments", "kind", "name", "relationship", "timeout_us", "value")
+    __slots__ = ("assignments", "each", "kind", "name", "relationship", "timeout_us", "value")
 
     def __init__(
         self,
@@ -60,6 +72,7 @@ class Action:
         value: Node | None = None,
         timeout_us: int = 0,
         assignments: tuple[tuple[str, Node], ...] = (),
+        each: bool = False,
     ) -> None:
         self.kind: Final = kind
         self.relationship: Final = relationship
@@ -67,10 +80,17 @@ class Action:
         self.value: Final = value
         self.timeout_us: Final = timeout_us
         self.assignments: Final = assignments
+        self.each: Final = each
+
+    @property
+    def expressions(self) -> list[Node]:
+        """The values that it computes, in order."""
+        nodes = [node for _, node in self.assignments]
+        return nodes if self.value is None else [*nodes, self.value]
 
     def to_canonical(self) -> CanonicalValue:
         """Returns the map that the state holds."""
-        return {
+        fields: dict[str, CanonicalValue] = {
             "assignments": [[path, node.to_canonical()] for path, node in self.assignments],
             "kind": str(self.kind),
             "name": self.name,
@@ -78,6 +98,9 @@ class Action:
             "timeout_us": self.timeout_us,
             "value": None if self.value is None else self.value.to_canonical(),
         }
+        if self.each:
+            fields["each"] = True
+        return fields
 
     def to_message(self) -> rule_pb2.RuleAction:
         """Returns the message that it was read from."""
@@ -86,6 +109,7 @@ class Action:
             "model" if self.kind is ActionKind.CREATE else "name": self.name,
             "timeout_us": self.timeout_us,
             "assignments": [_assignment(path, node) for path, node in self.assignments],
+            "each": self.each,
         }
         fields = {name: content for name, content in fields.items() if content}
         if self.value is not None:
@@ -94,20 +118,87 @@ class Action:
         return rule_pb2.RuleAction(**choice)
 
 
+class Terms:
+    """The protection of a rule of the second edition against the owners of its twins.
+
+    Attributes:
+        follows: Whether it goes on binding a twin that is transferred.
+        parties: The members that must agree to its end, ascending.
+        binds: Whether it has either. It then also goes on binding a twin that is migrated.
+    """
+
+    __slots__ = ("binds", "follows", "parties")
+
+    def __init__(self, follows: bool = False, parties: tuple[str, ...] = ()) -> None:
+        self.follows: Final = follows
+        self.parties: Final = parties
+        self.binds: Final[bool] = follows or len(parties) > 0
+
+
+class Second:
+    """The additions of the second edition to a rule, and what follows from its expressions.
+
+    Attributes:
+        terms: Its terms.
+        duration_us: How long the condition of a `when` must be true.
+        silent: The properties and series that must not be written during that time.
+        condition_paths: The twin's own paths that the requirement or condition reads, ascending.
+        series_paths: The paths of series that any expression reads, ascending.
+        relationships: Those through which the requirement or condition reads, ascending.
+        reads_before: Whether the requirement or condition reads a previous value.
+        is_restless: Whether the condition of a `when` can become true without a write to its twin.
+        is_timed: Whether it is a `when` that can become due, and so remembers if it is true.
+    """
+
+    def __init__(
+        self,
+        terms: Terms,
+        duration_us: int,
+        silent: tuple[str, ...],
+        condition: Node,
+        actions: tuple[Action, ...],
+    ) -> None:
+        paths = condition.paths
+        computed = [p for action in actions for node in action.expressions for p in node.paths]
+        related = {related_path(each)[0] for each in paths if each.startswith(RELATED)}
+        self.terms: Final = terms
+        self.duration_us: Final = duration_us
+        self.silent: Final = silent
+        self.condition_paths: Final[tuple[str, ...]] = own_paths(paths)
+        self.series_paths: Final[list[str]] = [
+            each for each in own_paths([*paths, *computed]) if each.startswith("telemetry/")
+        ]
+        self.relationships: Final[list[str]] = sorted(related)
+        self.reads_before: Final[bool] = any(each.startswith(BEFORE) for each in paths)
+        self.is_restless: Final[bool] = len(actions) > 0 and (
+            len(silent) > 0 or len(related) > 0 or condition.reads_now
+        )
+        self.is_timed: Final[bool] = self.is_restless or duration_us > 0
+
+    def to_canonical(self) -> CanonicalValue:
+        """Returns the map that the state holds."""
+        return {
+            "duration_us": self.duration_us,
+            "follows": self.terms.follows,
+            "parties": [*self.terms.parties],
+            "silent": [*self.silent],
+        }
+
+
 class Definition:
     """A well-formed version of a rule, without its member and number.
 
     Attributes:
         name: Its name among its member's rules.
-        scope: The twins that it can bind: ``model/MODEL`` or ``twin/ID``.
+        scope: The twins that it can bind: ``model/MODEL``, ``family/MODEL`` or ``twin/ID``.
         kind: Its kind.
         expression: The requirement, the derived value or the condition.
         path: The property that a `derive` keeps; else empty.
         dead_time_us: The least time between two firings of a `when` for one twin.
         actions: The actions of a `when`.
+        second: What the second edition adds; None for a rule of the first.
+        fan_out: Its action on each related twin, if it has one.
     """
-
-    __slots__ = ("actions", "dead_time_us", "expression", "kind", "name", "path", "scope")
 
     def __init__(
         self,
@@ -118,6 +209,7 @@ class Definition:
         path: str = "",
         dead_time_us: int = 0,
         actions: tuple[Action, ...] = (),
+        second: Second | None = None,
     ) -> None:
         self.name: Final = name
         self.scope: Final = scope
@@ -126,21 +218,25 @@ class Definition:
         self.path: Final = path
         self.dead_time_us: Final = dead_time_us
         self.actions: Final = actions
+        self.second: Final = second
+        self.fan_out: Final[Action | None] = next((it for it in actions if it.each), None)
 
     @property
     def expressions(self) -> list[Node]:
         """All its expressions, those of its actions included."""
-        nodes = [self.expression]
-        for action in self.actions:
-            nodes += [node for _, node in action.assignments]
-            if action.value is not None:
-                nodes.append(action.value)
-        return nodes
+        return [self.expression, *[node for each in self.actions for node in each.expressions]]
 
     @property
     def paths(self) -> tuple[str, ...]:
-        """All paths that they read, ascending."""
+        """All paths that they read, ascending; also those of previous and related values."""
         return tuple(sorted({path for node in self.expressions for path in node.paths}))
+
+    @property
+    def relationships(self) -> list[str]:
+        """The twin's relationships through which it reads or acts, ascending."""
+        read = {related_path(each)[0] for each in self.paths if each.startswith(RELATED)}
+        acted = {it.relationship for it in self.actions if it.kind is not ActionKind.CREATE}
+        return sorted((read | acted) - {""})
 
     @property
     def creates(self) -> bool:
@@ -149,7 +245,7 @@ class Definition:
 
     def to_canonical(self) -> CanonicalValue:
         """Returns the map that the state holds beside the scope."""
-        return {
+        fields: dict[str, CanonicalValue] = {
             "actions": [action.to_canonical() for action in self.actions],
             "dead_time_us": self.dead_time_us,
             "expression": self.expression.to_canonical(),
@@ -157,11 +253,14 @@ class Definition:
             "name": self.name,
             "path": self.path,
         }
+        if self.second is not None:
+            fields["second"] = self.second.to_canonical()
+        return fields
 
     def to_message(self) -> rule_pb2.RuleDefinition:
         """Returns the message that it was read from."""
         sort, _, subject = self.scope.partition("/")
-        fields: dict[str, Any] = {"model" if sort == "model" else "twin_id": subject}
+        fields: dict[str, Any] = {"twin_id" if sort == "twin" else "model": subject}
         if self.kind is RuleKind.REQUIRE:
             fields["require"] = self.expression.to_message()
         elif self.kind is RuleKind.DERIVE:
@@ -172,6 +271,15 @@ class Definition:
                 dead_time_us=self.dead_time_us,
                 actions=[action.to_message() for action in self.actions],
             )
+        if (second := self.second) is not None:
+            fields["second"] = rule_pb2.SecondEdition(
+                subtypes=self.scope.startswith(FAMILY),
+                follows=second.terms.follows,
+                parties=second.terms.parties,
+            )
+            if self.kind is RuleKind.WHEN:
+                fields["when"].duration_us = second.duration_us
+                fields["when"].silent.extend(second.silent)
         return rule_pb2.RuleDefinition(name=self.name, **fields)
 
 
@@ -207,16 +315,15 @@ def overlap(path: str, other: str) -> bool:
 def definition_from_canonical(scope: str, fields: Any) -> Definition:
     """Reads what `Definition.to_canonical` returned, or raises DATA_DAMAGED."""
     try:
-        return Definition(
-            fields["name"],
-            scope,
-            RuleKind(fields["kind"]),
-            node_from_canonical(fields["expression"]),
-            fields["path"],
-            fields["dead_time_us"],
-            tuple([_action_from_canonical(each) for each in fields["actions"]]),
-        )
-    except (LookupError, TypeError, ValueError, LedgerError):
+        expression, second = node_from_canonical(fields["expression"]), None
+        actions = tuple([_action_from_canonical(each) for each in fields["actions"]])
+        if more := fields.get("second"):
+            terms = Terms(more["follows"], tuple(more["parties"]))
+            second = Second(terms, more["duration_us"], tuple(more["silent"]), expression, actions)
+        name, kind, dead_time_us = fields["name"], RuleKind(fields["kind"]), fields["dead_time_us"]
+        path: str = fields["path"]
+        return Definition(name, scope, kind, expression, path, dead_time_us, actions, second)
+    except (LookupError, TypeError, ValueError, AttributeError, LedgerError):
         raise LedgerError(Code.DATA_DAMAGED, "the record of a rule") from None
 
 
@@ -228,94 +335,5 @@ def _action_from_canonical(fields: Any) -> Action:
         None if fields["value"] is None else node_from_canonical(fields["value"]),
         fields["timeout_us"],
         tuple([(each[0], node_from_canonical(each[1])) for each in fields["assignments"]]),
+        fields.get("each", False),
     )
-
-
-def read_definition(message: rule_pb2.RuleDefinition) -> Definition:
-    """Makes every check of a rule. None of them needs the state or the consortium's limits.
-
-    Raises:
-        LedgerError: INVALID_RULE, or the code of a malformed name, path or value.
-    """
-    size, name = message.ByteSize(), message.name
-    _check(size <= DEFINITION_BYTES_MAX, f"it has {size:,} of {DEFINITION_BYTES_MAX:,} bytes")
-    _check(
-        names.RULE_NAME.fullmatch(name) is not None,
-        f"its name {excerpt(name)} must be 1 to 48 of a-z 0-9 - and begin with a letter",
-    )
-    scope, kind = _read_scope(message), message.WhichOneof("kind")
-    if kind == "require":
-        return Definition(name, scope, RuleKind.REQUIRE, read_expression(message.require))
-    if kind == "derive":
-        path, value = _read_assignment(message.derive)
-        circular = any(overlap(path, each) for each in value.paths)
-        _check(not circular, f"{path} cannot be derived from itself")
-        return Definition(name, scope, RuleKind.DERIVE, value, path)
-    _check(kind == "when", "it is neither require, nor derive, nor when")
-    when = message.when
-    _check(when.dead_time_us >= 0, "its dead time is negative")
-    _check(1 <= len(when.actions) <= ACTIONS_MAX, f"a when has 1 to {ACTIONS_MAX} actions")
-    condition = read_expression(when.condition)
-    actions = tuple([_read_action(each) for each in when.actions])
-    return Definition(name, scope, RuleKind.WHEN, condition, "", when.dead_time_us, actions)
-
-
-def _read_scope(message: rule_pb2.RuleDefinition) -> str:
-    if message.WhichOneof("scope") == "twin_id":
-        return twin_scope(names.twin_id(message.twin_id))
-    _check(message.model != "", "it names neither a model nor a twin")
-    return model_scope(names.model(message.model))
-
-
-def _read_action(message: rule_pb2.RuleAction) -> Action:
-    kind = message.WhichOneof("kind")
-    if kind == "set":
-        assignments = _read_assignments(message.set.assignments)
-        _check(len(assignments) > 0, "a set names no property")
-        return Action(ActionKind.SET, _target(message.set.relationship), assignments=assignments)
-    if kind == "send":
-        send = message.send
-        _check(0 < send.timeout_us <= DAY_US, "a command's timeout is above 0 and at most a day")
-        name = names.path(send.name, PATH_DEPTH_MAX)
-        return Action(
-            ActionKind.SEND, _target(send.relationship), name, _value(send), send.timeout_us
-        )
-    if kind == "create":
-        create = message.create
-        return Action(
-            ActionKind.CREATE,
-            names.relationship(create.relationship),
-            names.model(create.model),
-            assignments=_read_assignments(create.assignments),
-        )
-    _check(kind == "raise_event", "an action is neither set, nor send, nor create, nor raise")
-    event = message.raise_event
-    return Action(ActionKind.RAISE, "", names.path(event.name, PATH_DEPTH_MAX), _value(event))
-
-
-def _target(relationship: str) -> str:
-    return names.relationship(relationship) if relationship else ""
-
-
-def _value(message: rule_pb2.SendAction | rule_pb2.RaiseAction) -> Node | None:
-    return read_expression(message.value) if message.HasField("value") else None
-
-
-def _read_assignments(messages: Sequence[rule_pb2.Assignment]) -> tuple[tuple[str, Node], ...]:
-    _check(len(messages) <= ASSIGNMENTS_MAX, f"an action sets at most {ASSIGNMENTS_MAX} properties")
-    return tuple([_read_assignment(each) for each in messages])
-
-
-def _read_assignment(message: rule_pb2.Assignment) -> tuple[str, Node]:
-    section, _, path = message.path.partition("/")
-    _check(
-        section in ("reported", "desired"),
-        f"{excerpt(message.path)} is neither a reported nor a desired property",
-    )
-    names.path(path, PATH_DEPTH_MAX)
-    return message.path, read_expression(message.value)
-
-
-def _check(condition: bool, fault: str) -> None:
-    if not condition:
-        raise LedgerError(Code.INVALID_RULE, fault)

@@ -9,6 +9,7 @@ flattened first, so that both forms pass the same checks.
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from typing import Any, Final, final
 
 from twinledger.compiled import offer_interpreter_lock
@@ -78,6 +79,12 @@ _CASES: Final = {
     ".": INDEX,
     "[]": INDEX,
 }
+BEFORE: Final = "before/"
+"""Precedes a path whose previous value is read."""
+RELATED: Final = "related/"
+"""With a relationship's name and a slash, precedes a path of a related twin."""
+HAD: Final = "had/"
+"""Takes the place of `BEFORE` in what `has` asks its reader: no other value may stand in."""
 _SOURCES: Final = ("reported", "desired", "telemetry")
 _VARIABLE_NAME: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]{0,63}")
 
@@ -119,6 +126,11 @@ class Node:
             nodes = self._walk([])
             self._paths = tuple(sorted({node.content for node in nodes if node.case == READ}))
         return self._paths
+
+    @property
+    def reads_now(self) -> bool:
+        """Whether its value may depend on the time."""
+        return any(node.case == NOW for node in self._walk([]))
 
     def to_canonical(self) -> list[CanonicalValue]:
         """Returns its flat form."""
@@ -248,6 +260,9 @@ class _Builder:
             raise _refusal("the key after a dot is no literal text")
         if name == "has" and arguments[0].name not in ("read", "."):
             raise _refusal("has takes a property, a series, or a key after a dot")
+        if name == "has" and arguments[0].case == READ and arguments[0].content.startswith(BEFORE):
+            path: str = arguments[0].content
+            arguments[0] = Node("read", path, [], HAD + path.removeprefix(BEFORE))
         return Node(name, count, arguments, FUNCTIONS[name].apply)
 
 
@@ -259,7 +274,32 @@ def _is_variable_name(content: object) -> bool:
     return isinstance(content, str) and _VARIABLE_NAME.fullmatch(content) is not None
 
 
+def related_path(path: str) -> tuple[str, str]:
+    """Returns the relationship and the target's path in a path that begins with `RELATED`."""
+    name, _, rest = path.removeprefix(RELATED).partition("/")
+    return name, rest
+
+
+def own_paths(paths: Iterable[str]) -> tuple[str, ...]:
+    """Returns the twin's own properties and series among the paths of expressions, ascending."""
+    return tuple(sorted({p.removeprefix(BEFORE) for p in paths if not p.startswith(RELATED)}))
+
+
 def _checked_path(path: str) -> str:
+    if not path.startswith(RELATED):
+        checked_own_path(path.removeprefix(BEFORE))
+        return path
+    name, rest = related_path(path)
+    try:
+        names.relationship(name)
+    except LedgerError:
+        raise _refusal(f"{excerpt(name)} is no name of a relationship") from None
+    checked_own_path(rest)
+    return path
+
+
+def checked_own_path(path: str) -> str:
+    """Returns the path of a property or series, or raises INVALID_RULE."""
     source, _, rest = path.partition("/")
     if source not in _SOURCES:
         raise _refusal(f"{excerpt(path)} does not begin with reported/, desired/ or telemetry/")

@@ -6,16 +6,19 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Final, assert_never
 
+from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.values import to_wire
 from twinledger.twins.rules.deciding import Budget, Read
 from twinledger.twins.rules.definitions import Action, ActionKind, Definition
-from twinledger.twins.rules.evaluating import MISSING
+from twinledger.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.twins.rules.expressions import Node
 from twinledger.v1 import operation_pb2, value_pb2
 from twinledger.v1.operation_pb2 import Operation
 
+FAN_OUT_BYTES_MAX: Final = 2_048
+"""The canonical size of the values of an action on each related twin."""
 _ITEM_WORK: Final = 20
 """The cost of converting a value, or an item of a list or map, for an effect."""
 _BYTES_PER_WORK: Final = 8
@@ -67,6 +70,8 @@ def plan_actions(
 ) -> list[Operation]:
     """Returns the operations of a `when`. Every value is computed before the first takes effect.
 
+    An action on each related twin is left out: see `plan_values`.
+
     Args:
         definition: The rule.
         cause: The twin and the times.
@@ -80,17 +85,40 @@ def plan_actions(
     """
     operations: list[Operation] = []
     for position, action in enumerate(definition.actions):
+        if action.each:
+            continue
         if action.kind is ActionKind.CREATE:
             twin_id = new_id(position)
         else:
             twin_id = related(action.relationship) if action.relationship else cause.twin_id
-        operations += _operations(action, twin_id, cause, read)
+        values = [_compute(node, cause, read) for node in action.expressions]
+        operations += plan_action(action, twin_id, cause, values)
     return operations
 
 
-def _operations(action: Action, twin_id: str, cause: Cause, read: Read) -> list[Operation]:
+def plan_values(action: Action, cause: Cause, read: Read) -> tuple[bytes, ...]:
+    """Returns the canonical values of an action on each related twin, which all of them get.
+
+    Raises:
+        EvaluationError: a value cannot be computed, or they are too large.
+        LedgerError: VALUE_TOO_DEEP or RULE_TOO_COSTLY.
+    """
+    values = []
+    for node in action.expressions:
+        value = cause.budget.evaluate(node, read, cause.block_time_us)
+        charge_for_value(value, cause.limits.max_value_depth, cause.budget)
+        values.append(encode(value))
+    if sum(map(len, values)) > FAN_OUT_BYTES_MAX:
+        raise EvaluationError(f"the values for each twin exceed {FAN_OUT_BYTES_MAX:,} bytes")
+    return tuple(values)
+
+
+def plan_action(
+    action: Action, twin_id: str, cause: Cause, values: list[value_pb2.Value]
+) -> list[Operation]:
+    """Returns the operations of one action on a twin, given the values of its expressions."""
     fields: dict[str, Any] = {"twin_id": twin_id, "observed_at_us": cause.observed_at_us}
-    changes = [_change(path, _compute(node, cause, read)) for path, node in action.assignments]
+    changes = [_change(path, values[at]) for at, (path, _) in enumerate(action.assignments)]
     if action.kind is ActionKind.SET:
         return [Operation(update_twin=operation_pb2.UpdateTwin(changes=changes, **fields))]
     if action.kind is ActionKind.CREATE:
@@ -104,7 +132,7 @@ def _operations(action: Action, twin_id: str, cause: Cause, read: Read) -> list[
         return [Operation(create_twin=create), Operation(relate=relate)]
     fields["name"] = action.name
     if action.value is not None:
-        fields["value"] = _compute(action.value, cause, read)
+        fields["value"] = values[0]
     if action.kind is ActionKind.SEND:
         deadline_us = cause.block_time_us + action.timeout_us
         send = operation_pb2.SendCommand(deadline_us=deadline_us, **fields)

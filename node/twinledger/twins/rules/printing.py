@@ -13,10 +13,19 @@ from typing import Final
 
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import UNITS_US
-from twinledger.ledger.names import RULE_NAME, SEGMENT
+from twinledger.ledger.names import RULE_NAME, SEGMENT, is_name
 from twinledger.ledger.untrusted import legible_quote
+from twinledger.twins.rules.expressions import BEFORE, RELATED, related_path
 from twinledger.twins.rules.functions import FUNCTIONS, Style
-from twinledger.v1.rule_pb2 import Assignment, Expression, RuleAction, RuleDefinition
+from twinledger.v1.rule_pb2 import (
+    Assignment,
+    Expression,
+    RuleAction,
+    RuleDefinition,
+    SendAction,
+    SetAction,
+    When,
+)
 from twinledger.v1.value_pb2 import Value
 
 SECTIONS: Final = ("reported", "desired", "telemetry")
@@ -25,6 +34,7 @@ RESERVED: Final = frozenset({*SECTIONS, "true", "false", "null", "now"})
 
 _IDENTIFIER: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _PLAIN_BYTES: Final = frozenset(range(0x21, 0x7F)) - frozenset(b"\"'\\`")
+_AFTER_TARGET: Final = ("set", "send", "create", "raise", "within")
 _INVALID: Final = "<invalid>"
 _DEPTH_MAX: Final = 64
 """Bounds the recursion. No legal expression is half as deep."""
@@ -49,28 +59,50 @@ def print_rule(definition: RuleDefinition) -> str:
         lines.append(f"for twin {legible_quote(definition.twin_id)}")
     else:
         lines.append(f"for model {legible_quote(definition.model)}")
+    if definition.HasField("second"):
+        second = definition.second
+        lines[-1] += " and subtypes" * second.subtypes
+        lines.append("edition 2")
+        lines += ["follows the twin"] * second.follows
+        if second.parties:
+            parties = [it if is_name(it) else legible_quote(it) for it in second.parties]
+            lines.append(f"ends only with {', '.join(parties)}")
     if definition.HasField("require"):
         lines.append(f"require {print_expression(definition.require)}")
     elif definition.HasField("derive"):
         lines.append(f"derive {_assignments([definition.derive])}")
     else:
         when = definition.when
-        lines.append(f"when {print_expression(when.condition)}")
+        lines.append(f"when {print_condition(when)}")
         if when.dead_time_us:
             lines.append(f"at most once in {print_duration(when.dead_time_us)}")
         lines += ["then", *(f"  {print_action(action)}" for action in when.actions)]
     return "\n".join(lines)
 
 
+def print_condition(when: When) -> str:
+    """Returns the condition of a `when` with its silences and its duration, on one line."""
+    parts = [f"silent({_twin_path(each)})" for each in when.silent]
+    if not parts:
+        parts.append(print_expression(when.condition))
+    elif not when.condition.literal.bool_value:
+        parts.append(
+            _operand(when.condition, _AND if when.condition.call == "&&" else _RELATION, 0)
+        )
+    return " && ".join(parts) + (
+        f" for {print_duration(when.duration_us)}" * bool(when.duration_us)
+    )
+
+
 def print_action(action: RuleAction) -> str:
     """Returns one action on one line."""
     if action.HasField("set"):
-        return f"set {_assignments(action.set.assignments)}{_on(action.set.relationship)}"
+        return f"set {_assignments(action.set.assignments)}{_on(action.set)}"
     if action.HasField("send"):
         send = action.send
         value = f"({print_expression(send.value)})" if send.HasField("value") else ""
         within = f" within {print_duration(send.timeout_us)}"
-        return f"send {print_path(send.name)}{value}{_on(send.relationship)}{within}"
+        return f"send {print_path(send.name)}{value}{_on(send)}{within}"
     if action.HasField("create"):
         create = action.create
         first = f" with {_assignments(create.assignments)}" if create.assignments else ""
@@ -108,8 +140,22 @@ def print_duration(span_us: int) -> str:
     return ("-" if span_us < 0 else "") + ("".join(parts) or "0s")
 
 
-def _on(relationship: str) -> str:
-    return f" on {print_relationship(relationship)}" if relationship else ""
+def _on(action: SetAction | SendAction) -> str:
+    name = print_relationship(action.relationship) if action.relationship else ""
+    if not action.each:
+        return f" on {name}" if name else ""
+    first, dot, rest = name.partition(".")
+    return f" on each {f'`{first}`' if first in _AFTER_TARGET else first or _INVALID}{dot}{rest}"
+
+
+def print_read(path: str) -> str:
+    """Returns a path that an expression reads, also that of a previous or a related value."""
+    if path.startswith(RELATED):
+        name, rest = related_path(path)
+        return f"related({print_relationship(name)}).{_twin_path(rest)}"
+    if path.startswith(BEFORE):
+        return f"before.{_twin_path(path.removeprefix(BEFORE))}"
+    return _twin_path(path)
 
 
 def _assignments(assignments: Iterable[Assignment]) -> str:
@@ -141,7 +187,7 @@ def _operand(message: Expression, binding_min: int, depth: int) -> str:
         if text[0] == "-" or text[0].isdigit():
             binding = _PREFIX if text[0] == "-" else _NUMBER
     elif kind == "read":
-        text = _twin_path(message.read)
+        text = print_read(message.read)
     elif kind == "variable":
         name = message.variable
         text = f"`{name}`" if name in RESERVED else _name(name)

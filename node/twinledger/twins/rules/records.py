@@ -146,6 +146,12 @@ def load_head(state: StateView, rule: str) -> RuleHead:
     return RuleHead(0, 0) if raw is None else RuleHead.decode(raw)
 
 
+def find_acceptance(state: StateView, rule: str, member: str) -> Acceptance | None:
+    """Returns a member's acceptance of a rule, or None."""
+    raw = state.get(acceptance_key(rule, member))
+    return None if raw is None else Acceptance.decode(raw)
+
+
 def encode_version(definition: Definition, offered_to: list[str], origin: bytes) -> bytes:
     """Returns the record of a version. `origin` is encoded."""
     creates, scope = encode(definition.creates), encode(definition.scope)
@@ -229,5 +235,5 @@ def decode_fired(raw: bytes) -> int:
 
 
 def twin_of_fired(text: str) -> tuple[TwinId, str]:
-    """Returns the twin, and the path of the whole twin, for a key of `FIRED` without the prefix."""
+    """Returns the twin, and the path of the whole twin, for a key like ID/MEMBER/NAME."""
     return names.twin_id(text.partition("/")[0]), ""

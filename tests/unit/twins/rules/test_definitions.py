@@ -8,7 +8,8 @@ from tests.support.execution.ruling import definition
 from tests.support.ledger.refusals import refused
 from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.errors import Code
-from twinledger.twins.rules.definitions import definition_from_canonical, read_definition
+from twinledger.twins.rules.definitions import definition_from_canonical
+from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.rule_pb2 import AddRule, Expression, RuleDefinition
 

@@ -1,0 +1,403 @@
+"""What rules do after one transaction: derived values, firings and requirements, with their events.
+
+Each firing is all or nothing, together with the `derive`s and `require`s of the twins it changes.
+"""
+
+from __future__ import annotations
+
+from typing import Final, final
+
+from twinledger.compiled import offer_interpreter_lock
+from twinledger.consortium.operations.context import Context
+from twinledger.execution.faults import OwnState, raise_if_final
+from twinledger.execution.rules.book import ActiveRule, Changed, RuleBook, changed_twins
+from twinledger.execution.rules.inputs import POLICY_WORK, Inputs
+from twinledger.execution.rules.turn import (
+    FIRING_WORK,
+    Bound,
+    Firing,
+    Turn,
+    rule_error,
+)
+from twinledger.ledger import domains
+from twinledger.ledger.canonical import Timestamp, encode
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.receipt import Event, EventKind, Refusal, firing_event, stored_detail
+from twinledger.ledger.state import Overlay
+from twinledger.twins.access_rules import Permission
+from twinledger.twins.change import Detail, store_update
+from twinledger.twins.effects import EffectRecord
+from twinledger.twins.fleets import charged_access
+from twinledger.twins.operations.parsed import work_of_operations
+from twinledger.twins.operations.registry import read_operation
+from twinledger.twins.policy import NO_POLICY
+from twinledger.twins.reading import find_twin, load_active_twin
+from twinledger.twins.rules import records
+from twinledger.twins.rules.deciding import (
+    UNREADABLE,
+    Budget,
+    Read,
+    holds,
+)
+from twinledger.twins.rules.definitions import RuleKind, Second
+from twinledger.twins.rules.evaluating import MISSING, EvaluationError
+from twinledger.twins.rules.expressions import own_paths
+from twinledger.twins.rules.moments import NO_TIME, Moments, at_rest
+from twinledger.twins.rules.planning import Cause, charge_for_value, plan_derive
+from twinledger.twins.rules.watching import violation_us
+from twinledger.twins.tree import leaf_salt
+
+_RULE_WORK: Final = 10
+"""The cost of an accepted rule for each twin, even if it is withdrawn."""
+_SHARES: Final = 16
+"""The rules of another member's twin get one such share. A firing changes at most 8 twins."""
+_BRIEF_WORK: Final = 500
+"""A pass with less work ends too soon to keep another thread waiting."""
+
+
+@final
+class Effects:
+    """The events, effects and failures of a transaction's rules so far.
+
+    Attributes:
+        budget: The work that is left to whatever runs now.
+        effects: The canonical effects, in order.
+        refusals: The reason for each RULE_FAILED.
+    """
+
+    def __init__(
+        self,
+        own: OwnState,
+        book: RuleBook,
+        before: Overlay,
+        context: Context,
+        events: list[Event],
+        budget: Budget,
+    ) -> None:
+        """Takes the state before the transaction, its last context, and its events to add to."""
+        self.budget = budget
+        self.effects: Final[list[bytes]] = []
+        self.refusals: Final[list[Refusal]] = []
+        self._own: Final = own
+        self._book: Final = book
+        self._before: Final = before
+        self._context: Final = context
+        self._events: Final = events
+
+    def bind(self, state: Overlay, changed: Changed, details: list[Detail]) -> Bound:
+        """Returns a twin with its rules in force. A trigger alone pays for no other rule."""
+        rules, triggered = [], None if changed.is_written else _only_triggered(details)
+        for name in changed.accepted:
+            self.budget.charge(_RULE_WORK)
+            if triggered is not None and name.partition("@")[0] not in triggered:
+                continue
+            rule = self._book.find(state, name)
+            if rule is not None:
+                if rule.paid_by != self._context.transaction_index:
+                    rule.paid_by = self._context.transaction_index
+                    self.budget.charge(rule.work)
+                rules.append(rule)
+        access = charged_access(state, changed.twin, self._context.time_us, self.budget)
+        if access.policy is not NO_POLICY:
+            self.budget.charge(POLICY_WORK)
+        return Bound(changed, rules, access, details)
+
+    def inputs(self, state: Overlay, bound: Bound, rule: ActiveRule) -> Inputs:
+        """Returns a twin in a state, as a rule reads it."""
+        if self.budget.used > _BRIEF_WORK:
+            offer_interpreter_lock()
+        return Inputs(state, bound.twin, bound.access, rule, self.budget)
+
+    # derive
+
+    def derive_all(self, state: Overlay, bound: Bound) -> None:
+        """Brings the derived properties of a twin up to date."""
+        for rule in bound.rules:
+            if rule.definition.kind is RuleKind.DERIVE:
+                self._derive(state, bound, rule)
+
+    def _derive(self, state: Overlay, bound: Bound, rule: ActiveRule) -> None:
+        definition, inputs = rule.definition, self.inputs(state, bound, rule)
+        value: object = MISSING
+        try:
+            value = self.budget.evaluate(definition.expression, inputs.read, self._context.time_us)
+        except EvaluationError as error:
+            if not error.missing:
+                self.record_failure(rule, bound, rule_error(error))
+        # An old or forged value must not stay, because a `require` may rely on it.
+        if not self._try_to_derive(state, bound, rule, value) and value is not MISSING:
+            self._try_to_derive(state, bound, rule, MISSING)
+
+    def _try_to_derive(self, state: Overlay, bound: Bound, rule: ActiveRule, value: object) -> bool:
+        """Writes a derived property, or records the failure and returns False."""
+        mark = self._mark()
+        refusal = self._own.attempt(self._write_derived, state, bound, rule, value)
+        if refusal is None:
+            return True
+        if refusal.code is Code.TWIN_RETIRED:  # the wrong value would stay for ever
+            detail = f"{bound.twin.twin_id}, whose {rule.definition.path} is yet to be derived"
+            raise LedgerError(Code.TWIN_RETIRED, f"{detail}; retire it in a later transaction")
+        self._undo(mark)
+        self.record_failure(rule, bound, refusal)
+        return False
+
+    def _write_derived(self, state: Overlay, bound: Bound, rule: ActiveRule, value: object) -> None:
+        """Sets or deletes a derived property. If that changes nothing, it leaves no trace."""
+        inputs, path = self.inputs(state, bound, rule), rule.definition.path
+        stored = _encoded_value(inputs, path)
+        if value is not MISSING:
+            charge_for_value(value, self._context.limits.max_value_depth, self.budget)
+        if stored == (b"" if value is MISSING else encode(value)):
+            return
+        firing = self.new_firing(bound, rule, inputs)
+        firing.operations.append(plan_derive(rule.definition, value, firing.cause))
+        above, mark = Overlay(state), self._mark()
+        self._apply_effects(above, firing)
+        if _encoded_value(inputs.at(above), path) == stored:  # an int became the stored double
+            self._undo(mark)
+        else:
+            state.merge(above)
+
+    # when
+
+    def held(
+        self, earlier: Overlay, inputs: Inputs, bound: Bound, rule: ActiveRule, *, when_new: bool
+    ) -> bool:
+        """Returns whether a condition was true in an earlier state; `when_new` without the twin."""
+        if find_twin(earlier, bound.twin.twin_id) is None:
+            return when_new
+        read: Read = inputs.at(earlier).read
+        if rule.definition.second is not None:
+            read = at_rest(read, self.budget)
+        return holds(rule.definition.expression, read, self._context.time_us, self.budget)
+
+    def new_firing(self, bound: Bound, rule: ActiveRule, inputs: Inputs) -> Firing:
+        """Returns a firing of a `derive`, or of a `when` of the first edition, without effects."""
+        context, definition, twin = self._context, rule.definition, bound.twin
+        self.budget.charge(FIRING_WORK)
+        before = inputs.at(self._before)
+        time_us = inputs.time_of_cause(definition.expression.paths, before, context.time_us)
+        # An author who may only write knows the salt, but neither the history nor others' records.
+        secrets = [context.salt, twin.history_head, *inputs.records(definition.paths)]
+        seed = domains.domain_hash(domains.RULE_SEED, encode([rule.name, *secrets]))
+        return Firing(
+            rule, bound, self.cause(bound, context.time_us if time_us is None else time_us), seed
+        )
+
+    def cause(self, bound: Bound, time_us: int) -> Cause:
+        """Returns the cause of a firing at a time."""
+        context = self._context
+        return Cause(bound.twin.twin_id, time_us, context.time_us, context.limits, self.budget)
+
+    def fire(self, state: Overlay, firing: Firing) -> bool:
+        """Applies the firing of a `when` and returns True, or records its failure."""
+        mark = self._mark()
+        refusal = firing.error or self._own.attempt(self._apply_firing, state, firing)
+        if refusal is not None:
+            self._undo(mark)
+            self.record_failure(firing.rule, firing.bound, refusal)
+        return refusal is None
+
+    def fire_within(self, state: Overlay, firing: Firing, work: int) -> bool:
+        """Fires on one of many related twins. None can hold up the rest by costing too much."""
+        whole, mark = self.budget, self._mark()
+        share = self.budget = Budget(work)
+        try:
+            refusal = firing.error or self._own.attempt(self._apply_firing, state, firing)
+        finally:
+            self.budget = whole
+        whole.charge(share.used)
+        if refusal is not None:
+            self._undo(mark)
+            if refusal.code is Code.RULE_TOO_COSTLY:
+                refusal = _too_costly(firing.related_id)
+            self.record_failure(firing.rule, firing.bound, refusal, firing.related_id)
+        return refusal is None
+
+    def notify(self, state: Overlay, firing: Firing) -> None:
+        """Applies a firing that only raises an event, unless the twin is retired."""
+        mark = self._mark()
+        refusal = self._own.attempt(self._apply_effects, state, firing)
+        if refusal is not None:
+            raise_if_final(refusal)
+            self._undo(mark)
+
+    def _apply_firing(self, state: Overlay, firing: Firing) -> None:
+        """Applies the effects of a `when` with the `derive`s that follow from them, or raises."""
+        above, first = Overlay(state), len(self._events)
+        self._apply_effects(above, firing)
+        for changed in changed_twins(self._book, above, self._events[first:], self.budget):
+            if changed.twin.owner == firing.bound.twin.owner or firing.related_id:
+                self._follow_effects(above, changed, state)
+            else:
+                self._follow_effects_for_other(above, changed, state)
+        if firing.rule.definition.dead_time_us and firing.rule.definition.second is None:
+            salt = leaf_salt(firing.seed, first, b"fired")
+            above.put(firing.fired_key(), records.encode_fired(firing.cause.time_us, salt))
+        state.merge(above)
+
+    def _follow_effects(self, state: Overlay, changed: Changed, earlier: Overlay) -> None:
+        bound = self.bind(state, changed, [])
+        self.derive_all(state, bound)
+        self.require_all(state, bound, earlier)
+        for rule in bound.rules:
+            if (second := rule.definition.second) is not None and second.is_timed:
+                states = (earlier, state)
+                turn = Turn(self._own, self._context, self.budget, states, bound, rule, second)
+                turn.end_run_unless_true()
+
+    def _follow_effects_for_other(self, state: Overlay, changed: Changed, earlier: Overlay) -> None:
+        """Gives another member's rules a share of the work, or they could reject the cause."""
+        whole = self.budget
+        share = self.budget = Budget(whole.limit // _SHARES)
+        try:
+            refusal = self._own.attempt(self._follow_effects, state, changed, earlier)
+        finally:
+            self.budget = whole
+        whole.charge(share.used)
+        if refusal is not None and refusal.code is Code.RULE_TOO_COSTLY:
+            raise _too_costly(changed.twin.twin_id)
+        if refusal is not None:
+            raise refusal
+
+    # require
+
+    def require_all(self, state: Overlay, bound: Bound, earlier: Overlay | None) -> None:
+        """Raises RULE_VIOLATED for a `require` that is not true, unless it was not so `earlier`."""
+        for rule in bound.rules:
+            if rule.definition.kind is not RuleKind.REQUIRE:
+                continue
+            condition, inputs = rule.definition.expression, self.inputs(state, bound, rule)
+            if (second := rule.definition.second) is not None:
+                if bound.is_written or is_relinked(bound, second):
+                    self._require_second(state, bound, rule, second, earlier)
+                continue
+            if not bound.is_written or holds(
+                condition, inputs.read, self._context.time_us, self.budget
+            ):
+                continue
+            if earlier is None or self.held(earlier, inputs, bound, rule, when_new=True):
+                paths = ", ".join(condition.paths) or "nothing"
+                detail = f"{rule.name} on {bound.twin.twin_id}, which reads {paths}"
+                raise LedgerError(Code.RULE_VIOLATED, self._missing_right(bound, rule) or detail)
+
+    def _require_second(
+        self,
+        state: Overlay,
+        bound: Bound,
+        rule: ActiveRule,
+        second: Second,
+        earlier: Overlay | None,
+    ) -> None:
+        condition, inputs = rule.definition.expression, self.inputs(state, bound, rule)
+        before = self._before if earlier is None else earlier
+        moments = Moments(inputs.read, inputs.at(before).read, self.budget)
+        if second.series_paths and bound.details:
+            moments.add(second, bound.arrivals(state, before))
+        time_us = violation_us(condition, second, moments, self._context.time_us, self.budget)
+        if time_us is None:
+            return
+        if earlier is not None and not self.held(earlier, inputs, bound, rule, when_new=True):
+            return
+        detail = f"{rule.name} on {bound.twin.twin_id}"
+        # Among many samples, the first that fails would betray a limit to one who may not read it.
+        if (
+            time_us != NO_TIME
+            and not second.relationships
+            and self._reads_all(bound, condition.paths)
+        ):
+            detail += f" at the sample of {Timestamp(time_us).isoformat()}"
+        detail += f", which reads {', '.join(condition.paths) or 'nothing'}"
+        for name in second.relationships:
+            if fault := inputs.fault_of(name):
+                detail = f"{rule.name} on {bound.twin.twin_id}, {fault}"
+        raise LedgerError(Code.RULE_VIOLATED, detail)
+
+    def _reads_all(self, bound: Bound, paths: tuple[str, ...]) -> bool:
+        author, access = self._context.authors[0], bound.access
+        return all(access.decide(author, Permission.READ, it).allowed for it in own_paths(paths))
+
+    def _missing_right(self, bound: Bound, rule: ActiveRule) -> str:
+        """Returns the detail for a `require` that may not read one of its paths; else nothing.
+
+        It goes by the policy alone, since the paths that an evaluation reached would betray values.
+        An author who may not read them all could not find this out by trying, and does not get it.
+        It charges no work, because a detail must not change what nodes agree on.
+        """
+        paths, access = rule.definition.expression.paths, bound.access
+        for path in paths:
+            if not access.decide(rule.author, Permission.READ, path).allowed:
+                if self._reads_all(bound, paths):
+                    return f"{rule.name} on {bound.twin.twin_id}, {UNREADABLE} {path}"
+                break
+        return ""
+
+    # Events and effects.
+
+    def _apply_effects(self, state: Overlay, firing: Firing) -> None:
+        cause, rule, events = self._context, firing.rule, self._events
+        events.append(
+            firing_event(rule.name, firing.cause.twin_id, firing.related_id, failed=False)
+        )
+        for message in firing.operations:
+            operation, index = read_operation(message, cause.limits), len(events)
+            salt = leaf_salt(firing.seed, index, b"effect")
+            effect = EffectRecord.of_rule(cause.transaction_id, index, rule.name, salt, message)
+            # Its bytes pay for sealing it, and keep a block's receipts near the size of a block.
+            self.budget.charge(len(effect.raw) + work_of_operations([operation], 1))
+            context = cause.of_effect(effect.id, index, (rule.author,), salt, self.budget)
+            if rule.definition.second is not None and message.HasField("raise_event"):
+                # No policy is asked, or the owner could silence an alarm that it has agreed to.
+                twin = load_active_twin(state, firing.bound.twin.twin_id)
+                event = store_update(state, twin, context, EventKind.EVENT_RAISED)
+            else:
+                event = operation.kind.apply(state, operation.value, context)
+            events.append(Event(event.kind, event.subject, event.version, context.history_id))
+            self.effects.append(effect.raw)
+
+    def record_failure(
+        self, rule: ActiveRule, bound: Bound, error: LedgerError, related_id: str = ""
+    ) -> None:
+        """Adds a RULE_FAILED with its reason, or raises an error that ends the transaction."""
+        raise_if_final(error)
+        self.budget.charge(FIRING_WORK)
+        index, position = self._context.transaction_index, len(self._events)
+        detail = stored_detail(error.detail)
+        self.refusals.append(Refusal(index, error.code.value, position, rule.name, detail))
+        self._events.append(firing_event(rule.name, bound.twin.twin_id, related_id, failed=True))
+        second = rule.definition.second
+        if second is not None and second.terms.binds and rule not in bound.failed:
+            bound.failed += (rule,)
+
+    def _mark(self) -> tuple[int, int, int]:
+        return len(self._events), len(self.effects), len(self.refusals)
+
+    def _undo(self, mark: tuple[int, int, int]) -> None:
+        """Drops the events, effects and refusals since a mark. Their work stays charged."""
+        del self._events[mark[0] :]
+        del self.effects[mark[1] :]
+        del self.refusals[mark[2] :]
+
+
+def is_relinked(bound: Bound, second: Second) -> bool:
+    """Returns whether a relationship changed through which a condition reads a living twin."""
+    if not second.relationships or bound.twin.retired:
+        return False
+    return any(each in bound.related or each in bound.unrelated for each in second.relationships)
+
+
+def _only_triggered(details: list[Detail]) -> set[str] | None:
+    """Returns the rules that were triggered for a twin; None if anything else happened to it."""
+    if all(each.kind is EventKind.RULE_TRIGGERED for each in details):
+        return {each.name for each in details}
+    return None
+
+
+def _too_costly(twin_id: str) -> LedgerError:
+    return LedgerError(Code.RULE_ERROR, f"the rules of {twin_id} cost too much")
+
+
+def _encoded_value(inputs: Inputs, path: str) -> bytes:
+    """Returns the canonical value of a property; empty if there is none."""
+    leaf = inputs.leaf(path)
+    return b"" if leaf is None else leaf.encoded_value()

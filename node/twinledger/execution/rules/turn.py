@@ -1,0 +1,295 @@
+"""The twins and firings of a pass, and the turn of a rule of the second edition with one twin."""
+
+from __future__ import annotations
+
+from typing import Final, final
+
+from twinledger.consortium.operations.context import Context
+from twinledger.execution.faults import OwnState, raise_if_final
+from twinledger.execution.rules.book import ActiveRule, Changed
+from twinledger.execution.rules.inputs import Inputs
+from twinledger.ledger import domains
+from twinledger.ledger.canonical import CanonicalValue, encode
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.receipt import EventKind
+from twinledger.ledger.state import Overlay
+from twinledger.twins.access import Access
+from twinledger.twins.change import Detail, chained_salt
+from twinledger.twins.reading import find_twin
+from twinledger.twins.records import SeriesSpan
+from twinledger.twins.rules import binding, records
+from twinledger.twins.rules.deciding import Budget, Read, holds
+from twinledger.twins.rules.definitions import Second
+from twinledger.twins.rules.evaluating import EvaluationError
+from twinledger.twins.rules.expressions import BEFORE
+from twinledger.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
+from twinledger.twins.rules.planning import Cause, plan_actions, plan_values
+from twinledger.twins.rules.progress import Watch, watch_key
+from twinledger.twins.rules.watching import Watcher
+from twinledger.twins.tree import leaf_salt
+from twinledger.v1.operation_pb2 import Operation
+
+FIRING_WORK: Final = 200
+"""The cost of a firing or failure, with its event and its refusal."""
+_WATCH_WORK: Final = 30
+"""The cost of reading what a rule remembers, with the acceptance that it belongs to."""
+_STORE_WORK: Final = 150
+"""The cost of writing that, with its path in the state tree."""
+_SILENT_WORK: Final = 15
+"""The cost of reading when a value was written."""
+_NONE: Final = frozenset[str]()
+
+
+@final
+class Bound:
+    """A changed twin with the rules in force for it. No effect changes its owner or policy.
+
+    Attributes:
+        details: What the transaction's operations did to it.
+        failed: The rules with terms that have failed for it.
+        triggered: The rules that the transaction has triggered for it.
+        related: The names of the relationships that it has got.
+        unrelated: The names of those that it has lost.
+    """
+
+    def __init__(
+        self, changed: Changed, rules: list[ActiveRule], access: Access, details: list[Detail]
+    ) -> None:
+        self.twin: Final = changed.twin
+        self.last_operation: Final = changed.last_operation
+        self.is_written: Final = changed.is_written
+        self.rules: Final = rules
+        self.access: Final = access
+        self.details: Final = details
+        self.failed: tuple[ActiveRule, ...] = ()
+        self._arrivals: dict[str, Arrivals] | None = None
+        self.is_migrated = False
+        self.triggered = self.related = self.unrelated = _NONE
+        for detail in details:
+            if detail.kind is not EventKind.SAMPLES_RECORDED:  # most have nothing else
+                self._sort_details()
+                break
+
+    def _sort_details(self) -> None:
+        self.is_migrated = len(self._names(EventKind.TWIN_MIGRATED)) > 0
+        self.triggered = self._names(EventKind.RULE_TRIGGERED)
+        self.related = self._names(EventKind.RELATED)
+        self.unrelated = self._names(EventKind.UNRELATED)
+
+    def _names(self, kind: EventKind) -> frozenset[str]:
+        return frozenset([each.name for each in self.details if each.kind is kind])
+
+    def arrivals(self, state: Overlay, earlier: Overlay) -> dict[str, Arrivals]:
+        """Returns its new samples by series. The work of their operations has paid for this."""
+        if self._arrivals is None:
+            batches: dict[str, list[Detail]] = {}
+            for detail in self.details:
+                if detail.times_us or detail.is_correction:
+                    batches.setdefault(detail.name, []).append(detail)
+            self._arrivals = {}
+            for key, listed in batches.items():
+                is_corrected = any(each.is_correction for each in listed)
+                final_us = self._latest_us(state, key) if is_corrected else NO_TIME
+                self._arrivals[key] = Arrivals(listed, self._latest_us(earlier, key), final_us)
+        return self._arrivals
+
+    def _latest_us(self, state: Overlay, key: str) -> int:
+        raw = state.get(f"telemetry/{self.twin.twin_id}/{key.partition('/')[2]}".encode())
+        return NO_TIME if raw is None else SeriesSpan.decode(raw).latest_us
+
+
+@final
+class Firing:
+    """A rule that is to act on a twin.
+
+    Attributes:
+        rule: The rule.
+        bound: The twin.
+        cause: The times.
+        seed: The secret from which the salts of its effects and the ids of new twins follow.
+        operations: Its effects.
+        error: The reason why it has none, if it failed before they were planned.
+        values: The canonical values of its action on each related twin, if it has one.
+        related_id: The related twin, if it is that action on one of them.
+    """
+
+    __slots__ = ("bound", "cause", "error", "operations", "related_id", "rule", "seed", "values")
+
+    def __init__(self, rule: ActiveRule, bound: Bound, cause: Cause, seed: bytes) -> None:
+        self.rule: Final = rule
+        self.bound: Final = bound
+        self.cause: Final = cause
+        self.seed: Final = seed
+        self.operations: list[Operation] = []
+        self.error: LedgerError | None = None
+        self.values: tuple[bytes, ...] | None = None
+        self.related_id = ""
+
+    def new_id(self, position: int) -> str:
+        """Returns the id of the twin that the action at a position creates."""
+        return f"{self.rule.definition.name}-{leaf_salt(self.seed, position, b'twin')[:6].hex()}"
+
+    def fired_key(self) -> bytes:
+        """Returns the state key of the rule's last firing for the twin."""
+        return records.fired_key(self.cause.twin_id, self.rule.full_name)
+
+    def plan(self, read: Read, inputs: Inputs) -> None:
+        """Computes the effects of a `when`, or raises the reason why it cannot."""
+        definition = self.rule.definition
+        try:
+            self.operations = plan_actions(
+                definition, self.cause, read, inputs.related, self.new_id
+            )
+            if (action := definition.fan_out) is not None:
+                self.values = plan_values(action, self.cause, read)
+        except EvaluationError as error:
+            raise rule_error(error) from None
+
+
+def rule_error(error: EvaluationError) -> LedgerError:
+    """Returns the refusal for an expression that has no value."""
+    return LedgerError(Code.RULE_ERROR, error.reason)
+
+
+def second_seed(rule: ActiveRule, context: Context, secrets: list[bytes]) -> bytes:
+    """Returns a seed that no earlier transaction can foresee, so none can take a new twin's id."""
+    fields: list[CanonicalValue] = [rule.name, context.transaction_id, context.time_us]
+    return domains.domain_hash(domains.RULE_SEED, encode([*fields, context.salt, *secrets]))
+
+
+@final
+class Turn:
+    """One `when` of the second edition and one twin: the `Subject` of its `Watcher`.
+
+    Attributes:
+        firings: The firings that it has planned, or its failure.
+    """
+
+    def __init__(
+        self,
+        own: OwnState,
+        context: Context,
+        budget: Budget,
+        states: tuple[Overlay, Overlay],
+        bound: Bound,
+        rule: ActiveRule,
+        second: Second,
+    ) -> None:
+        """Takes the state before the transaction and its draft as `states`."""
+        self.firings: Final[list[Firing]] = []
+        self._own: Final = own
+        self._context: Final = context
+        self._budget: Final = budget
+        self._before: Final = states[0]
+        self._state: Final = states[1]
+        self._bound: Final = bound
+        self._rule: Final = rule
+        self._second: Final = second
+        self._inputs: Final = Inputs(states[1], bound.twin, bound.access, rule, budget)
+        self._earlier: Final = self._inputs.at(states[0])
+        self._watch: Watch | None = None
+        self._content: list[CanonicalValue] = []
+
+    def take(self) -> bool:
+        """Decides, and returns whether the rule acts or remembers something new."""
+        second, now_us = self._second, self._context.time_us
+        moments = Moments(self._inputs.read, self._earlier.read, self._budget)
+        if second.series_paths and self._bound.details:
+            moments.add(second, self._bound.arrivals(self._state, self._before))
+        watcher = Watcher(self._rule.definition, second, self, now_us, self._budget)
+        watcher.watch(moments)
+        error, watch = watcher.error, self._watch
+        # Else anybody could fill a history with failures, by triggering a rule again and again.
+        is_known = watch is not None and watch.failing and not self._bound.is_written
+        if error is not None and not is_known:
+            self.firings.append(Firing(self._rule, self._bound, self._cause(now_us), b""))
+            self.firings[-1].error = rule_error(error)
+        if watch is not None and second.is_timed:
+            watch.failing = error is not None
+        return self._store() or len(self.firings) > 0
+
+    def end_run_unless_true(self) -> None:
+        """Ends the run of a timed rule after an effect. It begins none, so rules cannot loop."""
+        watch, condition = self.load_watch(), self._rule.definition.expression
+        if watch.run is not None:
+            read = at_rest(self._inputs.read, self._budget)
+            if not holds(condition, read, self._context.time_us, self._budget):
+                watch.run = None
+        self._store()
+
+    def load_watch(self) -> Watch:
+        """Returns the rule's memory of the twin, without the runs of another acceptance."""
+        twin, rule = self._bound.twin, self._rule
+        self._budget.charge(_WATCH_WORK)
+        raw = self._state.get(watch_key(twin.twin_id, rule.full_name))
+        watch = self._watch = Watch() if raw is None else Watch.decode(raw)
+        self._content = watch.content()
+        if raw is not None and watch.acceptance != (position := self._acceptance()):
+            watch.acceptance = position
+            # Nothing has watched the twin in between, or another version has.
+            if rule.name not in binding.load_followed(self._state, twin.twin_id):
+                watch.forget_waiting()
+        return watch
+
+    def _acceptance(self) -> int:
+        accepted = records.find_acceptance(
+            self._state, self._rule.full_name, self._bound.twin.owner
+        )
+        return 0 if accepted is None else accepted.origin.height << 20 | accepted.origin.index
+
+    def _store(self) -> bool:
+        watch = self._watch
+        if watch is None or (content := watch.content()) == self._content:
+            return False
+        self._budget.charge(_STORE_WORK)
+        twin = self._bound.twin
+        key = watch_key(twin.twin_id, self._rule.full_name)
+        if content:
+            watch.acceptance = self._acceptance()
+            salt = chained_salt(self._context, key + twin.history_head, self._state.get(key))
+            self._state.put(key, watch.encode(salt))
+        else:
+            self._state.delete(key)
+        return True
+
+    def past(self) -> Read | None:
+        """Returns the twin before the transaction; None if it did not exist."""
+        if find_twin(self._before, self._bound.twin.twin_id) is None:
+            return None
+        return at_rest(self._earlier.read, self._budget)
+
+    def change_us(self) -> int | None:
+        """Returns the time of the cause; None if nothing that the condition reads was written."""
+        paths, now_us = self._second.condition_paths, self._context.time_us
+        return self._inputs.time_of_cause(paths, self._earlier, now_us)
+
+    def written_us(self, is_past: bool) -> int:
+        """Returns the last block time at which a value that must be silent was written, or 0."""
+        self._budget.charge(_SILENT_WORK * len(self._second.silent))
+        return (self._earlier if is_past else self._inputs).written_us(self._second.silent)
+
+    def fire(self, time_us: int, read: Read) -> None:
+        """Plans a firing with the values of this moment."""
+        self._budget.charge(FIRING_WORK)
+        firing = Firing(self._rule, self._bound, self._cause(time_us), self._seed())
+        firing.error = self._own.attempt(firing.plan, read, self._inputs)
+        raise_if_final(firing.error)
+        self.firings.append(firing)
+
+    def hold_back(self, time_us: int) -> None:
+        """Does nothing: a firing in the dead time leaves no trace on the ledger."""
+
+    def _seed(self) -> bytes:
+        """Returns the seed of the next firing. A writer knows neither the history nor records."""
+        if self.firings:
+            return domains.domain_hash(domains.RULE_SEED, self.firings[-1].seed)
+        paths = self._rule.definition.paths
+        present = tuple([each for each in paths if not each.startswith(BEFORE)])
+        previous = tuple([each[len(BEFORE) :] for each in paths if each.startswith(BEFORE)])
+        secrets = [*self._inputs.records(present), *self._earlier.records(previous)]
+        return second_seed(self._rule, self._context, [self._bound.twin.history_head, *secrets])
+
+    def _cause(self, time_us: int) -> Cause:
+        context = self._context
+        twin_id = self._bound.twin.twin_id
+        return Cause(twin_id, time_us, context.time_us, context.limits, self._budget)

@@ -1,0 +1,297 @@
+"""The decisions of a rule of the second edition about one twin after one transaction.
+
+A `require` must be true at every moment. A `when` fires once in each *run*, a stretch of time in
+which its condition is true, as soon as that run has lasted for the rule's duration.
+
+Two clocks measure a run. Samples and updates measure it by their own times, so imported history
+fires as it would have then. Between them block time goes on, and the run is due when the rest of
+its duration has passed since the ledger heard of it. No writer can put that time off.
+
+Execution and ``twinledger rule try`` both decide here. Nothing here needs a state.
+"""
+
+from __future__ import annotations
+
+from typing import Final, Protocol, final
+
+from twinledger.ledger.limits import HOUR_US
+from twinledger.twins.rules.deciding import Budget, Read, holds, is_true
+from twinledger.twins.rules.definitions import Definition, Second
+from twinledger.twins.rules.evaluating import EvaluationError
+from twinledger.twins.rules.expressions import Node
+from twinledger.twins.rules.moments import NO_TIME, Moments
+from twinledger.twins.rules.progress import Run, Watch
+
+
+def violation_us(
+    condition: Node, second: Second, moments: Moments, now_us: int, budget: Budget
+) -> int | None:
+    """Returns None if a requirement is true at every moment; else a sample's time, or `NO_TIME`."""
+    read = moments.read
+    moments.begin_late()
+    time_us = NO_TIME
+    while moments.next_us != NO_TIME:
+        time_us = moments.next_us
+        moments.advance()
+        if not holds(condition, read, now_us, budget):
+            return time_us
+    # The ledger knows no neighbour of a late sample but the series' latest.
+    is_late = time_us != NO_TIME and second.reads_before
+    if is_late and moments.rejoin() and not holds(condition, read, now_us, budget):
+        return time_us
+    moments.begin_fresh()
+    while moments.next_us != NO_TIME:
+        time_us = moments.next_us
+        moments.advance()
+        if not holds(condition, read, now_us, budget):
+            return time_us
+        moments.is_first = False
+    if moments.is_first or moments.is_corrected:
+        moments.end()
+        return None if holds(condition, read, now_us, budget) else NO_TIME
+    return None
+
+
+class Subject(Protocol):
+    """The twin that a `when` watches. Each method is called only when its answer is needed."""
+
+    def load_watch(self) -> Watch:
+        """Returns the rule's memory of the twin, which the caller changes. It is asked once."""
+        ...
+
+    def past(self) -> Read | None:
+        """Returns the twin before the transaction, `at_rest`; None if it did not exist."""
+        ...
+
+    def change_us(self) -> int | None:
+        """Returns the time of the cause; None if nothing that the condition reads was written."""
+        ...
+
+    def written_us(self, is_past: bool) -> int:
+        """Returns the last block time at which a value that must be silent was written, or 0."""
+        ...
+
+    def fire(self, time_us: int, read: Read) -> None:
+        """Plans a firing with this time of its cause, and the values that `read` returns now."""
+        ...
+
+    def hold_back(self, time_us: int) -> None:
+        """Notes a firing that fell into the dead time."""
+        ...
+
+
+def due_us(second: Second, run: Run, written_us: int) -> int | None:
+    """Returns the block time at which a run fires if its condition stays true; None if it has."""
+    if not second.silent:
+        return None if run.acted_us else run.until_us
+    if run.acted_us > written_us:
+        return None
+    return max(run.until_us, written_us + second.duration_us)
+
+
+@final
+class Watcher:
+    """One `when` and one twin.
+
+    Attributes:
+        error: The first failure of the condition. A moment at which it fails counts as not true.
+    """
+
+    def __init__(
+        self, definition: Definition, second: Second, subject: Subject, now_us: int, budget: Budget
+    ) -> None:
+        self.error: EvaluationError | None = None
+        self._condition: Final = definition.expression
+        self._dead_time_us: Final = definition.dead_time_us
+        self._second: Final = second
+        self._subject: Final = subject
+        self._now_us: Final = now_us
+        self._budget: Final = budget
+        self._watch: Watch | None = None
+        self._run: Run | None = None
+        self._held: bool | None = None
+        self._is_known: bool = second.is_timed
+        """Whether `_run` is known. Else the earlier state has it, which is read only if needed."""
+
+    def watch(self, moments: Moments) -> None:
+        """Goes through a transaction's moments, and has the subject fire."""
+        second = self._second
+        if second.is_timed:
+            self._run = self._memory().run
+        if second.is_restless and (past := self._subject.past()) is not None:
+            # What became due must not depend on whether a trigger came before this write.
+            self._take(holds(self._condition, past, self._now_us, self._budget), self._now_us, past)
+            if second.silent:
+                self._fire_if_due(past, True)
+        moments.begin_late()
+        if moments.next_us != NO_TIME and not second.silent:
+            self._watch_late(moments)
+        moments.begin_fresh()
+        self._watch_fresh(moments)
+        if moments.is_first or moments.is_corrected:
+            moments.end()
+            self._watch_end(moments)
+        if second.is_timed:
+            moments.end()
+            moments.is_resting = True
+            self._fire_if_due(moments.read, False)
+            self._memory().run = self._run
+
+    def _watch_fresh(self, moments: Moments) -> None:
+        read, second = moments.read, self._second
+        is_measured = second.duration_us > 0 and not second.silent
+        while moments.next_us != NO_TIME:
+            time_us = self._now_us if second.silent else min(moments.next_us, self._now_us)
+            if is_measured and self._has_lasted(self._run, time_us):
+                self._fire_run((self._subject.past() if moments.is_first else None) or read)
+            moments.advance()
+            self._take(self._is_true(read), time_us, read)
+            if is_measured:
+                self._hasten(time_us)
+            if second.reads_before:
+                self._rest(moments)
+            moments.is_first = False
+
+    def _watch_end(self, moments: Moments) -> None:
+        """Takes the one moment of a transaction that brings no sample."""
+        read, run, second = moments.read, self._run, self._second
+        truth = self._is_true(read)
+        is_waiting = run is not None and run.acted_us == 0
+        begins = truth and run is None and (self._is_known or not self._was_true())
+        change_us = None
+        if (is_waiting or begins) and not second.silent:
+            change_us = self._subject.change_us()
+        if change_us is not None and self._has_lasted(run, change_us):
+            self._fire_run(self._subject.past() or read)
+        self._take(truth, self._now_us if change_us is None else change_us, read)
+        if change_us is not None:
+            self._hasten(change_us)
+        if second.reads_before:
+            self._rest(moments)
+
+    def _take(self, truth: bool, time_us: int, read: Read) -> None:
+        """Begins, continues or ends the present run."""
+        if not truth:
+            self._run = None
+        elif not self._is_known and self._was_true():
+            self._run = Run(time_us, self._now_us, self._now_us)
+        elif self._run is None:
+            self._run = Run(time_us, self._now_us + self._second.duration_us)
+            if self._second.duration_us == 0:
+                self._fire_run(read)
+        self._is_known = True
+
+    def _rest(self, moments: Moments) -> None:
+        """Ends a run that only the change from the previous value made true."""
+        if self._run is not None and not self._holds_at_rest(moments):
+            self._run = None
+
+    def _hasten(self, time_us: int) -> None:
+        run = self._run
+        if run is not None and run.acted_us == 0 and time_us > run.since_us:
+            left_us = run.since_us + self._second.duration_us - time_us
+            run.until_us = min(run.until_us, self._now_us + left_us)
+
+    def _has_lasted(self, run: Run | None, time_us: int) -> bool:
+        if run is None or run.acted_us != 0:
+            return False
+        return time_us - run.since_us >= self._second.duration_us
+
+    def _fire_run(self, read: Read) -> None:
+        run = self._run
+        if run is not None:
+            run.acted_us = self._now_us
+            self._fire(min(run.since_us + self._second.duration_us, self._now_us), read, False)
+
+    def _fire_if_due(self, read: Read, is_past: bool) -> None:
+        run, second = self._run, self._second
+        if run is None:
+            return
+        written_us = self._subject.written_us(is_past) if second.silent else 0
+        time_us = due_us(second, run, written_us)
+        if time_us is None:
+            return
+        if time_us > self._now_us:
+            run.acted_us = 0  # a write has ended the last silence
+        elif second.silent:
+            run.acted_us = self._now_us
+            self._fire(time_us, read, False)
+        else:
+            self._fire_run(read)
+
+    def _watch_late(self, moments: Moments) -> None:
+        """Finds runs among late samples. None of them changes the present run."""
+        read, watch, duration_us = moments.read, self._memory(), self._second.duration_us
+        # The ledger cannot see the samples that it already has between two late ones.
+        gap_us, recent_us = max(HOUR_US, duration_us), moments.latest_us - HOUR_US
+        run, is_begun = watch.late, False
+        while moments.next_us != NO_TIME:
+            time_us = min(moments.next_us, self._now_us)
+            is_present = self._is_in_present_run(time_us, recent_us)
+            if run is not None and (is_present or not 0 <= time_us - run.until_us <= gap_us):
+                run = None
+            if not is_begun:
+                moments.advance()
+            if run is not None and self._has_lasted(run, time_us):
+                run.acted_us = self._now_us
+                self._fire(run.since_us + duration_us, read, True)
+            if is_begun:
+                moments.advance()
+            is_begun = True
+            if is_present or not self._is_true(read):
+                run = None
+                continue
+            if run is None:
+                run = Run(time_us, time_us, 0 if duration_us else self._now_us)
+                if duration_us == 0:
+                    self._fire(time_us, read, True)
+            run.until_us = time_us
+            if self._second.reads_before and not self._holds_at_rest(moments):
+                run = None
+        watch.late = run
+
+    def _is_in_present_run(self, time_us: int, recent_us: int) -> bool:
+        if self._second.is_timed:
+            return self._run is not None and time_us >= self._run.since_us
+        return time_us >= recent_us and self._was_true()
+
+    def _fire(self, time_us: int, read: Read, is_late: bool) -> None:
+        if self._dead_time_us:
+            watch = self._memory()
+            for last_us in (watch.fired_us, watch.late_fired_us):
+                if last_us is not None and abs(time_us - last_us) < self._dead_time_us:
+                    self._subject.hold_back(time_us)
+                    return
+            if is_late:
+                watch.late_fired_us = time_us
+            else:
+                watch.fired_us = time_us
+        self._subject.fire(time_us, read)
+
+    def _is_true(self, read: Read) -> bool:
+        try:
+            return is_true(self._condition, read, self._now_us, self._budget)
+        except EvaluationError as error:
+            if self.error is None:
+                self.error = error
+            return False
+
+    def _holds_at_rest(self, moments: Moments) -> bool:
+        moments.is_resting = True
+        truth = holds(self._condition, moments.read, self._now_us, self._budget)
+        moments.is_resting = False
+        return truth
+
+    def _was_true(self) -> bool:
+        held = self._held
+        if held is None:
+            past = self._subject.past()
+            held = past is not None and holds(self._condition, past, self._now_us, self._budget)
+            self._held = held
+        return held
+
+    def _memory(self) -> Watch:
+        watch = self._watch
+        if watch is None:
+            watch = self._watch = self._subject.load_watch()
+        return watch
