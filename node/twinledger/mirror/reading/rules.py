@@ -260,7 +260,7 @@ def _version(row: Row[Any], acceptances: Sequence[Row[Any]] | None) -> RuleVersi
         id=records.version_name(row.rule, row.version),
         version=row.version,
         kind=row.kind,
-        model=subject if sort == "model" else None,
+        model=None if sort == "twin" else subject,
         twin_id=subject if sort == "twin" else None,
         text=row.text,
         state="disabled" if acceptances is None else "active" if members else "added",

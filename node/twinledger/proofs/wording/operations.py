@@ -40,11 +40,13 @@ class Verb(Enum):
     ATTACH = "attached"
     CAST = "cast"
     CHANGE = "changed"
+    CLOSE = "closed"
     CORRECT = "corrected"
     CREATE = "created"
     DECLINE = "declined"
     DELETE = "deleted"
     DISABLE = "disabled"
+    END = "ended"
     ERASE = "erased"
     GIVE = "gave"
     MAKE = "made"
@@ -65,6 +67,7 @@ class Verb(Enum):
     STOP = "stopped"
     SUBMIT = "submitted"
     TRANSFER = "transferred"
+    TRIGGER = "triggered"
     WITHDRAW = "withdrew"
 
 
@@ -280,6 +283,11 @@ def _raise(message: operation_pb2.RaiseEvent) -> Actions:
     return [(Verb.RAISE, f"the event {name(message.name)}{given} on {name(message.twin_id)}")]
 
 
+def _close_alarm(message: operation_pb2.CloseAlarm) -> Actions:
+    alarms = f"the alarms {name(message.name)} of {name(message.twin_id)}"
+    return [(Verb.CLOSE, f"{alarms} (those raised up to version {message.through_version})")]
+
+
 def _optional_value(message: Any, field: str) -> CanonicalValue:
     content = optional(message, field)
     return None if content is None else values.from_wire(content, _ANY_DEPTH)
@@ -405,6 +413,10 @@ def _disable_rule(message: rule_pb2.DisableRule) -> Actions:
     return [(Verb.DISABLE, f"the rule {name(message.rule)} for {whose} twins")]
 
 
+def _rule_for_twin(message: rule_pb2.TriggerRule | rule_pb2.EndRule) -> str:
+    return f"the rule {name(message.rule)} for {name(message.twin_id)}"
+
+
 # Identities, votes and nodes.
 
 
@@ -495,6 +507,7 @@ ACTIONS: Final[dict[str, Callable[[Any], Actions]]] = {
     "send_command": _send,
     "answer_command": _answer,
     "raise_event": _raise,
+    "close_alarm": _close_alarm,
     "put_content": _put_content,
     "share_content": _share_content,
     "erase_content": lambda message: [(Verb.ERASE, content_phrase(message.twin_id, message.path))],
@@ -514,6 +527,8 @@ ACTIONS: Final[dict[str, Callable[[Any], Actions]]] = {
     "add_rule": _add_rule,
     "accept_rule": _accept_rule,
     "disable_rule": _disable_rule,
+    "trigger_rule": lambda message: [(Verb.TRIGGER, _rule_for_twin(message))],
+    "end_rule": lambda message: [(Verb.END, _rule_for_twin(message))],
     "admit_identity": _admit,
     "revoke_identity": lambda message: [(Verb.REVOKE, f"the identity {name(message.identity)}")],
     "rotate_key": lambda message: [(Verb.GIVE, f"{name(message.identity)} a new signing key")],

@@ -16,7 +16,7 @@ NOT_IN_CHANGES = {
     *("record", "correct_samples"),
     "send_command",
     "answer_command",
-    "raise_event",
+    *("raise_event", "close_alarm", "end_rule"),
     *("put_content", "share_content", "erase_content"),
 }
 """The kinds that change no public property, no relationship and no field of the twin itself."""
