@@ -3,7 +3,8 @@
 import asyncio
 import re
 from collections.abc import AsyncGenerator, Sequence
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Final, TypeAlias
@@ -21,11 +22,12 @@ from twinledger.client.rule_rights import RuleRights, missing_rights, sampled_tw
 from twinledger.client.rule_warnings import rule_checking
 from twinledger.client.rule_warnings.lookout import Lookout
 from twinledger.client.sending.sender import Sender
+from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
-from twinledger.rule_text import Checked
+from twinledger.rule_text import Checked, InvalidRule, outline
 from twinledger.twins.rules.definitions import rule_name
 from twinledger.twins.rules.records import version_name
 from twinledger.twins.rules.well_formed import read_definition
@@ -37,6 +39,10 @@ RuleSource: TypeAlias = str | Path
 
 _FILE_BYTES_MAX: Final = 1 << 20
 _VERSION: Final = re.compile(r"[1-9][0-9]{0,8}")
+_STAYS_FIRST: Final = (
+    "It stays of edition 1, which sees only the last sample of a batch. For a version that sees"
+    ' every sample, write "edition 2" after its scope.'
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,14 +85,15 @@ class RuleRegistry:
         """Checks a rule against the ledger's models; returns its definition, types and explanation.
 
         Where there is no model, a bare name means a series if the rule's twin has that series, or
-        one of the first twins with the rule's label.
+        one of the first twins with the rule's label. Under protocol 2 a text that names no edition
+        is of the second.
 
         Raises:
             InvalidRule: with each problem's line and column.
-            LedgerError: MODEL_NOT_FOUND or TWIN_NOT_FOUND for those that the rule names.
+            LedgerError: MODEL_NOT_FOUND or TWIN_NOT_FOUND for those that the rule names;
+                PROTOCOL_TOO_OLD for a rule of the second edition under protocol 1.
         """
-        text = rule if isinstance(rule, str) else await asyncio.to_thread(read_rule_file, rule)
-        checked = await rule_checking.check(self._reads, self._models, text, timeout_seconds)
+        checked = await self._checked(await _text_of(rule), timeout_seconds)
         checked.require_valid()
         return checked
 
@@ -103,21 +110,26 @@ class RuleRegistry:
 
         A rule that creates twins, which this client's member will own, can be accepted only by that
         member and by those in `offer_to`. If the newest version has the same text and offer and is
-        not disabled, it adds nothing. With `accept` this client's member accepts the version in the
-        same transaction. With `dry_run` a node only simulates the transaction. `timeout_seconds`
-        applies to each call. The check's `pitfalls` are issued as `LedgerWarning`s, and with
-        `accept` so are the warnings of `accept`.
+        not disabled, it adds nothing, also if that version is of the first edition and the text
+        names none. With `accept` this client's member accepts the version in the same transaction.
+        With `dry_run` a node only simulates the transaction. `timeout_seconds` applies to each
+        call. The check's `pitfalls` are issued as `LedgerWarning`s, and with `accept` so are the
+        warnings of `accept`.
 
         Raises:
             LedgerError: as `check` and `Ledger.submit` do.
         """
-        checked = await self.check(rule, timeout_seconds=timeout_seconds)
-        tree, member = read_definition(checked.definition), self._member()
-        definition, offer = tree.to_message(), tuple(sorted(set(offer_to) - {member}))
-        name = f"{member}/{definition.name}"
+        text = await _text_of(rule)
+        own_name, member = (await asyncio.to_thread(outline, text)).name, self._member()
+        name, offer = f"{member}/{own_name}", tuple(sorted(set(offer_to) - {member}))
         newest = await self._find(name, 0, timeout_seconds)
-        same = newest and (newest.definition, newest.offered_to or ()) == (definition, offer)
-        if newest and same and not newest.disabled:
+        is_open = newest and not newest.disabled and (newest.offered_to or ()) == offer
+        standing = newest.definition if newest and is_open else None
+        checked = await self._checked(text, timeout_seconds, standing)
+        checked.require_valid()
+        tree = read_definition(checked.definition)
+        definition = tree.to_message()
+        if newest and definition == standing:
             version, added, was_accepted = newest.version, False, member in newest.accepted_by
         else:
             version, added, was_accepted = newest.version + 1 if newest else 1, True, False
@@ -224,6 +236,25 @@ class RuleRegistry:
             raise LedgerError(Code.BAD_REQUEST, f"give {excerpt(name)} without its version")
         return rule_name(name if "/" in name else f"{self._member()}/{name}")
 
+    async def _checked(
+        self, text: str, timeout_seconds: float | None, standing: RuleDefinition | None = None
+    ) -> Checked:
+        """Checks a text for the ledger's protocol, or in the first edition if it is `standing`."""
+        check = partial(rule_checking.check, self._reads, self._models, text, timeout_seconds)
+        state = await self._reads.consortium(timeout_seconds, allow_uncertified=True)
+        if state.protocol_in_force > 1 and standing is not None and not standing.HasField("second"):
+            with suppress(InvalidRule):
+                first = await check(default_edition=1)
+                if (
+                    not first.problems
+                    and read_definition(first.definition).to_message() == standing
+                ):
+                    return first if first.names_edition else replace(first, notes=(_STAYS_FIRST,))
+        checked = await check(default_edition=state.protocol_in_force)
+        if checked.definition.HasField("second"):
+            (state.protocol or GENESIS_PROTOCOL).require(2, state.height + 1)
+        return checked
+
     def _member(self) -> str:
         return names.member_of(self._sender.signer().identity)
 
@@ -242,6 +273,10 @@ class RuleRegistry:
         request = ListRulesRequest(name=name, version=version)
         page = await self._reads.rule_page(request, timeout_seconds)
         return next((each for each in page.versions if version in (0, each.version)), None)
+
+
+async def _text_of(rule: RuleSource) -> str:
+    return rule if isinstance(rule, str) else await asyncio.to_thread(read_rule_file, rule)
 
 
 def read_rule_file(path: Path) -> str:

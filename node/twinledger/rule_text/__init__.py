@@ -9,8 +9,8 @@ models), ``inference`` (the types of expressions), ``coverage`` (the models that
 ``explaining`` (a rule in sentences).
 """
 
-from twinledger.rule_text.checker import Checked, check_rule, models_named
-from twinledger.rule_text.parser import parse_expression, parse_rule
+from twinledger.rule_text.checker import Checked, check_rule, further_models, models_named
+from twinledger.rule_text.parser import outline, parse_expression, parse_rule
 from twinledger.rule_text.problems import InvalidRule, Problem
 
 __all__ = [
@@ -18,7 +18,9 @@ __all__ = [
     "InvalidRule",
     "Problem",
     "check_rule",
+    "further_models",
     "models_named",
+    "outline",
     "parse_expression",
     "parse_rule",
 ]

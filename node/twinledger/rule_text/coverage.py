@@ -27,7 +27,7 @@ def left_out(
         parents: The models that each known model extends directly.
         others: The rules among which a copy for another model may be.
     """
-    if not definition.model.startswith(CHECKED_PREFIX):
+    if not definition.model.startswith(CHECKED_PREFIX) or definition.second.subtypes:
         return []
     covered = {each.model for each in (definition, *others) if same_effect(definition, each)}
     return sorted(family(definition.model, parents) - covered)

@@ -5,7 +5,7 @@ from typing import Final
 
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import escape_path, escape_relationship
-from twinledger.ledger.names import SEGMENT
+from twinledger.ledger.names import SEGMENT, relationship
 from twinledger.ledger.values import to_wire
 from twinledger.rule_text import literals
 from twinledger.rule_text.problems import TextError, cite, left_out, suggestion
@@ -57,7 +57,10 @@ class Positions:
         # Messages have no hash. Protobuf returns the same object for a part while it is held here.
         self._offsets: dict[int, tuple[object, int]] = {}
         self.bare_reads: list[Expression] = []
-        self.bare_silent: set[str] = set()
+        self.silent: list[Expression] = []
+        """The argument of each ``silent(...)``, as a read."""
+        self.after_before: tuple[str, ...] | None = None
+        """The names after which ``before.`` begins a previous value; None: all."""
         self.edition: int | None = None
         """The edition that the text states."""
 
@@ -79,19 +82,17 @@ def fill_expression(message: Expression, tree: Branch, positions: Positions) -> 
         raise TextError(tree.meta.start_pos, error.detail or error.message) from None
 
 
-def fill_condition(message: Expression, tree: Branch, positions: Positions) -> list[str]:
-    """Fills the condition of a `when`, and returns the paths of its ``silent(...)``, ascending."""
+def fill_condition(message: Expression, tree: Branch, positions: Positions) -> None:
+    """Fills the condition of a `when`, apart from its ``silent(...)``, which go to `positions`."""
     parts = tree.children if tree.data == "both" else [tree]
     calls = [it for it in parts if it.data == "function" and it.children[0] == "silent"]
-    silent = set()
     for call in calls:
-        read, marks = Expression(), Positions()
+        read = Expression()
         if len(call.children[1:]) == 1:
-            fill_expression(read, call.children[1], marks)
+            fill_expression(read, call.children[1], positions)
         if not read.read.startswith(SECTIONS):
             raise TextError(call.meta.start_pos, "silent takes a series or a property of the twin")
-        silent.add(read.read)
-        positions.bare_silent.update(each.read for each in marks.bare_reads)
+        positions.silent.append(read)
     others = [it for it in parts if not any(it is call for call in calls)]
     if not others:
         message.literal.bool_value = True
@@ -101,7 +102,6 @@ def fill_condition(message: Expression, tree: Branch, positions: Positions) -> l
     else:
         tree.children = others if calls else tree.children
         fill_expression(message, tree, positions)
-    return sorted(silent)
 
 
 def name_of(token: Branch) -> str:
@@ -187,22 +187,31 @@ class _Builder:
         while root.data == "select":
             root, inner = root.children
             fields.append(inner)
-        segments = [name_of(each) for each in reversed(fields)]
-        if prefix := _other_source(root, scope):
-            first, *rest = reversed(fields)
-            self._read(message, first, [name_of(each) for each in rest])
+        fields.reverse()
+        if prefix := self._other_source(root, fields[0], scope):
+            first = fields.pop(0)
+        else:
+            first = root.children[0] if root.data == "name" else None
+            if first and first not in SECTIONS and (first in RESERVED or name_of(first) in scope):
+                first = None
+        segments = [name_of(each) for each in fields]
+        # Further down, any other name is the key of a map.
+        if first and all(map(SEGMENT.fullmatch, segments[first in SECTIONS :])):
+            self._read(message, first, segments)
             message.read = prefix + message.read
             return
-        # Further down, any other name is the key of a map.
-        skipped = root.data == "name" and root.children[0] in SECTIONS
-        if root.data == "name" and all(map(SEGMENT.fullmatch, segments[skipped:])):
-            first = root.children[0]
-            if first in SECTIONS or not (first in RESERVED or name_of(first) in scope):
-                self._read(message, first, segments)
-                return
         self._positions.mark(message, field.start_pos)
         self._call(message, ".", (target,), scope)
         self._constant(message.arguments.add(), segments[-1], field.start_pos)
+
+    def _other_source(self, root: Branch, field: Branch, scope: _Scope) -> str:
+        """Returns the beginning of a path for ``before`` or ``related(NAME)``; else nothing."""
+        if root.data == "function" and root.children[0] == "related":
+            return f"{RELATED}{_relationship(root)}/"
+        if root.data != "name" or root.children[0] != "before" or "before" in scope:
+            return ""
+        names = self._positions.after_before
+        return BEFORE if names is None or field in names else ""
 
     def _read(self, message: Expression, first: Branch, segments: Sequence[str]) -> None:
         if first in _TYPE_NAMES:
@@ -237,20 +246,20 @@ class _Builder:
                 raise TextError(name.start_pos, f"{name} takes a new name and a test; {advice}")
 
 
-def _other_source(root: Branch, scope: _Scope) -> str:
-    """Returns the beginning of a path for ``before`` or ``related(NAME)``; else nothing."""
-    if root.data == "name" and root.children[0] == "before" and "before" not in scope:
-        return BEFORE
-    if root.data != "function" or root.children[0] != "related":
-        return ""
+def _relationship(root: Branch) -> str:
+    """Returns the name in ``related(NAME)``."""
     tree, parts = root.children[-1], []
     while getattr(tree, "data", "") == "select":
         tree, last = tree.children
         parts.append(last)
     if len(root.children[1:]) != 1 or tree.data != "name":
         raise TextError(root.meta.start_pos, _NOT_ALONE["related"])
-    name = ".".join(escape_relationship(name_of(it)) for it in [*tree.children, *reversed(parts)])
-    return f"{RELATED}{name}/"
+    try:
+        tokens = [*tree.children, *reversed(parts)]
+        return relationship(".".join(escape_relationship(name_of(it)) for it in tokens))
+    except LedgerError as error:
+        fault = f"this cannot be the name of a relationship: {error.detail}"
+        raise TextError(tree.meta.start_pos, fault) from None
 
 
 def twin_path(first: Branch, segments: Sequence[str]) -> str:

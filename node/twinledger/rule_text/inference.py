@@ -14,7 +14,15 @@ from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.untrusted import shortened
 from twinledger.rule_text.expressions import Positions
-from twinledger.rule_text.model_types import ANY, TwinModel, Type, part_type, type_of
+from twinledger.rule_text.model_types import (
+    ANY,
+    TwinModel,
+    Type,
+    own_path,
+    part_type,
+    relationship_of,
+    type_of,
+)
 from twinledger.rule_text.parser import ledger_words
 from twinledger.rule_text.problems import Problem, problem_at
 from twinledger.twins.models import ValueType
@@ -149,10 +157,24 @@ class Inference:
             elif message.variable:
                 result = variables[message.variable]
             elif self._model is not None:
-                result, unit = self._model.read_type(message.read), self._model.unit(message.read)
+                result, unit = self._read(message, self._model)
         text = shortened(print_expression(message), _TEXT_LENGTH_MAX)
         self.types.setdefault(text, f"{result} in {unit}" if unit else str(result))
         return result
+
+    def _read(self, message: Expression, model: TwinModel) -> tuple[Type, str]:
+        """Returns the type and the unit of a value of the twin or of a related one."""
+        path, relationship = own_path(message.read), relationship_of(message.read)
+        if not relationship:
+            return model.read_type(path), model.unit(path)
+        model.require_relationship(relationship)
+        if target := model.target(relationship):
+            try:
+                return target.read_type(path), target.unit(path)
+            except LedgerError as error:  # the target may be of a subtype or another version
+                fault = "the rule fails unless the related twin is of another model"
+                self._report.pitfall(message, f"{fault}: {ledger_words(error)}")
+        return ANY, ""
 
     def _call(self, message: Expression, variables: _Variables) -> Type:
         name, errors_before = message.call, len(self._report.errors)

@@ -14,6 +14,7 @@ from twinledger.rule_text.problems import cite, suggestion
 from twinledger.twins.models import CompiledModel, ValueType, compile_model, read_model
 from twinledger.twins.models.describing import all_parts, unit_at
 from twinledger.twins.models.table import escaped
+from twinledger.twins.rules.expressions import BEFORE, RELATED, related_path
 from twinledger.twins.rules.printing import print_path
 from twinledger.v1.model_pb2 import Model
 
@@ -83,6 +84,24 @@ class TwinModel:
         self.compiled: Final = known[model_id]
         self._parts: Final = {part.path: part for part in all_parts(model_id, models)}
         self._suggestions_left = _SUGGESTIONS_MAX
+        self._models: Final = models
+        self._targets: Final[dict[str, TwinModel]] = {}
+
+    def has(self, name: str) -> bool:
+        """Returns whether it has a property, a series or a component of this name."""
+        return name in self._parts and self._parts[name].kind not in ("command", "relationship")
+
+    def target_id(self, relationship: str) -> str:
+        """Returns the model that a relationship names for its targets; empty if there is none."""
+        part = self._parts.get(relationship)
+        return part.content.relationship.target if part else ""
+
+    def target(self, relationship: str) -> TwinModel | None:
+        """Returns that model, if it is known."""
+        model_id = self.target_id(relationship)
+        if model_id in self._models and model_id not in self._targets:
+            self._targets[model_id] = TwinModel(model_id, self._models)
+        return self._targets.get(model_id)
 
     def series(self) -> list[str]:
         """Returns the paths of its telemetry."""
@@ -145,6 +164,16 @@ class TwinModel:
 
     def _violation(self, name: str, rule: str) -> LedgerError:
         return self.compiled.violation(name.replace("/", "."), rule)
+
+
+def own_path(read: str) -> str:
+    """Returns the path of a read inside its twin: without ``before/`` or ``related/NAME/``."""
+    return related_path(read)[1] if read.startswith(RELATED) else read.removeprefix(BEFORE)
+
+
+def relationship_of(read: str) -> str:
+    """Returns the relationship through which a value is read; empty for the twin's own."""
+    return related_path(read)[0] if read.startswith(RELATED) else ""
 
 
 def part_type(whole: Type, key: str) -> Type:

@@ -20,19 +20,38 @@ from twinledger.rule_text.literals import duration_us
 from twinledger.rule_text.problems import InvalidRule, TextError, problem_at
 from twinledger.rule_text.syntax import Branch, syntax_tree
 from twinledger.twins.rules.expressions import own_paths
+from twinledger.twins.rules.printing import SECTIONS
 from twinledger.twins.rules.well_formed import protocol_of_definition, read_definition
 from twinledger.v1.rule_pb2 import Assignment, Expression, RuleAction, RuleDefinition, When
+
+SECOND: Final = 2
+"""The newest edition, which is also the protocol version that it needs."""
 
 
 def parse_rule(text: str) -> RuleDefinition:
     """Returns the rule of a text, with every bare name as a reported property.
 
+    It is of the first edition unless the text says `edition 2` or uses something of the second.
     It looks at no model. To add a rule, take the definition that `check_rule` returns.
 
     Raises:
         InvalidRule: with the first error of syntax or form.
     """
     return parse_with_positions(text)[0]
+
+
+def outline(text: str) -> RuleDefinition:
+    """Returns the rule of a text in any valid reading, to learn which twins and models it names.
+
+    Raises:
+        InvalidRule: as `parse_rule` does.
+    """
+    try:
+        return parse_rule(text)
+    except InvalidRule:
+        with suppress(InvalidRule):
+            return parse_with_positions(text, has_before=lambda _scope: True)[0]
+        raise
 
 
 def parse_expression(text: str) -> Expression:
@@ -43,8 +62,18 @@ def parse_expression(text: str) -> Expression:
     return message
 
 
-def parse_with_positions(text: str) -> tuple[RuleDefinition, Positions]:
-    """Returns the rule of a text and where its parts stand, or raises InvalidRule."""
+def parse_with_positions(
+    text: str,
+    default_edition: int | None = None,
+    has_before: Callable[[RuleDefinition], bool] | None = None,
+) -> tuple[RuleDefinition, Positions]:
+    """Returns the rule of a text and where its parts stand, or raises InvalidRule.
+
+    Args:
+        text: The rule's file.
+        default_edition: As in `check_rule`.
+        has_before: Whether the twins of a scope have a value that is called `before`.
+    """
     definition, positions = RuleDefinition(), Positions()
     with _reporting(text):
         # Some editors begin a file with a byte order mark.
@@ -53,13 +82,17 @@ def parse_with_positions(text: str) -> tuple[RuleDefinition, Positions]:
         _fill_scope(definition, *scope.children)
         positions.mark(definition, scope.children[1].start_pos)
         _fill_terms(definition, terms, positions)
+        if (positions.edition or default_edition) == 1:
+            positions.after_before = ()
+        elif has_before is not None and has_before(definition):
+            positions.after_before = SECTIONS if positions.edition else ()
         if kind.data == "require":
             fill_expression(definition.require, kind.children[0], positions)
         elif kind.data == "derive":
             _fill_assignment(definition.derive, kind.children[0], positions)
         else:
             _fill_when(definition.when, kind, positions)
-        if positions.edition is None and _needs_second(definition):
+        if positions.edition is None and (default_edition == SECOND or _needs_second(definition)):
             definition.second.SetInParent()
         with _as_ledger_checks(name.start_pos):
             read_definition(_without_own_reads(definition))
@@ -149,7 +182,8 @@ def _fill_scope(
 
 def _fill_when(when: When, tree: Branch, positions: Positions) -> None:
     condition, duration, dead_time, *actions = tree.children
-    when.silent.extend(fill_condition(when.condition, condition, positions))
+    fill_condition(when.condition, condition, positions)
+    when.silent.extend(sorted({each.read for each in positions.silent}))
     positions.mark(when, tree.meta.start_pos)
     if duration is not None:
         when.duration_us = duration_us(duration.children[-1], duration.children[-1].start_pos)

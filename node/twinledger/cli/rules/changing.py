@@ -30,6 +30,7 @@ from twinledger.client import (
 from twinledger.client.connection.warning import warn
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.twins.rules.printing import print_rule
 from twinledger.twins.rules.records import require_offered
 from twinledger.v1.rule_pb2 import RuleDefinition
 
@@ -87,6 +88,7 @@ def add(
         click.echo(f"{outcome.id} is on the ledger already, with the same content.")
     else:
         click.echo(f"{'Would add' if dry_run else 'Added'} {outcome.id}.")
+    click.echo("".join(f"{each}\n" for each in checked.notes), nl=False)
     if outcome.accepted:
         _print_binding(outcome.id, outcome.checked.definition, connection, dry_run)
     if outcome.offered_to is not None:
@@ -179,7 +181,7 @@ def _print_binding(
 async def _check_warnings(ledger: Ledger, record: RuleRecord) -> list[str]:
     """Returns the findings of a check, apart from the problems and pitfalls that the SDK gives."""
     try:
-        checked = await ledger.rules.check(record.text)
+        checked = await ledger.rules.check(print_rule(record.definition, with_edition=True))
     except InvalidRule:
         return []
     except LedgerError as error:

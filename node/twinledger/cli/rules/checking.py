@@ -20,7 +20,7 @@ from twinledger.dtdl.parser import parse
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.wording.phrases import plural
-from twinledger.rule_text import Checked, InvalidRule, Problem, check_rule, models_named, parse_rule
+from twinledger.rule_text import Checked, InvalidRule, Problem, check_rule, models_named, outline
 from twinledger.twins.rules.printing import print_rule
 
 file_argument = click.argument("file", type=FILE)
@@ -76,7 +76,7 @@ def _check_offline(file: Path, model_files: Sequence[Path]) -> Checked:
     if parsed.problems:
         raise InvalidDocuments(parsed.problems)
     models = {each.id: each for each in parsed.models}
-    for model_id in models_named(parse_rule(text)):
+    for model_id in models_named(outline(text)):
         if model_id not in models:
             raise LedgerError(Code.BAD_REQUEST, f"no file of --models has the model {model_id}")
     checked = check_rule(text, models=models)
@@ -88,7 +88,8 @@ def _print_checked(checked: Checked, file: Path) -> None:
     if wants_json():
         print_json(checked_json(checked))
         return
-    click.echo("\n".join([print_rule(checked.definition).rstrip(), "", *checked.explanation, ""]))
+    sentences = [*checked.notes, *checked.explanation]
+    click.echo("\n".join([print_rule(checked.definition).rstrip(), "", *sentences, ""]))
     if checked.types:
         print_table(("VALUE", "TYPE"), checked.types)
         click.echo()
@@ -103,6 +104,7 @@ def checked_json(checked: Checked) -> dict[str, Any]:
         "text": print_rule(checked.definition),
         "definition": checked.definition,
         "explanation": checked.explanation,
+        "notes": checked.notes,
         "types": [{"text": text, "type": name} for text, name in checked.types],
         "problems": [],
         "warnings": [str(each) for each in checked.warnings],

@@ -24,6 +24,7 @@ from twinledger.mirror.trials.answers import Trial, Verdict
 from twinledger.mirror.trials.replaying import try_rule
 from twinledger.proofs.wording import phrases
 from twinledger.rule_text import InvalidRule
+from twinledger.twins.rules.printing import print_rule
 
 _VERSION: Final = re.compile(r"([^/]+/)?[^/]+@[0-9]+")
 _HEADLINES: Final = {
@@ -97,7 +98,7 @@ def try_command(file: Path, connection: Connection, files: Files, **options: Any
     """
     if _VERSION.fullmatch(str(file)):
         record = connection.run_up_to_date(lambda ledger: ledger.rules.get(str(file)))
-        text, options["member"] = record.text, record.member
+        text, options["member"] = print_rule(record.definition, with_edition=True), record.member
     else:
         text = read_rule_file(file)
     with mirror_reader(connection, files) as mirror:

@@ -23,6 +23,7 @@ async def check(
     *,
     others: Iterable[RuleRecord] | None = None,
     twin_model: str | None = None,
+    default_edition: int | None = None,
 ) -> Checked:
     """Returns the result of a rule's check, which may have problems.
 
@@ -33,14 +34,18 @@ async def check(
         timeout_seconds: The timeout of each read.
         others: The rules that count as its copies for other models; by default all that are added.
         twin_model: For a rule for one twin, the model that the twin is about to get.
+        default_edition: As in `check_rule`. None is right for the text of a stored version.
 
     Raises:
         InvalidRule: for an error of syntax or form.
         LedgerError: MODEL_NOT_FOUND or TWIN_NOT_FOUND for those that the rule names.
     """
-    parsed = await asyncio.to_thread(rule_text.parse_rule, text)
+    parsed = await asyncio.to_thread(rule_text.outline, text)
     names_models = parsed.model or any(each.create.model for each in parsed.when.actions)
-    twins, parents = [], await model_parents(reads) if names_models else {}
+    twins, parents = (
+        [],
+        await model_parents(reads) if names_models or parsed.HasField("second") else {},
+    )
     if parsed.twin_id:
         twins = [await reads.twin(parsed.twin_id, timeout_seconds)]
     elif parsed.model.startswith(CHECKED_PREFIX):
@@ -51,10 +56,15 @@ async def check(
     if twin_model is None:
         twin_model = twins[0].model if parsed.twin_id else ""
     needed: dict[str, Model] = {}
-    for model_id in sorted({twin_model, *rule_text.models_named(parsed)}):
-        if model_id.startswith(CHECKED_PREFIX):
-            records = await models.resolve(model_id, timeout_seconds=timeout_seconds)
-            needed |= {key: each.model for key, each in records.items()}
+
+    async def read_models(model_ids: Iterable[str]) -> None:
+        for model_id in model_ids:
+            if model_id.startswith(CHECKED_PREFIX) and model_id not in needed:
+                records = await models.resolve(model_id, timeout_seconds=timeout_seconds)
+                needed.update({key: each.model for key, each in records.items()})
+
+    await read_models(sorted({twin_model, *rule_text.models_named(parsed)}))
+    await read_models(rule_text.further_models(parsed, needed, twin_model, parents))
     return await asyncio.to_thread(
         rule_text.check_rule,
         text,
@@ -63,6 +73,8 @@ async def check(
         series={each.name for twin in twins for each in twin.series},
         parents=parents,
         others=[each.definition for each in others or () if not each.disabled],
+        properties={name for twin in twins for name in twin.reported},
+        default_edition=default_edition,
     )
 
 

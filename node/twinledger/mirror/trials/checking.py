@@ -14,7 +14,15 @@ from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.trials.answers import RuleCheck, RuleProblem, TypedPart
-from twinledger.rule_text import Checked, InvalidRule, Problem, check_rule, models_named, parse_rule
+from twinledger.rule_text import (
+    Checked,
+    InvalidRule,
+    Problem,
+    check_rule,
+    further_models,
+    models_named,
+    outline,
+)
 from twinledger.twins.models import read_model
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.rules.printing import print_rule
@@ -44,14 +52,29 @@ def check(view: View, text: str) -> RuleCheck:
 def checked(view: View, text: str) -> Checked:
     """Parses a rule and resolves its names, as the SDK does before it adds one.
 
+    Under protocol 2 a text that names no edition is of the second. For a stored version, pass
+    ``print_rule(definition, with_edition=True)``.
+
     Raises:
-        LedgerError: INVALID_RULE if it cannot be parsed; TWIN_NOT_FOUND or MODEL_NOT_FOUND.
+        LedgerError: INVALID_RULE if it cannot be parsed; TWIN_NOT_FOUND, MODEL_NOT_FOUND or
+            PROTOCOL_TOO_OLD.
     """
-    definition = parse_rule(text)
+    definition = outline(text)
     twin_model = view.twin(definition.twin_id).model if definition.twin_id else ""
     models = _with_needed(view, [*models_named(definition), twin_model])
     series, parents = _series(view, definition), model_scope.parents(view)
-    return check_rule(text, models=models, twin_model=twin_model, series=series, parents=parents)
+    models |= _with_needed(view, further_models(definition, models, twin_model, parents))
+    result = check_rule(
+        text,
+        models=models,
+        twin_model=twin_model,
+        series=series,
+        parents=parents,
+        default_edition=consortium.protocol_in_force(view),
+    )
+    if result.definition.HasField("second"):
+        consortium.protocol(view).require(2, view.newest_height + 1)
+    return result
 
 
 def _series(view: View, definition: RuleDefinition) -> list[str]:

@@ -51,8 +51,12 @@ _INFIX: Final = {
 _PAIR: Final = 2
 
 
-def print_rule(definition: RuleDefinition) -> str:
-    """Returns the lines of a rule's file, without a newline after the last."""
+def print_rule(definition: RuleDefinition, *, with_edition: bool = False) -> str:
+    """Returns the lines of a rule's file, without a newline after the last.
+
+    With `with_edition` it names also the first edition. A text that names none is read as the
+    newest that the ledger has, so a stored version needs that to be checked or tried again.
+    """
     name = definition.name
     lines = [f"rule {name if RULE_NAME.fullmatch(name) else legible_quote(name)}"]
     if definition.HasField("twin_id"):
@@ -67,6 +71,8 @@ def print_rule(definition: RuleDefinition) -> str:
         if second.parties:
             parties = [it if is_name(it) else legible_quote(it) for it in second.parties]
             lines.append(f"ends only with {', '.join(parties)}")
+    elif with_edition:
+        lines.append("edition 1")
     if definition.HasField("require"):
         lines.append(f"require {print_expression(definition.require)}")
     elif definition.HasField("derive"):
