@@ -686,7 +686,8 @@ STATE_KEY = (
     rb"(consortium|configuration|protocol|proposals|approvals)\Z|(identity|proposal|recovery"
     rb"|evidence|endorsement|own-changes|dead-node|dead-key|dead-member|model|compiled|twin|policy"
     rb"|totals|command-list|content-version|rule|rule-version|acceptance|accepted|fired"
-    rb"|correction|recount|fleet|relationship-types|approval|open-approvals)/"
+    rb"|correction|recount|fleet|relationship-types|approval|open-approvals"
+    rb"|rule-terms|families|followed|watch|fan-out)/"
 )
 
 

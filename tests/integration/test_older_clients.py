@@ -23,6 +23,7 @@ NEW_ANSWERS: dict[str, Callable[[Any], object]] = {
     "a relationship with properties": lambda ledger: ledger.twins.get("linking"),
     "access under a fleet rule": lambda ledger: ledger.access.explain("linking"),
     "the policy under a fleet rule": lambda ledger: ledger.access.policy("linking"),
+    "a rule of the second edition": lambda ledger: ledger.rules.get("utility/recall"),
     "a block with an approval": lambda ledger: ledger.block(ledger.head().height),
 }
 

@@ -172,6 +172,8 @@ class ProofVisibility:
             elif operation.HasField("recount_samples"):
                 recount = operation.recount_samples
                 yield self.visibility.reads_series(TwinId(recount.twin_id), recount.series)
+            elif operation.HasField("trigger_rule"):
+                yield self.knows(TwinId(operation.trigger_rule.twin_id))
 
     def _reads_approval(self, number: str) -> bool:
         if number not in self._approvals:

@@ -199,7 +199,7 @@ class Effects:
         return refusal is None
 
     def fire_within(self, state: Overlay, firing: Firing, work: int) -> bool:
-        """Fires on one of many related twins. None can hold up the rest by costing too much."""
+        """Fires with so much work at most. If it needs more, only the firing fails."""
         whole, mark = self.budget, self._mark()
         share = self.budget = Budget(work)
         try:
@@ -210,7 +210,7 @@ class Effects:
         if refusal is not None:
             self._undo(mark)
             if refusal.code is Code.RULE_TOO_COSTLY:
-                refusal = _too_costly(firing.related_id)
+                refusal = _too_costly(firing.related_id or firing.cause.twin_id)
             self.record_failure(firing.rule, firing.bound, refusal, firing.related_id)
         return refusal is None
 

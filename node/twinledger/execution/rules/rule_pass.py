@@ -60,6 +60,7 @@ _PAGE_WORK: Final = 1_000
 """The cost of finding them, and of the record of the progress."""
 _PART_SHARES: Final = 8
 """The action on one related twin, with that twin's rules, gets one such share of the work."""
+_TRIGGER_SHARES: Final = 2
 
 
 @final
@@ -113,7 +114,7 @@ class RulePass:
         begun: dict[bytes, FanOut] = {}
         for firing in firings:
             self.failed_operation = firing.bound.last_operation
-            if done.fire(draft, firing) and firing.values is not None:
+            if self._fire(draft, firing) and firing.values is not None:
                 begun[_fan_out_key(firing.bound, firing.rule)] = _beginning(draft, firing)
         for bound in twins:
             self.failed_operation = bound.last_operation
@@ -163,6 +164,12 @@ class RulePass:
             firing.error = self._own.attempt(firing.plan, inputs.read, inputs)
             raise_if_final(firing.error)
             firings.append(firing)
+
+    def _fire(self, state: Overlay, firing: Firing) -> bool:
+        """Fires. Without a write it gets a share, or costly rules could keep every trigger out."""
+        if firing.bound.is_written:
+            return self.done.fire(state, firing)
+        return self.done.fire_within(state, firing, self._budget.limit // _TRIGGER_SHARES)
 
     def _finish(
         self, state: Overlay, twins: list[Bound], begun: dict[bytes, FanOut], details: list[Detail]

@@ -273,6 +273,10 @@ class Turn:
         self._budget.charge(FIRING_WORK)
         firing = Firing(self._rule, self._bound, self._cause(time_us), self._seed())
         firing.error = self._own.attempt(firing.plan, read, self._inputs)
+        is_long = firing.error is not None and firing.error.code is Code.RULE_TOO_COSTLY
+        if is_long and not self._bound.is_written and self._budget.used < self._budget.limit:
+            # Else an owner could keep every trigger out with one large value.
+            firing.error = LedgerError(Code.RULE_ERROR, "a value takes too many steps")
         raise_if_final(firing.error)
         self.firings.append(firing)
 

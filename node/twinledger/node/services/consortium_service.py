@@ -126,8 +126,8 @@ class ConsortiumService:
                 room -= len(raw)
             return page
 
-    @rpc(Audience.IDENTITIES, FIELDS)
-    def list_rules(self, request: pb.ListRulesRequest) -> pb.ListRulesResponse:
+    @rpc(Audience.PER_CALLER, FIELDS)
+    def list_rules(self, request: pb.ListRulesRequest, caller: Caller) -> pb.ListRulesResponse:
         """Returns the records of one rule, or of a page of rules."""
         size, room = page_size(request.page_size), _PAGE_BYTES
         with self.chain.snapshot() as state:
@@ -140,6 +140,8 @@ class ConsortiumService:
                     break
                 versions = listing.version_keys(state.get, rule, members, request.version)
                 for key in (*listing.changing_keys(rule, members), *versions):
+                    if caller.is_outdated:
+                        older_clients.check_rule_record(state, key)
                     if raw := state.get(key):
                         page.records.add(key=key, value=raw)
                         room -= len(raw)

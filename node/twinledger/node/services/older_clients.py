@@ -37,6 +37,8 @@ from twinledger.twins.operations.registry import KINDS
 from twinledger.twins.policy import POLICIES, policy_of_leaf
 from twinledger.twins.reading import find_twin
 from twinledger.twins.records import TwinRecord
+from twinledger.twins.rules import binding, progress
+from twinledger.twins.rules.records import VERSIONS
 from twinledger.twins.series.corrections import CORRECTIONS
 from twinledger.twins.series.recounts import RECOUNTS
 from twinledger.twins.series.totals import TOTALS, PeriodRecord
@@ -48,6 +50,7 @@ _READABLE_KINDS: Final = frozenset({"update_twin", "propose"})
 _NEW_STATE: Final = (
     *(CORRECTIONS, RECOUNTS, FLEETS, RELATIONSHIP_TYPES),
     *(approvals.APPROVALS, approvals.COUNT_KEY, approvals.OPEN_LISTS),
+    *(binding.FAMILIES, binding.TERMS, binding.FOLLOWED, progress.WATCHES, progress.FAN_OUTS),
 )
 _NEW_EVENTS: Final = frozenset(
     [*EventKind][[*EventKind].index(EventKind.SAMPLES_RECOUNTED) :]  # they stand last
@@ -124,6 +127,14 @@ def check_identity(record: IdentityRecord) -> None:
         raise refusal(f"{record.identity} is a delegate")
 
 
+def check_rule_record(state: StateView, key: bytes) -> None:
+    """Refuses the record of a rule's version of the second edition."""
+    if key.startswith(VERSIONS):
+        name = key.removeprefix(VERSIONS).decode(errors="replace")
+        if binding.find_terms(state, name) is not None:
+            raise refusal(f"the rule {name} is of the second edition")
+
+
 def check_proposal(state: StateView, proposal: Proposal, time_us: int) -> None:
     """Refuses a proposal that can still pass, but that protocol 1 would call void."""
     if proposal.status is not Status.OPEN or time_us > proposal.expires_at_us:
@@ -188,6 +199,8 @@ def _check_value(state: StateView, key: bytes, raw: bytes | None, time_us: int) 
         raise _corrected(name.partition("/")[0])
     elif key.startswith(_IDENTITIES):
         check_identity(IdentityRecord.decode(IdentityName(name), raw))
+    elif key.startswith(VERSIONS):
+        check_rule_record(state, key)
     elif key.startswith(PROPOSALS):
         check_proposal(state, Proposal.decode(int(name), raw), time_us)
 

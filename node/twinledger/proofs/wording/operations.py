@@ -214,7 +214,10 @@ def _retire(message: operation_pb2.RetireTwin) -> Actions:
 
 
 def _transfer(message: operation_pb2.TransferTwin) -> Actions:
-    return [(Verb.TRANSFER, f"the twin {name(message.twin_id)} to {name(message.new_owner)}")]
+    rules = f" (bound there by {names(message.rules)})" if message.rules else ""
+    return [
+        (Verb.TRANSFER, f"the twin {name(message.twin_id)} to {name(message.new_owner)}{rules}")
+    ]
 
 
 def _record(message: telemetry_pb2.Record) -> Actions:
@@ -400,6 +403,9 @@ def _ask(message: operation_pb2.AskApproval) -> Actions:
 def _add_rule(message: rule_pb2.AddRule) -> Actions:
     rule = message.definition
     scope = name(rule.twin_id) if rule.twin_id else f"twins of the model {value(rule.model)}"
+    scope += " and its subtypes" if rule.second.subtypes else ""
+    scope += ", which follows its twins" if rule.second.follows else ""
+    scope += f", which ends only with {names(rule.second.parties)}" if rule.second.parties else ""
     scope += f", offered to {names(message.offered_to)}" if message.offered_to else ""
     return [(Verb.ADD, f"version {message.version} of the rule {name(rule.name)} for {scope}")]
 

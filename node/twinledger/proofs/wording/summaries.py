@@ -109,6 +109,8 @@ def _by_id(effects: Iterable[bytes]) -> dict[bytes, EffectRecord]:
 def _firings(events: Sequence[Event], disclosed: dict[bytes, EffectRecord]) -> Iterator[str]:
     for firing in firings(events):
         rule, twin = f"the rule {name(firing.rule)}", name(firing.twin_id)
+        if firing.related_id:
+            twin += f" for the related twin {name(firing.related_id)}"
         if firing.failed:
             yield f"After that {rule} FAILED on {twin} and changed nothing; the transaction stands."
             continue
