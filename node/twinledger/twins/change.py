@@ -10,7 +10,7 @@ from twinledger.ledger.receipt import Event, EventKind
 from twinledger.ledger.state import StateDraft
 from twinledger.twins import state_keys
 from twinledger.twins.history import next_head
-from twinledger.twins.records import TwinRecord, encode_origin
+from twinledger.twins.records import SeriesSpan, TwinRecord, encode_origin
 from twinledger.twins.tree import leaf_salt
 
 _REPLACED_BYTES: Final = 2_048
@@ -30,9 +30,10 @@ class Detail:
         name: The key of the series, or the name of the relationship.
         times_us: The times of the samples that it recorded, or to which it gave new values.
         values: Those values, as the series stores them.
+        span: The series before the operation; None if it had no sample.
     """
 
-    __slots__ = ("kind", "name", "position", "times_us", "twin_id", "values")
+    __slots__ = ("kind", "name", "position", "span", "times_us", "twin_id", "values")
 
     def __init__(
         self,
@@ -42,7 +43,9 @@ class Detail:
         name: str,
         times_us: list[int],
         values: list[Any],
+        span: SeriesSpan | None = None,
     ) -> None:
+        self.span: Final = span
         self.position: Final = position
         self.kind: Final = kind
         self.twin_id: Final = twin_id
@@ -56,23 +59,10 @@ class Detail:
         return self.kind is EventKind.SAMPLES_CORRECTED
 
 
-def note_samples(
-    context: Context,
-    kind: EventKind,
-    twin_id: str,
-    key: str,
-    times_us: list[int],
-    values: list[Any],
-) -> None:
-    """Leaves the samples of an operation for the rules after its transaction."""
-    if context.details is not None:
-        position = context.operation_index
-        context.details.append(Detail(position, kind, twin_id, key, times_us, values))
-
-
 def note_change(context: Context, kind: EventKind, twin_id: str, name: str = "") -> None:
-    """Leaves a migration, a changed relationship or a trigger for those rules."""
-    note_samples(context, kind, twin_id, name, [], [])
+    """Leaves a migration, a changed relationship or a trigger for the rules that follow."""
+    if context.details is not None:
+        context.details.append(Detail(context.operation_index, kind, twin_id, name, [], []))
 
 
 def encoded_origin(context: Context, observed_at_us: int | None) -> bytes:

@@ -26,7 +26,7 @@ WITHOUT_PROPERTY_VALUES = {
     *("put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off"),
     *("add_rule", "accept_rule", "disable_rule"),
     *("recount_samples", "correct_samples", "put_fleet_rule", "delete_fleet_rule"),
-    *("approve", "decline"),
+    *("approve", "decline", "close_alarm", "trigger_rule", "end_rule"),
 }
 """Samples, requests and events have values too, but none of them can be private."""
 

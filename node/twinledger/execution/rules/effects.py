@@ -293,7 +293,7 @@ class Effects:
         before = self._before if earlier is None else earlier
         moments = Moments(inputs.read, inputs.at(before).read, self.budget)
         if second.series_paths and bound.details:
-            moments.add(second, bound.arrivals(state, before))
+            moments.add(second, bound.arrivals(state))
         time_us = violation_us(condition, second, moments, self._context.time_us, self.budget)
         if time_us is None:
             return

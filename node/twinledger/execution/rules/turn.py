@@ -12,7 +12,7 @@ from twinledger.ledger import domains
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import EventKind
-from twinledger.ledger.state import Overlay
+from twinledger.ledger.state import Overlay, decode_leaf
 from twinledger.twins.access import Access
 from twinledger.twins.change import Detail, chained_salt
 from twinledger.twins.reading import find_twin
@@ -20,7 +20,7 @@ from twinledger.twins.records import SeriesSpan
 from twinledger.twins.rules import binding, records
 from twinledger.twins.rules.deciding import Budget, Read, holds
 from twinledger.twins.rules.definitions import Second
-from twinledger.twins.rules.evaluating import EvaluationError
+from twinledger.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.twins.rules.expressions import BEFORE
 from twinledger.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
 from twinledger.twins.rules.planning import Cause, plan_actions, plan_values
@@ -79,7 +79,7 @@ class Bound:
     def _names(self, kind: EventKind) -> frozenset[str]:
         return frozenset([each.name for each in self.details if each.kind is kind])
 
-    def arrivals(self, state: Overlay, earlier: Overlay) -> dict[str, Arrivals]:
+    def arrivals(self, state: Overlay) -> dict[str, Arrivals]:
         """Returns its new samples by series. The work of their operations has paid for this."""
         if self._arrivals is None:
             batches: dict[str, list[Detail]] = {}
@@ -88,9 +88,13 @@ class Bound:
                     batches.setdefault(detail.name, []).append(detail)
             self._arrivals = {}
             for key, listed in batches.items():
-                is_corrected = any(each.is_correction for each in listed)
-                final_us = self._latest_us(state, key) if is_corrected else NO_TIME
-                self._arrivals[key] = Arrivals(listed, self._latest_us(earlier, key), final_us)
+                span, final_us = listed[0].span, NO_TIME
+                for detail in listed:
+                    if detail.is_correction and final_us == NO_TIME:
+                        final_us = self._latest_us(state, key)
+                arrivals = Arrivals(listed, NO_TIME if span is None else span.latest_us, final_us)
+                arrivals.latest = MISSING if span is None else decode_leaf(span.value)
+                self._arrivals[key] = arrivals
         return self._arrivals
 
     def _latest_us(self, state: Overlay, key: str) -> int:
@@ -195,7 +199,7 @@ class Turn:
         second, now_us = self._second, self._context.time_us
         moments = Moments(self._inputs.read, self._earlier.read, self._budget)
         if second.series_paths and self._bound.details:
-            moments.add(second, self._bound.arrivals(self._state, self._before))
+            moments.add(second, self._bound.arrivals(self._state))
         watcher = Watcher(self._rule.definition, second, self, now_us, self._budget)
         watcher.watch(moments)
         error, watch = watcher.error, self._watch

@@ -24,7 +24,7 @@ from twinledger.ledger.values import from_wire
 from twinledger.ledger.wire import optional
 from twinledger.twins import numbers, state_keys, tallies
 from twinledger.twins.access_rules import Permission
-from twinledger.twins.change import chained_salt, encoded_origin, note_samples, store_update
+from twinledger.twins.change import Detail, chained_salt, encoded_origin, store_update
 from twinledger.twins.models import CompiledModel, model_of
 from twinledger.twins.operations.guard import Guard, rules_work
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
@@ -179,7 +179,9 @@ def correct(state: StateDraft, operation: CorrectSamples, context: Context) -> E
         model = model_of(state, twin)
         values = _new_values(operation, model, guard, span)
         times_us = [change.time_us for change in operation.changes if not change.withdrawn]
-        note_samples(context, EventKind.SAMPLES_CORRECTED, twin.twin_id, path, times_us, values)
+        if context.details is not None:
+            at, kind = context.operation_index, EventKind.SAMPLES_CORRECTED
+            context.details.append(Detail(at, kind, twin.twin_id, path, times_us, values, span))
         counted, before = _take_recount(state, hour, operation.changes, context)
         if span is None:
             raise LedgerError(Code.DATA_DAMAGED, f"{path} of {twin.twin_id} has only totals")

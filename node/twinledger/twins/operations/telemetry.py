@@ -25,7 +25,7 @@ from twinledger.ledger.values import from_wire
 from twinledger.ledger.wire import optional
 from twinledger.twins import numbers, state_keys, tallies
 from twinledger.twins.access_rules import Permission
-from twinledger.twins.change import chained_salt, encoded_origin, note_samples, store_update
+from twinledger.twins.change import Detail, chained_salt, encoded_origin, store_update
 from twinledger.twins.models import CompiledModel, model_of
 from twinledger.twins.operations.guard import Guard, rules_work
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
@@ -48,6 +48,7 @@ SAMPLE_MAGNITUDE_MAX: Final = 1e280
 SAMPLE_BYTES_MAX: Final = 1_024
 """The size of a canonical value. Every batch rewrites its series' last sample, whatever it adds."""
 
+_RECORDED: Final = EventKind.SAMPLES_RECORDED
 _BATCH_WORK: Final = 500
 """The cost of a batch's four leaves, with their trees."""
 _SAMPLE_WORK: Final[dict[type, int]] = {float: 2, int: 6}
@@ -182,9 +183,10 @@ def record(state: StateDraft, operation: Record, context: Context) -> Event:
         salt = leaf_salt(context.salt, context.operation_index, batch.rule_path.encode())
         state.put(key, SeriesSpan.after(span, batch.times_us, values[-1]).encode(origin, salt))
         _add_to_totals(state, twin, batch, values, context)
-        kind = EventKind.SAMPLES_RECORDED
-        note_samples(context, kind, twin.twin_id, batch.rule_path, batch.times_us, values)
-    return store_update(state, twin, context, EventKind.SAMPLES_RECORDED)
+        if context.details is not None:
+            at, samples = context.operation_index, (batch.times_us, values, span)
+            context.details.append(Detail(at, _RECORDED, twin.twin_id, batch.rule_path, *samples))
+    return store_update(state, twin, context, _RECORDED)
 
 
 def _load_span(

@@ -27,15 +27,17 @@ class Arrivals:
 
     Attributes:
         latest_us: The time of the series' latest sample before the transaction, or `NO_TIME`.
+        latest: The value of that sample, if the caller has it at hand. Else it is read.
         is_corrected: Whether the transaction corrected the series. The new values count as late.
     """
 
     def __init__(self, batches: list[Detail], latest_us: int, final_us: int) -> None:
         """Takes the batches in their order. `final_us` is the series' latest time afterwards."""
-        fresh, late = _Samples(), _Samples()
+        fresh, late, is_corrected = _Samples(), _Samples(), False
         for batch in batches:
             times_us, values = batch.times_us, batch.values
             if batch.is_correction:
+                is_corrected = True
                 for time_us, value in zip(times_us, values, strict=True):
                     if time_us != final_us:  # else it is the series' present value
                         late.add([time_us], [value])
@@ -46,7 +48,8 @@ class Arrivals:
                 late.add(times_us[:count], values[:count])
                 fresh.add(times_us[count:], values[count:])
         self.latest_us: Final = latest_us
-        self.is_corrected: Final[bool] = any(batch.is_correction for batch in batches)
+        self.latest: object = _UNSET
+        self.is_corrected: Final = is_corrected
         self.fresh: Final = fresh.in_order()
         self.late: Final = late.in_order()
 
@@ -172,7 +175,7 @@ class Moments:
     @property
     def is_corrected(self) -> bool:
         """Whether one of those series was corrected."""
-        return any(each.is_active and each.arrivals.is_corrected for each in self._columns)
+        return len([it for it in self._columns if it.is_active and it.arrivals.is_corrected]) > 0
 
     def begin_late(self) -> None:
         """Begins the pass over late samples. The first of a series is its own previous value."""
@@ -192,7 +195,7 @@ class Moments:
         for column in self._columns:
             last = column.value
             column.has_moved = last is not _UNSET and not column.arrivals.is_corrected
-            column.value = self._earlier(column.key) if column.has_moved else _UNSET
+            column.value = self._latest(column) if column.has_moved else _UNSET
             column.previous = last
             has_moved = has_moved or (column.has_moved and column.is_active)
         return has_moved
@@ -203,11 +206,15 @@ class Moments:
         for column in self._columns:
             fresh = column.arrivals.fresh
             if fresh.values:
-                last = MISSING if column.arrivals.latest_us < 0 else self._earlier(column.key)
+                last = self._latest(column)
                 column.begin(fresh, fresh.values[0] if last is MISSING else last, last)
             else:
                 column.begin(fresh, _UNSET, MISSING)
         self._look_ahead()
+
+    def _latest(self, column: _Column) -> object:
+        latest = column.arrivals.latest
+        return self._earlier(column.key) if latest is _UNSET else latest
 
     def end(self) -> None:
         """Leaves a pass."""
