@@ -31,6 +31,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The mirror is more than 1,000 blocks behind its node.
+      - alert: TwinledgerRulesOverdue
+        expr: twinledger_mirror_triggers_overdue_seconds > 120
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A rule is due, and no mirror has triggered it. Its alarm or action is late.
+      - alert: TwinledgerTriggersFail
+        expr: twinledger_mirror_triggers_problem == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The mirror cannot trigger a rule. `twinledger mirror status` says why.
       - alert: TwinledgerMirrorServerErrors
         expr: sum without (part, status) (rate(twinledger_mirror_requests_total{status=~"5.."}[5m])) > 0.1
         for: 10m

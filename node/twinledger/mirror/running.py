@@ -25,6 +25,7 @@ from twinledger.mirror.following.link import Source
 from twinledger.mirror.following.status_file import StatusFile
 from twinledger.mirror.metrics import serving as metrics
 from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.triggers.sending import Triggers
 from twinledger.mirror.web import guard, server
 from twinledger.mirror.web.settings import Settings
 
@@ -33,10 +34,12 @@ _REPORT_SECONDS: Final = 0.5
 _logger = logging.getLogger(__name__)
 
 
-def whole_application(mirror: Mirror, settings: Settings) -> FastAPI:
+def whole_application(
+    mirror: Mirror, settings: Settings, triggers: Triggers | None = None
+) -> FastAPI:
     """Returns the web application with every part."""
     app = guard.guarded_application(mirror, settings)
-    metrics.mount(app, mirror)
+    metrics.mount(app, mirror, lambda: triggers and triggers.report)
 
     @app.api_route("/readyz", methods=["GET", "HEAD"], include_in_schema=False)
     async def ready() -> PlainTextResponse:
@@ -57,6 +60,8 @@ async def run(
     settings: Settings,
     on_serving: Callable[[str], None],
     probes: tuple[str, int] | None = None,
+    *,
+    sends_triggers: bool = True,
 ) -> None:
     """Runs a mirror until SIGTERM or SIGINT; `on_serving` receives its address.
 
@@ -79,12 +84,16 @@ async def run(
         await follower.open()
         mirror = Mirror(database, follower)
         stack.callback(mirror.close)
+        triggers = Triggers(database, follower) if sends_triggers else None
         parts = [
             follower.run(),
-            server.serve(whole_application(mirror, settings), port),
-            _keep_reporting(status, follower),
+            server.serve(whole_application(mirror, settings, triggers), port),
+            _keep_reporting(status, follower, triggers),
             stop.wait(),
         ]
+        if triggers:
+            stack.callback(triggers.close)
+            parts.append(triggers.run())
         if listener:
             parts.append(plain_http.serve(listener, partial(_answer_probe, mirror)))
         tasks = [asyncio.create_task(part) for part in parts]
@@ -108,11 +117,13 @@ async def _answer_probe(mirror: Mirror, path: str) -> plain_http.Answer:
     return plain_http.Answer(HTTPStatus.OK, b"ok\n")
 
 
-async def _keep_reporting(status: StatusFile, follower: Follower) -> NoReturn:
+async def _keep_reporting(
+    status: StatusFile, follower: Follower, triggers: Triggers | None
+) -> NoReturn:
     has_warned = False
     while True:
         try:
-            status.report(follower.progress)
+            status.report(follower.progress, triggers and triggers.report)
         except LedgerError as error:
             if not has_warned:
                 _logger.warning("cannot report the mirror's status: %s", error.summary)

@@ -45,6 +45,11 @@ from twinledger.node.logs import configure_logs
     metavar="ORIGIN",
     help="Let pages of this origin, such as http://localhost:3000, call REST and AAS. Repeatable.",
 )
+@click.option(
+    "--no-triggers",
+    is_flag=True,
+    help="Send nothing: leave the rules that are due to other mirrors.",
+)
 def run(
     connection: Connection,
     files: Files,
@@ -55,6 +60,7 @@ def run(
     require_login: bool,
     logins: Path | None,
     allow_origin: tuple[str, ...],
+    no_triggers: bool,
 ) -> None:
     """Runs a mirror until it receives SIGTERM or Ctrl-C.
 
@@ -62,6 +68,8 @@ def run(
     identity must be an auditor or an admin. It prints its address, and logs JSON lines to standard
     error. It also starts while its node or its database is down, and waits for them. Unless you
     give --timeout, it waits 10 seconds for an answer of its node, not the 30 of other commands.
+
+    With that identity it triggers the rules that are due, such as an alarm of silence.
 
     A variable such as TWINLEDGER_MIRROR__TLS_KEY, with two underscores, stands in for an option.
     """
@@ -75,7 +83,8 @@ def run(
 
     configure_logs(source.identity.name, "info")
     address = names.host_and_port(probes) if probes else None
-    asyncio.run(running.run(source, files.folder, files.database, settings, _announce, address))
+    arguments = (source, files.folder, files.database, settings, _announce, address)
+    asyncio.run(running.run(*arguments, sends_triggers=not no_triggers))
 
 
 def _announce(url: str) -> None:

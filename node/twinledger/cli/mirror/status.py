@@ -18,6 +18,7 @@ from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.position import read_position
+from twinledger.mirror.following.progress import TriggerReport
 from twinledger.mirror.following.status_file import read_running
 
 _NODE_SECONDS_MAX: Final = 5.0
@@ -36,6 +37,7 @@ class Status:
     history_height: int | None = None
     block_time_us: int | None = None
     certified_height: int | None = None
+    triggers: TriggerReport | None = None
     warnings: list[str] = field(default_factory=list)
 
 
@@ -50,7 +52,9 @@ def status(connection: Connection, files: Files) -> None:
         report = Status(database.name)
         if running := read_running(files.folder):
             report.url, report.pid, report.phase = running.url, running.pid, running.phase
-            report.warnings += [running.error] if running.error else []
+            report.triggers = running.triggers
+            problems = (running.error, running.triggers and running.triggers.problem)
+            report.warnings += [each for each in problems if each]
         _add_database(report, database, connection.target.trusted.chain_id)
     _add_ledger(report, connection)
     if wants_json():
@@ -86,6 +90,13 @@ def _add_ledger(report: Status, connection: Connection) -> None:
         report.warnings.append(error.summary)
 
 
+def _triggers_text(triggers: TriggerReport | None) -> str:
+    if triggers is None:
+        return "off"
+    text = f"{triggers.watched:,} watched, {triggers.sent:,} sent, {triggers.due:,} due"
+    return f"{text}, the oldest for {triggers.overdue_seconds:,.0f} s" if triggers.due else text
+
+
 def _print(report: Status) -> None:
     bodies = None
     if report.history_height is not None:
@@ -100,6 +111,7 @@ def _print(report: Status) -> None:
             ("its time", time_text(report.block_time_us)),
             ("certified", report.certified_height),
             ("whole history", bodies),
+            ("triggers", None if report.pid is None else _triggers_text(report.triggers)),
         ]
     )
     print_warnings(dict.fromkeys(report.warnings))

@@ -209,7 +209,7 @@ class RulePass:
         fan_out, raw = begun.get(key), state.get(key)
         if fan_out is None:
             fan_out = None if raw is None else FanOut.decode(raw)
-            if fan_out is None or fan_out.finished or fan_out.version != _version(rule):
+            if fan_out is None or not fan_out.goes_on(_version(rule)):
                 return
             self._is_due = True
         seed = second_seed(

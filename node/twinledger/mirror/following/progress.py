@@ -58,6 +58,31 @@ class Progress:
         return max(0, self.certified_height - stored)
 
 
+@dataclass(frozen=True, slots=True)
+class TriggerReport:
+    """The state of a mirror's triggers at one moment. It counts pairs of a rule and a twin.
+
+    Attributes:
+        watched: Those that can become due.
+        unchecked: The checks that wait.
+        due: Those that are due.
+        overdue_seconds: For how long the oldest of them has been.
+        sent: The triggers since the start in transactions that took effect.
+        in_vain: Those in transactions of which nothing was due any more.
+        failures: The attempts that failed, without batches that were halved.
+        problem: The reason why some rule is late now; None if there is none.
+    """
+
+    watched: int = 0
+    unchecked: int = 0
+    due: int = 0
+    overdue_seconds: float = 0.0
+    sent: int = 0
+    in_vain: int = 0
+    failures: int = 0
+    problem: str | None = None
+
+
 class Tracker:
     """Makes every change of a follower's progress, and logs those that an operator wants to see.
 

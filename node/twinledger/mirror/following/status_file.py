@@ -8,13 +8,13 @@ import fcntl
 import json
 import os
 from contextlib import suppress
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Final, Self
 
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.following.progress import Phase, Progress
+from twinledger.mirror.following.progress import Phase, Progress, TriggerReport
 
 FILE_NAME: Final = "status.json"
 _SIZE: Final = 4096
@@ -30,6 +30,7 @@ class Running:
     pid: int
     phase: str = Phase.STARTING
     error: str | None = None
+    triggers: TriggerReport | None = None
 
 
 class StatusFile:
@@ -50,10 +51,13 @@ class StatusFile:
     def __exit__(self, *_error: object) -> None:
         os.close(self._descriptor)
 
-    def report(self, progress: Progress) -> None:
-        """Writes the phase if it has changed, or the file was deleted; raises CONFIG_INVALID."""
+    def report(self, progress: Progress, triggers: TriggerReport | None = None) -> None:
+        """Writes the report if it has changed, or the file was deleted; raises CONFIG_INVALID."""
         error = progress.error.summary[:_ERROR_LENGTH_MAX] if progress.error else None
-        running = Running(self._url, os.getpid(), progress.phase, error)
+        if triggers and triggers.problem:
+            problem = triggers.problem[:_ERROR_LENGTH_MAX].encode("ascii", "replace").decode()
+            triggers = replace(triggers, problem=problem)
+        running = Running(self._url, os.getpid(), progress.phase, error, triggers)
         with errors_naming(self._path):
             if not os.fstat(self._descriptor).st_nlink and self._path.parent.is_dir():
                 deleted, self._descriptor, self._written = self._descriptor, self._open(), None
@@ -81,5 +85,11 @@ def read_running(folder: Path) -> Running | None:
             os.lockf(file.fileno(), os.F_TEST, 0)  # unlike taking it, this bars no starting mirror
         except (BlockingIOError, PermissionError):
             content = file.read(_SIZE)
-            return Running(**json.loads(content)) if content else None
+            return _parse(content) if content else None
     return None
+
+
+def _parse(content: bytes) -> Running:
+    fields = json.loads(content)
+    triggers = fields.pop("triggers", None)
+    return Running(**fields, triggers=triggers and TriggerReport(**triggers))

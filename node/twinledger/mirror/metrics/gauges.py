@@ -7,22 +7,41 @@ from prometheus_client.registry import Collector
 
 from twinledger.metrics.gauges import gauge, labelled
 from twinledger.metrics.node_gauges import node_gauges
-from twinledger.mirror.following.progress import Phase, Progress
+from twinledger.mirror.following.progress import Phase, Progress, TriggerReport
 
 
 class ProgressCollector(Collector):
     """Reports the mirror, and its node as long as that answers."""
 
-    def __init__(self, progress: Callable[[], Progress]) -> None:
-        self._progress = progress
+    def __init__(
+        self, progress: Callable[[], Progress], triggers: Callable[[], TriggerReport | None]
+    ) -> None:
+        self._progress, self._triggers = progress, triggers
 
     def collect(self) -> Iterator[Metric]:
         """Yields the metrics of this moment."""
         progress = self._progress()
         yield from _of_mirror(progress)
+        if (report := self._triggers()) is not None:
+            yield from _of_triggers(report)
         yield gauge("node_up", "Whether the node answers its mirror.", progress.node is not None)
         if progress.node is not None:
             yield from node_gauges(progress.node)
+
+
+def _of_triggers(report: TriggerReport) -> Iterator[Metric]:
+    name, overdue_seconds = "mirror_triggers", report.overdue_seconds
+    yield gauge(f"{name}_watched", "Pairs of a rule and a twin that can be due.", report.watched)
+    yield gauge(f"{name}_unchecked", "Twins that wait to be checked.", report.unchecked)
+    yield gauge(f"{name}_due", "Pairs that are due.", report.due)
+    yield gauge(f"{name}_overdue_seconds", "How long the oldest has been due.", overdue_seconds)
+    yield gauge(f"{name}_problem", "1 while its status names one.", report.problem is not None)
+    for suffix, text, count in (
+        ("sent", "Triggers in transactions that took effect.", report.sent),
+        ("in_vain", "Triggers in transactions of which nothing was due.", report.in_vain),
+        ("failures", "Attempts to trigger that have failed.", report.failures),
+    ):
+        yield CounterMetricFamily(f"twinledger_{name}_{suffix}", text, count)
 
 
 def _of_mirror(progress: Progress) -> Iterator[Metric]:

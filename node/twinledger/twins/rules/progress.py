@@ -140,6 +140,10 @@ class FanOut:
     failed: int = 0
     finished: bool = False
 
+    def goes_on(self, version: int) -> bool:
+        """Returns whether a trigger continues it while this version of its rule binds the twin."""
+        return not self.finished and self.version == version
+
     def encode(self, salt: bytes) -> bytes:
         """Returns the canonical leaf."""
         values: list[CanonicalValue] = [*self.values]

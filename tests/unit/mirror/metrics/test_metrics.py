@@ -17,7 +17,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from twinledger.client.records.chain import NodeRole, NodeStatus, PeerStatus
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role
-from twinledger.mirror.following.progress import Phase, Progress
+from twinledger.mirror.following.progress import Phase, Progress, TriggerReport
 from twinledger.mirror.metrics import serving
 from twinledger.mirror.proofs.comparing import require_equal
 from twinledger.mirror.web.errors import answer_errors
@@ -49,6 +49,7 @@ NODE = NodeStatus(
 )
 FULL = LedgerError(Code.DISK_FULL)
 EVERYTHING = Progress(Phase.WAITING, 40, 40, 49, FULL, NODE, errors=2)
+TRIGGERS = TriggerReport(900, 8, 7, 6.5, 500, 4, 3, "Cannot trigger rules")
 
 
 @dataclass
@@ -58,11 +59,12 @@ class Served:
     progress: Progress = EVERYTHING
     roles: dict[str, Role | LedgerError] = field(default_factory=dict)
     identity: str = OWN
+    triggers: TriggerReport | None = TRIGGERS
 
     def __post_init__(self) -> None:
         self.follower, self._app = self, FastAPI()
         answer_errors(self._app)
-        serving.mount(self._app, cast("Any", self))
+        serving.mount(self._app, cast("Any", self), lambda: self.triggers)
 
     async def ask(self, identity: str, question: Any) -> Any:
         if isinstance(role := self.roles[identity], LedgerError):
@@ -111,6 +113,11 @@ def test_it_reports_the_mirror_and_its_node_in_base_units(served: Served) -> Non
         "twinledger_mirror_phase following": 0,
         "twinledger_mirror_error DISK_FULL": 1,
         "twinledger_mirror_failures_total": 2,
+        "twinledger_mirror_triggers_due": 7,
+        "twinledger_mirror_triggers_overdue_seconds": 6.5,
+        "twinledger_mirror_triggers_sent_total": 500,
+        "twinledger_mirror_triggers_failures_total": 3,
+        "twinledger_mirror_triggers_problem": 1,
         "twinledger_node_up": 1,
         "twinledger_node_role leader": 1,
         "twinledger_node_executed_height": 50,
@@ -197,6 +204,8 @@ HEALTHY = {
     'twinledger_mirror_phase{phase="waiting"}': "0x40",
     'twinledger_mirror_error{code="DATABASE_FULL"}': "1x40",
     "twinledger_mirror_lag_blocks": "3x40",
+    "twinledger_mirror_triggers_overdue_seconds": "30x40",
+    "twinledger_mirror_triggers_problem": "0x30 1x3 0x7",
     'twinledger_mirror_requests_total{part="api",status="200"}': "0+600x40",
     "twinledger_mirror_proof_differences_total": "0x40",
     "twinledger_node_has_leader": "1x40",
@@ -218,6 +227,8 @@ TROUBLES = {
     "MirrorRefusesNode": {'twinledger_mirror_error{code="HEAD_CONFLICT"}': "1x40"},
     "MirrorTablesWrong": {"twinledger_mirror_proof_differences_total": "1x40"},
     "MirrorBehind": {"twinledger_mirror_lag_blocks": "2000x40"},
+    "RulesOverdue": {"twinledger_mirror_triggers_overdue_seconds": "0+60x40"},
+    "TriggersFail": {"twinledger_mirror_triggers_problem": "1x40"},
     "MirrorServerErrors": {'twinledger_mirror_requests_total{part="api",status="503"}': "0+60x40"},
     "NodeDown": {"twinledger_node_up": "0x40", 'twinledger_mirror_phase{phase="waiting"}': "1x40"},
     "NoLeader": {"twinledger_node_has_leader": "0x40"},

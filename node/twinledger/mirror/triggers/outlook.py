@@ -1,0 +1,119 @@
+"""Decides when the rules of one twin need a trigger, by taking their turns as the ledger would."""
+
+from dataclasses import dataclass
+from typing import Final
+
+from twinledger.consortium.members import Consortium
+from twinledger.consortium.operations.context import Context
+from twinledger.execution.faults import OwnState
+from twinledger.execution.rules.book import ActiveRule, Changed, RuleBook, decode_version
+from twinledger.execution.rules.inputs import Inputs
+from twinledger.execution.rules.turn import Bound, Turn
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.state import Overlay, StateView
+from twinledger.ledger.transaction import TransactionId
+from twinledger.mirror.triggers.deadlines import next_change_us
+from twinledger.mirror.triggers.state import RuleState
+from twinledger.twins import tallies
+from twinledger.twins.fleets import charged_access
+from twinledger.twins.reading import find_twin
+from twinledger.twins.records import TwinRecord
+from twinledger.twins.rules import records
+from twinledger.twins.rules.binding import binding_rules
+from twinledger.twins.rules.deciding import transaction_budget
+from twinledger.twins.rules.definitions import Definition, Second
+from twinledger.twins.rules.moments import at_rest
+from twinledger.twins.rules.progress import FanOut, find_fan_out
+from twinledger.twins.rules.watching import due_us
+
+_NO_TRANSACTION: Final = TransactionId(bytes(32))
+_NO_SALT: Final = bytes(16)
+
+
+@dataclass(slots=True)
+class Outlook:
+    """The future of one rule for one twin, if nothing is written.
+
+    Attributes:
+        owner: The twin's owner.
+        rule: The rule's name, without a version.
+        at_us: The time at which it may be due; None if never. If that is now, it is due.
+        fan_out: Its unfinished fan-out, if nothing else makes it due.
+        targets: The related twins that its condition reads.
+        heeds_samples: Whether a sample of the twin can make it due before `at_us`.
+    """
+
+    owner: str
+    rule: str
+    at_us: int | None = None
+    fan_out: FanOut | None = None
+    targets: tuple[str, ...] = ()
+    heeds_samples: bool = True
+
+
+def needs_triggers(definition: Definition) -> bool:
+    """Returns whether a rule can ever be due."""
+    second = definition.second
+    return second is not None and (second.is_timed or definition.fan_out is not None)
+
+
+def find_definition(state: StateView, rule: str, version: int) -> Definition | None:
+    """Returns the content of a version."""
+    raw = state.get(records.version_key(records.version_name(rule, version)))
+    return None if raw is None else decode_version(raw).definition
+
+
+class Outlooks:
+    """The outlooks in one snapshot, for a block with the time `now_us`."""
+
+    def __init__(self, state: RuleState, agreed: Consortium, height: int, now_us: int) -> None:
+        self._state, self._own = state, OwnState(state)
+        self._before = Overlay(self._own)
+        self._book = RuleBook(agreed)
+        self._limits, self._now_us = agreed.limits, now_us
+        budget = transaction_budget(agreed.limits)
+        self._context = Context(
+            b"", agreed, height + 1, now_us, _NO_TRANSACTION, _NO_SALT, (), 0, 0, budget
+        )
+
+    def of_twin(self, twin_id: str) -> list[Outlook]:
+        """Returns those of a twin's rules that can ever be due. Raises DATA_DAMAGED."""
+        twin = find_twin(self._state, TwinId(twin_id))
+        if twin is None:
+            return []
+        rules = [self._book.find(self._before, each) for each in binding_rules(self._state, twin)]
+        outlooks = [self._of_rule(twin, it) for it in rules if it and needs_triggers(it.definition)]
+        return [each for each in outlooks if each.at_us is not None or not twin.retired]
+
+    def _of_rule(self, twin: TwinRecord, rule: ActiveRule) -> Outlook:
+        outlook, second = Outlook(twin.owner, rule.full_name), rule.definition.second
+        is_timed = second is not None and second.is_timed and not twin.retired
+        if second and is_timed and self._own.attempt(self._take_turn, twin, rule, second, outlook):
+            outlook.at_us = self._now_us  # only the ledger can tell whether it refuses this too
+        if rule.definition.fan_out is not None and outlook.at_us != self._now_us:
+            fan_out = find_fan_out(self._state, twin.twin_id, rule.full_name)
+            if fan_out is not None and fan_out.goes_on(records.split_version_name(rule.name)[1]):
+                outlook.at_us, outlook.fan_out = self._now_us, fan_out
+        return outlook
+
+    def _take_turn(
+        self, twin: TwinRecord, rule: ActiveRule, second: Second, outlook: Outlook
+    ) -> None:
+        """Fills in the outlook of a timed rule. What its turn writes is thrown away."""
+        state, now_us, budget = self._before, self._now_us, transaction_budget(self._limits)
+        targets = [tallies.only_target(state, twin.twin_id, it) for it in second.relationships]
+        outlook.targets = tuple(filter(None, targets))
+        access = charged_access(state, twin, now_us, budget)
+        bound = Bound(Changed(twin, [rule.name], 0, False), [rule], access, [])
+        turn = Turn(self._own, self._context, budget, (state, Overlay(state)), bound, rule, second)
+        if turn.take():
+            outlook.at_us = now_us
+            return
+        if (run := turn.load_watch().run) is not None:
+            outlook.at_us = due_us(second, run, turn.written_us(False) if second.silent else 0)
+        if (condition := rule.definition.expression).reads_now:
+            read = at_rest(Inputs(state, twin, access, rule, budget).read, budget)
+            change_us = next_change_us(condition, read, now_us, budget)
+            outlook.at_us = min(outlook.at_us or change_us, change_us)
+        elif second.silent and outlook.at_us is not None and rule.definition.fan_out is None:
+            outlook.heeds_samples = False  # they can only put a silence off

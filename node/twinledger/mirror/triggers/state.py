@@ -1,0 +1,56 @@
+"""A snapshot of the mirror's records, as execution reads a state."""
+
+from functools import lru_cache
+from typing import Final
+
+from sqlalchemy import Connection
+
+from twinledger.ledger.transaction import TransactionId
+from twinledger.mirror.database.bulk import first_row
+from twinledger.twins.fleets import FLEETS
+
+_RECORDS_CACHED: Final = 256
+_GET: Final = "SELECT value FROM records WHERE key = ?"
+_NEXT: Final = "SELECT key FROM records WHERE key > ? AND key < ? ORDER BY key LIMIT 1"
+
+
+class RuleState:
+    """The `JudgedState` on which a `when` can be decided. A mirror stores no tallies."""
+
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+        self._cached = lru_cache(_RECORDS_CACHED)(self._load)
+
+    def get(self, key: bytes) -> bytes | None:
+        """Returns the value at a key, or None when there is none."""
+        return self._cached(key)
+
+    def _load(self, key: bytes) -> bytes | None:
+        row = first_row(self._connection, _GET, (key,))
+        return None if row is None else bytes(row[0])
+
+    def keys_after(self, prefix: bytes, after: bytes, count: int) -> list[bytes]:
+        """Returns the first `count` keys with a prefix that are greater than `after`."""
+        keys: list[bytes] = []
+        while len(keys) < count:
+            row = first_row(self._connection, _NEXT, (after, prefix + b"\xff"))  # keys are ASCII
+            if row is None:
+                break
+            keys.append(after := bytes(row[0]))
+        return keys
+
+    def tally(self, key: bytes) -> int:
+        """Counts from the records, up to 2: a decision only tells none, one and several apart."""
+        if key.startswith(FLEETS):
+            return int(self.get(key) is not None)
+        if not key.startswith((b"property/", b"relationship/")):
+            raise NotImplementedError(f"the tally {key!r}")
+        prefix = key.removesuffix(b"/") + b"/"
+        keys = self.keys_after(prefix, prefix, 2)
+        if key == prefix:  # the sum of the targets' ids
+            return sum(int.from_bytes(each.removeprefix(prefix), "big") for each in keys)
+        return len(keys)
+
+    def seen(self, transaction_id: TransactionId, expires_at_us: int) -> bool:
+        """Is never asked, since no transaction is judged here."""
+        raise NotImplementedError
