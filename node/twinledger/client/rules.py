@@ -250,7 +250,8 @@ class RuleRegistry:
                     and read_definition(first.definition).to_message() == standing
                 ):
                     return first if first.names_edition else replace(first, notes=(_STAYS_FIRST,))
-        checked = await check(default_edition=state.protocol_in_force)
+        members = [each.name for each in state.consortium.members]
+        checked = await check(members=members, default_edition=state.protocol_in_force)
         if checked.definition.HasField("second"):
             (state.protocol or GENESIS_PROTOCOL).require(2, state.height + 1)
         return checked

@@ -5,11 +5,12 @@ direction needs no parser: it is `twins.rules.printing`.
 
 Read in this order: ``grammar.lark``, ``syntax`` (runs it), ``parser`` with ``expressions`` and
 ``literals`` (from lark's tree to messages), ``problems``; then ``checker`` (a rule against its
-models), ``inference`` (the types of expressions), ``coverage`` (the models that it leaves out) and
-``explaining`` (a rule in sentences).
+models), ``inference`` (the types of expressions), ``traps`` (its warnings), ``coverage`` (the
+models that it leaves out) and ``explaining`` (a rule in sentences).
 """
 
 from twinledger.rule_text.checker import Checked, check_rule, further_models, models_named
+from twinledger.rule_text.explaining import explanation
 from twinledger.rule_text.parser import outline, parse_expression, parse_rule
 from twinledger.rule_text.problems import InvalidRule, Problem
 
@@ -18,6 +19,7 @@ __all__ = [
     "InvalidRule",
     "Problem",
     "check_rule",
+    "explanation",
     "further_models",
     "models_named",
     "outline",

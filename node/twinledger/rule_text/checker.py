@@ -2,30 +2,40 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from types import MappingProxyType
-from typing import Final
+from typing import Final, TypeAlias
 
-from twinledger.rule_text.coverage import left_out, mistake, mistaken_for, omission
+from twinledger.ledger.untrusted import shortened
+from twinledger.rule_text.coverage import (
+    later_versions,
+    left_out,
+    mistake,
+    mistaken_for,
+    neighbours,
+    omission,
+)
 from twinledger.rule_text.explaining import explanation
-from twinledger.rule_text.expressions import Positions
-from twinledger.rule_text.inference import Inference, Report, nodes_of
+from twinledger.rule_text.expressions import Positions, nodes_of, reads_of
+from twinledger.rule_text.inference import Inference, Report
 from twinledger.rule_text.model_types import TwinModel, own_path, relationship_of
 from twinledger.rule_text.parser import parse_with_positions
-from twinledger.rule_text.problems import InvalidRule, Problem, cite
-from twinledger.twins.models.family import family
+from twinledger.rule_text.problems import InvalidRule, Problem, cite, suggestion
+from twinledger.rule_text.traps import Traps
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.rules.definitions import overlap
-from twinledger.twins.rules.expressions import BEFORE
-from twinledger.twins.rules.printing import print_path, print_read
+from twinledger.twins.rules.printing import print_path
 from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.model_pb2 import Model
-from twinledger.v1.rule_pb2 import Assignment, Expression, RuleAction, RuleDefinition, When
+from twinledger.v1.rule_pb2 import Assignment, RuleAction, RuleDefinition
 
 _NO_MODELS: Final[Mapping[str, Model]] = MappingProxyType({})
-_SUBTYPES_MAX: Final = 32
+_VERSIONS_MAX: Final = 32
 _CHOSEN: Final = "The text names no edition, so the rule is of edition 2: every sample counts."
+
+_Reporting: TypeAlias = Callable[[object], AbstractContextManager[None]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,27 +80,18 @@ def further_models(
     twin_model: str,
     parents: Mapping[str, Iterable[str]],
 ) -> list[str]:
-    """Returns the registered models of related twins and subtypes that a check would look at.
+    """Returns the registered models of related twins and later versions that a check would look at.
 
     The arguments are those of `check_rule`, and the `outline` of its text.
     """
-    model_id, wanted = definition.model or twin_model, set[str]()
-    if model_id in models and definition.second.subtypes:
-        wanted.update(sorted(family(model_id, parents))[:_SUBTYPES_MAX])
-    if model_id in models and (
-        names := {relationship_of(it.read) for it in reads_of(definition)} - {""}
-    ):
-        wanted.update(map(TwinModel(model_id, models).target_id, names))
-    return sorted(each for each in wanted if each in parents and each not in models)
-
-
-def reads_of(definition: RuleDefinition) -> list[Expression]:
-    """Returns the reads in all expressions of a rule."""
-    roots = [definition.require, definition.derive.value, definition.when.condition]
-    for action in definition.when.actions:
-        roots += [each.value for each in (*action.set.assignments, *action.create.assignments)]
-        roots += [action.send.value, action.raise_event.value]
-    return [node for root in roots for node in nodes_of(root) if node.read]
+    model_id, wanted = definition.model or twin_model, list[str]()
+    names = {relationship_of(each.read) for each in reads_of(definition)}
+    names |= {it.set.relationship or it.send.relationship for it in definition.when.actions}
+    if model_id in models and names - {""}:
+        wanted += map(TwinModel(model_id, models).target_id, names)
+    if definition.second.subtypes:
+        wanted += later_versions(model_id, parents)[:_VERSIONS_MAX]
+    return sorted({each for each in wanted if each in parents and each not in models})
 
 
 def check_rule(
@@ -102,6 +103,7 @@ def check_rule(
     parents: Mapping[str, Iterable[str]] | None = None,
     others: Iterable[RuleDefinition] = (),
     properties: Collection[str] = (),
+    members: Collection[str] | None = None,
     default_edition: int | None = None,
 ) -> Checked:
     """Resolves, types and explains a rule. Without a model, only constants have known types.
@@ -113,8 +115,9 @@ def check_rule(
         twin_model: The model or label of the twin, if the rule is for one twin.
         series: The series that a bare name can mean, if the twins have a free label.
         parents: What each registered model extends; by default only those of `models` are known.
-        others: Other rules, which may be copies of this one for subtypes of its model.
+        others: Other rules, which may be copies of this one for subtypes, or derive what it reads.
         properties: The names of the properties that twins with a free label are known to have.
+        members: The members of the consortium, if the rule's parties are to be checked.
         default_edition: The edition of a text that names none: the ledger's protocol version, if
             the rule is to be added. With None it is the first, unless the text uses the second.
             With 1 also `before` is a property; the caller refuses a rule of the second edition.
@@ -132,17 +135,17 @@ def check_rule(
     report = Report(text, positions)
     checker = _Checker(definition, report, models, definition.model or twin_model)
     _resolve(definition, positions, checker.model, series)
-    for read in positions.silent:
-        checker.inference.value(read, None)
-    checker.check()
+    checker.check(positions, members)
     if parents is None:
         parents = {model_id: each.extends for model_id, each in models.items()}
-    if omitted := left_out(definition, parents, others):
-        report.pitfall(definition, f"the rule {omission(definition, omitted)}")
-    labels = [(each, each.create.model) for each in definition.when.actions]
-    for part, label in [(definition, definition.model), *labels]:
-        if meant := mistaken_for(label, parents):
-            report.pitfall(part, mistake(label, meant))
+    others = list(others)
+    traps = Traps(definition, positions, report, checker.model)
+    traps.warn(series, properties)
+    traps.warn_of_derived(neighbours(definition, twin_model, parents, others))
+    if definition.second.subtypes:
+        versions = later_versions(definition.model, models)[:_VERSIONS_MAX]
+        traps.warn_of_versions({each: TwinModel(each, models) for each in versions})
+    _warn_of_scope(definition, report, parents, others)
     return Checked(
         definition,
         report.problems(),
@@ -175,6 +178,20 @@ def _resolve(
         definition.when.silent[:] = sorted({each.read for each in positions.silent})
 
 
+def _warn_of_scope(
+    definition: RuleDefinition,
+    report: Report,
+    parents: Mapping[str, Iterable[str]],
+    others: Iterable[RuleDefinition],
+) -> None:
+    if omitted := left_out(definition, parents, others):
+        report.pitfall(definition, f"the rule {omission(definition, omitted)}")
+    labels = [(each, each.create.model) for each in definition.when.actions]
+    for part, label in [(definition, definition.model), *labels]:
+        if meant := mistaken_for(label, parents):
+            report.pitfall(part, mistake(label, meant))
+
+
 class _Checker:
     def __init__(
         self, definition: RuleDefinition, report: Report, models: Mapping[str, Model], model_id: str
@@ -183,16 +200,25 @@ class _Checker:
         self._report = report
         self._models = models
         self.model = self._model(model_id, definition)
-        self.inference = Inference(self.model, report)
+        self.inference = Inference(self.model, report, is_second=definition.HasField("second"))
 
-    def check(self) -> None:
+    def check(self, positions: Positions, members: Collection[str] | None) -> None:
         definition = self._definition
+        for party, part in positions.parties.items():
+            if members is not None and party not in members:
+                listed = f"; write one of {shortened(', '.join(sorted(members)), 200)}"
+                hint = suggestion(party, members) or listed
+                self._report.error(part, f"{party} is no member of the consortium{hint}")
         if definition.HasField("require"):
-            self._require(definition.require)
+            self.inference.condition(definition.require)
         elif definition.HasField("derive"):
             self._derive(definition.derive)
         else:
-            self._when(definition.when)
+            for read in positions.silent:
+                self.inference.value(read)
+            self.inference.condition(definition.when.condition)
+            for action in definition.when.actions:
+                self._action(action)
         if not self._report.problems():
             with self._report.refusals(definition):
                 read_definition(definition)
@@ -205,89 +231,46 @@ class _Checker:
             self._report.warn(part, f"the model {cite(model_id)} is not known, {consequence}")
         return None
 
-    def _require(self, condition: Expression) -> None:
-        self.inference.condition(condition)
-        nodes = list(nodes_of(condition))
-        series = next((each for each in nodes if each.read.startswith("telemetry/")), None)
-        if series and not self._definition.HasField("second"):
-            fault = f"a require sees only the latest sample of {print_path(series.read)}"
-            effect = "a backdated sample, or one that is not the newest of its batch, passes it"
-            self._report.pitfall(series, f"{fault}: {effect}")
-        tested = {node.arguments[0].read for node in nodes if node.call == "has"}
-        for node in nodes:
-            read = node.read.removeprefix(BEFORE)
-            if read and not any(f"{each}/".startswith(f"{read}/") for each in tested):
-                tested.add(read)
-                path = print_read(read)
-                effect = "a transaction that leaves the twin without it is rejected"
-                advice = f"to allow that, begin with !has({path}) ||"
-                self._report.warn(node, f"{path} may be absent, and {effect}; {advice}")
-
     def _derive(self, derive: Assignment) -> None:
-        self._assignments([derive], self.model)
+        self._assignments([derive], self.model, self._report.refusals)
         for node in nodes_of(derive.value):
             if node.read and overlap(node.read, derive.path):
                 fault = f"{print_path(derive.path)} cannot be derived from itself"
                 self._report.error(node, f"{fault}; give the result another name")
 
-    def _when(self, when: When) -> None:
-        self.inference.condition(when.condition)
-        nodes = list(nodes_of(when.condition))
-        if self._definition.HasField("second") and (
-            when.silent or any(e.call == "now" for e in nodes)
-        ):
-            pass
-        elif not any(node.read for node in nodes):
-            fault = "the condition reads nothing of the twin, so no change can make it true"
-            self._report.warn(when.condition, f"{fault}; compare a property or a series")
-        elif clock := next((node for node in nodes if node.call == "now"), None):
-            fault = "time alone fires no rule: the condition is tested only when the twin changes"
-            self._report.warn(clock, fault)
-        if not when.dead_time_us and not when.duration_us:
-            fault = "without a dead time, a value that wavers fires the rule again and again"
-            self._report.warn(when, f'{fault}; write "at most once in 1h" before "then"')
-        for action in when.actions:
-            self._action(action)
-
     def _action(self, action: RuleAction) -> None:
         if action.HasField("set"):
-            self._assignments(action.set.assignments, self._target(action, action.set.relationship))
+            self._assignments(
+                action.set.assignments, *self._target(action, action.set.relationship)
+            )
         elif action.HasField("send"):
-            self._send(action)
+            self._send(action, *self._target(action, action.send.relationship))
         elif action.HasField("create"):
             self._create(action)
         elif action.raise_event.HasField("value"):
-            self.inference.value(action.raise_event.value, None)
+            self.inference.value(action.raise_event.value)
 
-    def _target(self, action: RuleAction, relationship: str) -> TwinModel | None:
-        """Returns the model to check an action by. A related twin's is known only in execution."""
-        if not relationship:
-            return self.model
-        if self.model is not None:
-            with self._report.refusals(action):
-                self.model.require_relationship(relationship)
-                if self.model.compiled.relationship_rule(
-                    relationship
-                ).max_multiplicity != 1 and not (action.set.each or action.send.each):
-                    self._report.pitfall(
-                        action,
-                        f"the model allows several {print_path(relationship)}, and on a twin that"
-                        " has several the rule fails with NO_RELATED_TWIN; act along a"
-                        " relationship whose maxMultiplicity is 1",
-                    )
-        return None
+    def _target(self, action: RuleAction, relationship: str) -> tuple[TwinModel | None, _Reporting]:
+        """Returns the model to check an action by, and how to report what does not fit it."""
+        if not relationship or self.model is None:
+            return self.model, self._report.refusals
+        with self._report.refusals(action):
+            self.model.require_relationship(relationship)
+        is_second = self._definition.HasField("second")
+        return self.model.target(relationship) if is_second else None, self._report.at_target
 
-    def _send(self, action: RuleAction) -> None:
-        send, schema = action.send, None
-        if model := self._target(action, send.relationship):
-            with self._report.refusals(action):
+    def _send(self, action: RuleAction, model: TwinModel | None, reporting: _Reporting) -> None:
+        send = action.send
+        result = self.inference.value(send.value) if send.HasField("value") else None
+        if model is not None:
+            with reporting(action):
                 schema, name = model.request_schema(send.name), print_path(send.name)
-                if schema is None and send.HasField("value"):
+                if schema is not None and result is not None:
+                    self.inference.store(send.value, result, schema)
+                elif result is not None:
                     self._report.error(send.value, f"{name} takes no value; leave it out")
-                if schema is not None and not send.HasField("value"):
+                elif schema is not None:
                     self._report.error(action, f"{name} takes a value; write {name}(VALUE)")
-        if send.HasField("value"):
-            self.inference.value(send.value, schema)
 
     def _create(self, action: RuleAction) -> None:
         create = action.create
@@ -298,16 +281,18 @@ class _Checker:
                 rule = model.compiled.relationship_rule(create.relationship)
                 if self.model is not None:
                     rule.check_target("this twin", self.model.compiled)
-        self._assignments(create.assignments, model)
+        self._assignments(create.assignments, model, self._report.refusals)
 
-    def _assignments(self, assignments: Iterable[Assignment], model: TwinModel | None) -> None:
+    def _assignments(
+        self, assignments: Iterable[Assignment], model: TwinModel | None, reporting: _Reporting
+    ) -> None:
         earlier: list[str] = []
         for assignment in assignments:
-            schema, path = None, assignment.path
+            path = assignment.path
             if any(overlap(path, each) for each in earlier):
                 self._report.error(assignment, f"{print_path(path)} is set twice; remove one")
             earlier.append(path)
+            result = self.inference.value(assignment.value)
             if model is not None:
-                with self._report.refusals(assignment):
-                    schema = model.written_schema(path)
-            self.inference.value(assignment.value, schema)
+                with reporting(assignment):
+                    self.inference.store(assignment.value, result, model.written_schema(path))

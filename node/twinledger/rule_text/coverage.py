@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from twinledger.twins.models.family import family
+from twinledger.twins.models.family import Families, family
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.v1.rule_pb2 import RuleDefinition
 
@@ -29,17 +29,47 @@ def left_out(
     """
     if not definition.model.startswith(CHECKED_PREFIX) or definition.second.subtypes:
         return []
-    covered = {each.model for each in (definition, *others) if same_effect(definition, each)}
+    covered = {definition.model}
+    for each in others:
+        if same_effect(definition, each):
+            covered |= family(each.model, parents) if each.second.subtypes else {each.model}
     return sorted(family(definition.model, parents) - covered)
+
+
+def later_versions(model_id: str, model_ids: Iterable[str]) -> list[str]:
+    """Returns the later versions of a model among some."""
+    return sorted(family(model_id, dict.fromkeys(model_ids, ())) - {model_id})
+
+
+def neighbours(
+    definition: RuleDefinition,
+    twin_model: str,
+    parents: Mapping[str, Iterable[str]],
+    others: Iterable[RuleDefinition],
+) -> list[RuleDefinition]:
+    """Returns those of some rules whose scopes are known to share twins with that of a rule."""
+    families = Families(parents)
+
+    def models_of(rule: RuleDefinition) -> frozenset[str]:
+        return families.of(rule.model) if rule.second.subtypes else frozenset({rule.model})
+
+    own = models_of(definition) if definition.model else {twin_model}
+    return [
+        each
+        for each in others
+        if (each.twin_id == definition.twin_id if each.twin_id else own & models_of(each))
+    ]
 
 
 def omission(definition: RuleDefinition, models: Sequence[str]) -> str:
     """Returns the words for the models that a rule leaves out, to follow the rule's name."""
     more = f" and {len(models) - _NAMED_MAX} more" if len(models) > _NAMED_MAX else ""
+    advice = "add and accept a copy for each, under another name"
+    if definition.HasField("second"):
+        advice = 'to bind them, write "and subtypes" after its model'
     return (
         f"is for exactly {definition.model}, and does not bind the twins of its subtypes and later"
-        f" versions: {', '.join(models[:_NAMED_MAX])}{more}; add and accept a copy for each, under"
-        " another name"
+        f" versions: {', '.join(models[:_NAMED_MAX])}{more}; {advice}"
     )
 
 

@@ -1,6 +1,6 @@
 """Builds `Expression` messages from lark's tree, and refuses by name what CEL has beyond them."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
 from twinledger.ledger.errors import LedgerError
@@ -13,7 +13,7 @@ from twinledger.rule_text.syntax import Branch
 from twinledger.twins.rules.expressions import BEFORE, MAX_DEPTH, RELATED, read_expression
 from twinledger.twins.rules.functions import FUNCTIONS, Style
 from twinledger.twins.rules.printing import RESERVED, SECTIONS
-from twinledger.v1.rule_pb2 import Expression
+from twinledger.v1.rule_pb2 import Expression, RuleDefinition
 
 _CONSTANTS: Final = {"true": True, "false": False, "null": None}
 _TYPE_NAMES: Final = frozenset(
@@ -42,10 +42,15 @@ _MACROS: Final = ("exists", "all")
 _NOT_CALLED: Final = frozenset({"neg", "in", "list", "map", "now", *_MACROS})
 """Names in the tree that text never calls as a function."""
 
+PREVIOUS_WORDS: Final = ("before", "old", "prev", "previous")
+"""Words by which authors may mean the previous value."""
 _NOT_ALONE: Final = {
     "related": "related takes a relationship, and a value follows it; write related(feeds).flow",
-    "silent": "silent stands only in the condition of a when, alone or joined by &&",
+    "silent": "silent stands only in the condition of a when, alone or joined by &&; to wait for"
+    " either of two values, write a rule for each",
+    **dict.fromkeys(PREVIOUS_WORDS, "for the previous value of NAME write before.NAME"),
 }
+_QUOTED_BEFORE: Final = "`before`"
 
 _Scope = tuple[str, ...]
 
@@ -61,6 +66,10 @@ class Positions:
         """The argument of each ``silent(...)``, as a read."""
         self.after_before: tuple[str, ...] | None = None
         """The names after which ``before.`` begins a previous value; None: all."""
+        self.novelties: list[tuple[int, str]] = []
+        """The offset and the words of each thing that only the second edition has."""
+        self.parties: dict[str, object] = {}
+        """The marked part for each party."""
         self.edition: int | None = None
         """The edition that the text states."""
 
@@ -84,24 +93,57 @@ def fill_expression(message: Expression, tree: Branch, positions: Positions) -> 
 
 def fill_condition(message: Expression, tree: Branch, positions: Positions) -> None:
     """Fills the condition of a `when`, apart from its ``silent(...)``, which go to `positions`."""
-    parts = tree.children if tree.data == "both" else [tree]
-    calls = [it for it in parts if it.data == "function" and it.children[0] == "silent"]
-    for call in calls:
-        read = Expression()
-        if len(call.children[1:]) == 1:
-            fill_expression(read, call.children[1], positions)
-        if not read.read.startswith(SECTIONS):
-            raise TextError(call.meta.start_pos, "silent takes a series or a property of the twin")
-        positions.silent.append(read)
-    others = [it for it in parts if not any(it is call for call in calls)]
+    whole = _ungrouped(tree)
+    others = []
+    for part in whole.children if whole.data == "both" else [whole]:
+        call = _ungrouped(part)
+        if call.data == "function" and call.children[0] == "silent":
+            _add_silent(call, positions)
+        else:
+            others.append(part)
     if not others:
         message.literal.bool_value = True
         positions.mark(message, tree.meta.start_pos)
     elif len(others) == 1:
         fill_expression(message, others[0], positions)
     else:
-        tree.children = others if calls else tree.children
-        fill_expression(message, tree, positions)
+        whole.children = others
+        fill_expression(message, whole, positions)
+
+
+def _add_silent(call: Branch, positions: Positions) -> None:
+    read, (_, *arguments), offset = Expression(), call.children, call.meta.start_pos
+    if len(arguments) != 1:
+        advice = "write it like silent(a) && silent(b) for 1h"
+        raise TextError(offset, f"silent takes one series or property; {advice}")
+    fill_expression(read, arguments[0], positions)
+    if not read.read.startswith(SECTIONS):
+        advice = "write its name, like silent(temperature)"
+        raise TextError(offset, f"silent takes a series or a property of this twin; {advice}")
+    positions.silent.append(read)
+    positions.novelties.append((offset, "silent"))
+
+
+def _ungrouped(tree: Branch) -> Branch:
+    while tree.data == "group":
+        tree = tree.children[0]
+    return tree
+
+
+def nodes_of(message: Expression) -> Iterator[Expression]:
+    """Yields an expression and all its parts."""
+    yield message
+    for argument in message.arguments:
+        yield from nodes_of(argument)
+
+
+def reads_of(definition: RuleDefinition) -> list[Expression]:
+    """Returns the reads in all expressions of a rule."""
+    roots = [definition.require, definition.derive.value, definition.when.condition]
+    for action in definition.when.actions:
+        roots += [each.value for each in (*action.set.assignments, *action.create.assignments)]
+        roots += [action.send.value, action.raise_event.value]
+    return [node for root in roots for node in nodes_of(root) if node.read]
 
 
 def name_of(token: Branch) -> str:
@@ -122,8 +164,7 @@ class _Builder:
         self._depth = 0
 
     def fill(self, message: Expression, tree: Branch, scope: _Scope) -> None:
-        while tree.data == "group":
-            tree = tree.children[0]
+        tree = _ungrouped(tree)
         self._positions.mark(message, tree.meta.start_pos)
         self._depth += 1
         if self._depth > MAX_DEPTH:
@@ -199,6 +240,8 @@ class _Builder:
         if first and all(map(SEGMENT.fullmatch, segments[first in SECTIONS :])):
             self._read(message, first, segments)
             message.read = prefix + message.read
+            if prefix:
+                self._positions.novelties.append((root.meta.start_pos, prefix.partition("/")[0]))
             return
         self._positions.mark(message, field.start_pos)
         self._call(message, ".", (target,), scope)
@@ -208,7 +251,10 @@ class _Builder:
         """Returns the beginning of a path for ``before`` or ``related(NAME)``; else nothing."""
         if root.data == "function" and root.children[0] == "related":
             return f"{RELATED}{_relationship(root)}/"
-        if root.data != "name" or root.children[0] != "before" or "before" in scope:
+        if root.data != "name" or root.children[0] != "before":
+            return ""
+        # The printer puts a variable of that name between backticks, which tells the two apart.
+        if "before" in scope and not (_QUOTED_BEFORE in scope and field in SECTIONS):
             return ""
         names = self._positions.after_before
         return BEFORE if names is None or field in names else ""
@@ -239,7 +285,7 @@ class _Builder:
         match trees:
             case [item, condition] if item.data == "name" and item.children[0] not in RESERVED:
                 self._call(message, str(name), (target,), scope)
-                inner = (*scope, name_of(item.children[0]))
+                inner = (*scope, name_of(item.children[0]), str(item.children[0]))
                 self._call(message, str(name), (item, condition), inner)
             case _:
                 advice = f"write it like items.{name}(x, x > 0)"

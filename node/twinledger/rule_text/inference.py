@@ -13,13 +13,14 @@ from typing import Final
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.untrusted import shortened
-from twinledger.rule_text.expressions import Positions
+from twinledger.rule_text.expressions import Positions, nodes_of
 from twinledger.rule_text.model_types import (
     ANY,
     TwinModel,
     Type,
     own_path,
     part_type,
+    previous_advice,
     relationship_of,
     type_of,
 )
@@ -93,6 +94,17 @@ class Report:
         except LedgerError as error:
             self.error(part, ledger_words(error))
 
+    @contextmanager
+    def at_target(self, part: object) -> Iterator[None]:
+        """As `refusals`, but makes pitfalls of all errors: a related twin may be of a subtype."""
+        count = len(self.errors)
+        with self.refusals(part):
+            yield
+        for offset, message in self.errors[count:]:
+            self._warnings.append((offset, f"the related twin's model does not fit: {message}"))
+            self._pitfalls.append(self._warnings[-1])
+        del self.errors[count:]
+
     def problems(self) -> tuple[Problem, ...]:
         """Returns the first errors in the text."""
         return self._first(self.errors)
@@ -116,7 +128,8 @@ class Inference:
         types: The type of each distinct part but the literals, by its text.
     """
 
-    def __init__(self, model: TwinModel | None, report: Report) -> None:
+    def __init__(self, model: TwinModel | None, report: Report, *, is_second: bool) -> None:
+        self._is_second = is_second
         self._model = model
         self._report = report
         self._steps = 0
@@ -129,17 +142,22 @@ class Inference:
             advice = "write a comparison, like x > 0"
             self._report.error(message, f"a condition must be a bool, not {result}; {advice}")
 
-    def value(self, message: Expression, schema: ValueType | None) -> None:
-        """Checks an expression whose value is stored, in a model's schema if there is one."""
+    def value(self, message: Expression) -> Type:
+        """Checks an expression whose value is stored, and returns its type."""
         result = self._type(message, {})
         if "duration" in str(result).split():
             self._report.error(message, "a duration cannot be stored; write int(...) for seconds")
-        elif schema is not None and (result.schema_name, schema.text) == ("dateTime", "string"):
+            return ANY
+        return result
+
+    def store(self, message: Expression, result: Type, schema: ValueType) -> None:
+        """Checks that the value of an expression fits a model's schema."""
+        if (result.schema_name, schema.text) == ("dateTime", "string"):
             self._advise(message, _TWO_FORMS + _AS_TEXT)
-        elif schema is not None and result.constant is not None:
+        elif result.constant is not None:
             with self._report.refusals(message):
                 schema.conform(result.constant[0])
-        elif schema is not None and not _fits(result, wanted := type_of(schema)):
+        elif not _fits(result, wanted := type_of(schema)):
             convert = "round" if (wanted.kind, result.kind) == ("int", "double") else wanted.kind
             is_plain = convert in ("round", "int", "double", "string")
             advice = f"write {convert}(...)" if is_plain else "write a value of that type"
@@ -166,14 +184,19 @@ class Inference:
         """Returns the type and the unit of a value of the twin or of a related one."""
         path, relationship = own_path(message.read), relationship_of(message.read)
         if not relationship:
-            return model.read_type(path), model.unit(path)
+            try:
+                return model.read_type(path), model.unit(path)
+            except LedgerError as error:
+                advice = previous_advice(message.read, is_second=self._is_second)
+                words = ledger_words(error)
+                self._report.error(
+                    message, words.partition("; write")[0] + advice if advice else words
+                )
+                return ANY, ""
         model.require_relationship(relationship)
         if target := model.target(relationship):
-            try:
+            with self._report.at_target(message):
                 return target.read_type(path), target.unit(path)
-            except LedgerError as error:  # the target may be of a subtype or another version
-                fault = "the rule fails unless the related twin is of another model"
-                self._report.pitfall(message, f"{fault}: {ledger_words(error)}")
         return ANY, ""
 
     def _call(self, message: Expression, variables: _Variables) -> Type:
@@ -273,13 +296,6 @@ class Inference:
             return evaluate(read_expression(message), lambda _path: MISSING, 0, meter)
         finally:
             self._steps += meter.used
-
-
-def nodes_of(message: Expression) -> Iterator[Expression]:
-    """Yields an expression and all its parts."""
-    yield message
-    for argument in message.arguments:
-        yield from nodes_of(argument)
 
 
 def _element(collection: Type) -> Type:

@@ -10,12 +10,13 @@ from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import Section
 from twinledger.ledger.untrusted import shortened
+from twinledger.rule_text.expressions import PREVIOUS_WORDS
 from twinledger.rule_text.problems import cite, suggestion
 from twinledger.twins.models import CompiledModel, ValueType, compile_model, read_model
 from twinledger.twins.models.describing import all_parts, unit_at
 from twinledger.twins.models.table import escaped
 from twinledger.twins.rules.expressions import BEFORE, RELATED, related_path
-from twinledger.twins.rules.printing import print_path
+from twinledger.twins.rules.printing import SECTIONS, print_path
 from twinledger.v1.model_pb2 import Model
 
 _SUGGESTIONS_MAX: Final = 20
@@ -174,6 +175,19 @@ def own_path(read: str) -> str:
 def relationship_of(read: str) -> str:
     """Returns the relationship through which a value is read; empty for the twin's own."""
     return related_path(read)[0] if read.startswith(RELATED) else ""
+
+
+def previous_advice(read: str, *, is_second: bool) -> str:
+    """Returns words to add if a read looks like a try at a previous value, such as ``old.x``."""
+    section, first, *rest = read.split("/")
+    if section != "reported" or first not in PREVIOUS_WORDS or not rest:
+        return ""
+    path = "/".join(rest)
+    if first != "before" and is_second:
+        return f"; for the previous value write before.{print_path(path)}"
+    needs = '"edition 2"' if is_second else '"edition 2", which needs protocol 2,'
+    whole = path if rest[0] in SECTIONS or not is_second else f"reported/{path}"
+    return f"; for the previous value write {needs} and before.{print_path(whole)}"
 
 
 def part_type(whole: Type, key: str) -> Type:

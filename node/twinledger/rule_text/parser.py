@@ -13,15 +13,18 @@ from twinledger.rule_text.expressions import (
     fill_condition,
     fill_expression,
     name_of,
+    nodes_of,
     path_of,
     twin_path,
 )
 from twinledger.rule_text.literals import duration_us
 from twinledger.rule_text.problems import InvalidRule, TextError, problem_at
 from twinledger.rule_text.syntax import Branch, syntax_tree
-from twinledger.twins.rules.expressions import own_paths
+from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.twins.rules.definitions import DURATION_US_MAX, PARTIES_MAX, SILENT_MAX
+from twinledger.twins.rules.expressions import BEFORE, RELATED
 from twinledger.twins.rules.printing import SECTIONS
-from twinledger.twins.rules.well_formed import protocol_of_definition, read_definition
+from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.rule_pb2 import Assignment, Expression, RuleAction, RuleDefinition, When
 
 SECOND: Final = 2
@@ -79,8 +82,7 @@ def parse_with_positions(
         # Some editors begin a file with a byte order mark.
         name, scope, terms, kind = syntax_tree(_without_mark(text), "rule").children
         definition.name = str(name)
-        _fill_scope(definition, *scope.children)
-        positions.mark(definition, scope.children[1].start_pos)
+        _fill_scope(definition, scope, positions)
         _fill_terms(definition, terms, positions)
         if (positions.edition or default_edition) == 1:
             positions.after_before = ()
@@ -89,11 +91,10 @@ def parse_with_positions(
         if kind.data == "require":
             fill_expression(definition.require, kind.children[0], positions)
         elif kind.data == "derive":
-            _fill_assignment(definition.derive, kind.children[0], positions)
+            _fill_derive(definition.derive, kind.children[0], positions)
         else:
             _fill_when(definition.when, kind, positions)
-        if positions.edition is None and (default_edition == SECOND or _needs_second(definition)):
-            definition.second.SetInParent()
+        _settle_edition(definition, positions, default_edition)
         with _as_ledger_checks(name.start_pos):
             read_definition(_without_own_reads(definition))
     return definition, positions
@@ -113,15 +114,14 @@ def _without_own_reads(definition: RuleDefinition) -> RuleDefinition:
     return copy
 
 
-def _needs_second(definition: RuleDefinition) -> bool:
-    """Returns whether a rule uses something that only the second edition has."""
-    second = RuleDefinition()
-    second.CopyFrom(_without_own_reads(definition))
-    second.second.SetInParent()
-    with suppress(LedgerError):
-        paths = read_definition(second).paths
-        return protocol_of_definition(definition) > 1 or own_paths(paths) != paths
-    return True  # the checks of the second edition name its fault
+def _settle_edition(
+    definition: RuleDefinition, positions: Positions, default_edition: int | None
+) -> None:
+    if positions.edition == 1 and positions.novelties:
+        offset, words = min(positions.novelties)
+        raise TextError(offset, f'edition 1 has no "{words}"; write "edition 2"')
+    if positions.novelties or (positions.edition or default_edition) == SECOND:
+        definition.second.SetInParent()
 
 
 def _fill_terms(definition: RuleDefinition, tree: Branch, positions: Positions) -> None:
@@ -129,17 +129,41 @@ def _fill_terms(definition: RuleDefinition, tree: Branch, positions: Positions) 
         keyword, *rest = each.children
         if each.data == "follows":
             definition.second.follows = True
+            positions.novelties.append((keyword.start_pos, "follows the twin"))
         elif each.data == "ends":
-            parties = sorted({*definition.second.parties, *map(str, rest)})
-            definition.second.parties[:] = parties
+            _add_parties(rest, positions)
+            definition.second.parties[:] = sorted(positions.parties)
+            positions.novelties.append((keyword.start_pos, "ends only with"))
+        elif positions.edition is not None:
+            raise TextError(keyword.start_pos, "the edition is named twice; remove one")
         elif rest[0] in ("1", "2"):
             positions.edition = int(rest[0])
         else:
-            raise TextError(keyword.start_pos, "there is no such edition; write 1 or 2")
-    if positions.edition == 1 and definition.HasField("second"):
-        raise TextError(tree.meta.start_pos, "subtypes and terms need edition 2")
-    if positions.edition not in (None, 1):
-        definition.second.SetInParent()
+            raise TextError(rest[0].start_pos, "there is no such edition; write 1 or 2")
+
+
+def _add_parties(tokens: list[Branch], positions: Positions) -> None:
+    for token in tokens:
+        with _as_ledger_checks(token.start_pos):
+            positions.parties[names.member(str(token))] = token
+        positions.mark(token, token.start_pos)
+        if len(positions.parties) > PARTIES_MAX:
+            raise TextError(
+                token.start_pos, f"a rule has at most {PARTIES_MAX} parties; name fewer"
+            )
+
+
+def _refuse_in(message: Expression, prefix: str, positions: Positions, fault: str) -> None:
+    """Raises TextError at the first read of a previous or of a related value."""
+    if read := next((each for each in nodes_of(message) if each.read.startswith(prefix)), None):
+        raise TextError(positions.of(read), fault)
+
+
+def _fill_derive(derive: Assignment, tree: Branch, positions: Positions) -> None:
+    _fill_assignment(derive, tree, positions)
+    for prefix, source in ((BEFORE, "a previous value"), (RELATED, "a related twin")):
+        fault = f"a derived property cannot depend on {source}; set it in a when instead"
+        _refuse_in(derive.value, prefix, positions, fault)
 
 
 @contextmanager
@@ -166,11 +190,9 @@ def ledger_words(error: LedgerError) -> str:
     return f"{error.message} {error.next_step}".removesuffix(".")
 
 
-def _fill_scope(
-    definition: RuleDefinition, kind: Branch, subject: Branch, subtypes: Branch
-) -> None:
-    if subtypes is not None:
-        definition.second.subtypes = True
+def _fill_scope(definition: RuleDefinition, tree: Branch, positions: Positions) -> None:
+    kind, subject, subtypes = tree.children
+    positions.mark(definition, subject.start_pos)
     with _as_ledger_checks(subject.start_pos):
         if kind == "twin":
             definition.twin_id = watched_id(name_of(subject))
@@ -178,22 +200,57 @@ def _fill_scope(
             definition.model = names.model(name_of(subject))
     if not (definition.twin_id or definition.model):
         raise TextError(subject.start_pos, "the model is empty; write its id or label")
+    if subtypes is not None:
+        if not definition.model.startswith(CHECKED_PREFIX):
+            fault = f"{'one twin' if definition.twin_id else 'a free label'} has no subtypes"
+            advice = 'name a registered model, like for model "dtmi:maker:Pump;1"'
+            raise TextError(subtypes.start_pos, f"{fault}; {advice}")
+        definition.second.subtypes = True
+        positions.novelties.append((subtypes.start_pos, "and subtypes"))
 
 
 def _fill_when(when: When, tree: Branch, positions: Positions) -> None:
     condition, duration, dead_time, *actions = tree.children
     fill_condition(when.condition, condition, positions)
-    when.silent.extend(sorted({each.read for each in positions.silent}))
     positions.mark(when, tree.meta.start_pos)
     if duration is not None:
-        when.duration_us = duration_us(duration.children[-1], duration.children[-1].start_pos)
+        _fill_duration(when, duration, positions)
+    _fill_silent(when, positions)
     if dead_time is not None:
         token = dead_time.children[-1]
         when.dead_time_us = duration_us(token, token.start_pos)
+    has_each = False
     for each in actions:
-        action = when.actions.add()
-        positions.mark(action, each.meta.start_pos)
+        action, offset = when.actions.add(), each.meta.start_pos
+        positions.mark(action, offset)
         _FILL_ACTION[each.data](action, positions, *each.children)
+        if action.set.each or action.send.each:
+            if has_each:
+                advice = "set several properties in one action, or write a second rule"
+                raise TextError(offset, f'only one action can be "on each"; {advice}')
+            has_each = True
+            positions.novelties.append((offset, "on each"))
+
+
+def _fill_duration(when: When, tree: Branch, positions: Positions) -> None:
+    token = tree.children[-1]
+    when.duration_us = duration_us(token, token.start_pos)
+    positions.novelties.append((tree.meta.start_pos, "for"))
+    if not 0 < when.duration_us <= DURATION_US_MAX:
+        advice = f"write 1s to {DURATION_US_MAX // DAY_US}d"
+        raise TextError(token.start_pos, f"a rule cannot wait for this time; {advice}")
+    fault = "a change from the previous value lasts only for a moment"
+    _refuse_in(when.condition, BEFORE, positions, f'{fault}; leave out "for" and its duration')
+
+
+def _fill_silent(when: When, positions: Positions) -> None:
+    when.silent.extend(sorted({each.read for each in positions.silent}))
+    if when.silent and not when.duration_us:
+        advice = 'end the condition with a duration, like "for 1h"'
+        raise TextError(positions.of(positions.silent[0]), f"a silence needs a length; {advice}")
+    if len(when.silent) > SILENT_MAX:
+        fault = f"a rule waits for at most {SILENT_MAX} silent values; name fewer"
+        raise TextError(positions.of(positions.silent[-1]), fault)
 
 
 def _fill_set(action: RuleAction, positions: Positions, assignments: Branch, on: Branch) -> None:

@@ -31,14 +31,18 @@ _TERMINALS: Final = {
     "DOT": '"."',
     "DURATION": "a duration like 5m or 1d",
     "EQUAL": '"="',
+    "ENDS": '"ends only with"',
+    "FOLLOWS": '"follows the twin"',
     "LPAR": '"("',
     "NAME": "a name",
+    "ON_EACH": '"on each"',
     "QUOTED_NAME": "a name",
     "RBRACE": '"}"',
     "RPAR": '")"',
     "RSQB": '"]"',
-    "RULE_NAME": "the rule's name",
+    "RULE_NAME": "a name",
     "STRING": "a text in quotes",
+    "_AND_WORD": '"and subtypes"',
     "_AT": '"at most once in"',
     "_RELATED": '"related by"',
     "_RULE": '"rule" and its name',
@@ -48,11 +52,27 @@ _HABITS: Final = {"=": "==", "and": "&&", "&": "&&", "or": "||", "|": "||", "AND
 """Operators of other languages, with ours."""
 _UNIT_WORDS: Final = frozenset({"day", "hour", "minute", "min", "second", "sec"})
 _CURLED_QUOTES: Final = frozenset("\u2018\u2019\u201c\u201d\u201e")
+_AFTER_SCOPE: Final = "write it after the model or twin, and before require, derive or when"
+_AFTER_CONDITION: Final = 'write one duration right after the condition, before "at most once in"'
 _CLAUSES: Final = (
     (("at",), "_RAISE", 'write the dead time before "then"'),
     (("and", ","), "_RAISE", "write one action after the other, with nothing between them"),
     (("else",), "_RAISE", "write a second rule with the opposite condition"),
     (("rule", "require", "derive", "when"), "$END", "give each rule a file of its own"),
+    (("follows", "ends", "edition"), "_FOR", _AFTER_SCOPE),
+    (("follows", "ends", "edition"), "_THEN", _AFTER_SCOPE),
+    (("follows", "ends", "edition"), "$END", _AFTER_SCOPE),
+    (("for",), "_THEN", _AFTER_CONDITION),
+    (("for",), "_RAISE", _AFTER_CONDITION),
+    (("for",), "$END", "only a when can wait for a duration; write a when"),
+    (
+        ("on",),
+        "_RAISE",
+        "only set and send act on related twins, like send stop on each feeds within 5m",
+    ),
+    (("and", "with", "including"), "_AND_WORD", 'write "and subtypes"'),
+    (("and",), "FOLLOWS", 'write "and subtypes" right after the model, and "," between parties'),
+    (("/",), "FOLLOWS", "a party is a member; write its name alone, like maker"),
 )
 """Words that are out of place, a terminal that the grammar expects there, and the advice."""
 
@@ -122,6 +142,8 @@ def _unexpected(offset: int, word: str, previous: str, expected: AbstractSet[str
         return left_out(offset, "optional values", "write has(a.b) ? a.b : 0")
     if word in ('"', "'") and "STRING" in expected:
         return TextError(offset, f"this text does not end on its line; close it with {word}")
+    if word in ('"', "'") and "RULE_NAME" in expected:
+        return TextError(offset, "this is a name; write it without quotes")
     advice = _advice_on_a_value(word, previous, expected) or _advice_on_the_form(word, expected)
     problem = f"{cite(word)} cannot stand here" if word else "the text ends too early"
     return TextError(offset, f"{problem}; {advice or f'write {_choices(expected)}'}")
@@ -135,6 +157,13 @@ def _advice_on_a_value(word: str, previous: str, expected: AbstractSet[str]) -> 
         (after_value and previous.lower() == "not", "write ! for not"),
         ((previous, word) == ("<", ">"), "write != for unequal"),
         (previous.isdigit() and word == ",", "write a decimal point, like 39.5"),
+        (
+            previous in ("all", "every")
+            and "_ON" not in expected
+            and word.isidentifier()
+            and not after_value,
+            'for all targets of a relationship write "on each"',
+        ),
         (word == "°", "write the number without its unit"),
         (
             previous.isdigit() and (word in UNITS_US or word.removesuffix("s") in _UNIT_WORDS),

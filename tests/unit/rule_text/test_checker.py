@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.twins import build
-from tests.unit.rule_text.strategies import rule
+from tests.unit.rule_text.strategies import rule, second_rule
 from twinledger.ledger.canonical import Timestamp
 from twinledger.rule_text import Checked, InvalidRule, check_rule, models_named, parse_rule
 from twinledger.twins.rules.evaluating import Meter, evaluate
@@ -157,7 +157,6 @@ ERRORS = {
 WARNINGS = {
     "^when starts > 1 then raise a": "at most once in",
     "when ^true at most once in 1h then raise a": "reads nothing",
-    "when timestamp(starts) < ^now at most once in 1h then raise a": "time alone",
     "require ^starts > 0 && starts < 9": "!has(reported.starts) ||",
     WHEN + "^create 'dtmi:acme:Other;1' related by a": "is not known",
 }
@@ -171,7 +170,8 @@ PITFALLS = {
     "derive starts = int(duration(^span))": "cannot read as a duration",
     "require !has(span) || ^span < 'PT9H'": "cannot read as a duration",
     "require !has(^temperature) || temperature > 20": "a backdated sample",
-    WHEN + "^set x = 1 on parts": "fails with NO_RELATED_TWIN",
+    "edition 1 when timestamp(starts) < ^now at most once in 1h then raise a": "time alone",
+    WHEN + "^set x = 1 on parts": 'NO_RELATED_TWIN; to act on all of them write "on each parts"',
     WHEN + "^send reset on parts within 1s": "allows several parts",
 }
 
@@ -290,8 +290,8 @@ def test_a_constant_that_takes_too_many_steps_is_an_error():
 
 def test_any_generated_rule_can_be_checked_and_stays_as_it_is():
     rng = random.Random(0)
-    for _ in range(60):
-        definition = rule(rng)
+    for generate in [rule, second_rule] * 40:
+        definition = generate(rng)
         checked = check_rule(print_rule(definition), models=MODELS, twin_model=MACHINE)
         assert checked.definition == definition
 

@@ -89,6 +89,46 @@ MISTAKES = {
     "when a then send b^": '"within" and a duration',
     "when a then send b within ^2d": "write 1s to 1d",
     "when a then set b = 1 on ^a.b.c": "relationship",
+    "require a > ^previous(a)": "write before.NAME",
+    "require ^related(a) > 1": "related(feeds).flow",
+    "require ^related('a').b": "related(feeds).flow",
+    "require related(^a.b.c).d": "name of a relationship",
+    "require a ^for 10m": "only a when can wait",
+    "require ^silent(a)": "only in the condition of a when",
+    "derive a = b - ^before.b": "cannot depend on a previous value",
+    "derive a = ^related(b).c": "cannot depend on a related twin",
+    "when a for 10 ^minutes then raise b": "like 5m, 12h or 1d",
+    "when a for ^10min then raise b": "like 90s or 1d12h",
+    "when a for ^0s then raise b": "write 1s to 3660d",
+    "when a > ^before.a for 1m then raise b": 'leave out "for"',
+    "when ^silent(a) || silent(b) for 1h then raise b": "a rule for each",
+    "when !^silent(a) for 1h then raise b": "alone or joined by &&",
+    "when ^silent(a, 1h) then raise b": "silent(a) && silent(b) for 1h",
+    "when ^silent(before.a) for 1h then raise b": "of this twin",
+    "when silent(^a) then raise b": 'like "for 1h"',
+    "when a at most once in 1h ^for 1m then raise b": "right after the condition",
+    "when a then raise b ^for 1m": "right after the condition",
+    "when a then raise b ^on each c": "only set and send",
+    'when a then create "B" related by c ^on each d': "only set and send",
+    "when a then send b within 1m ^on each c": "on each feeds within 5m",
+    "when a then set b = 1 on every ^c": 'write "on each"',
+    "when a then set b = 1 on each c ^set d = 1 on each c": "only one action",
+    "and ^subtypes require a": "a free label has no subtypes",
+    "^with subtypes require a": 'write "and subtypes"',
+    "follows the twin ^and subtypes require a": "right after the model",
+    "require a ^follows the twin": "before require, derive or when",
+    "when a ^ends only with b then raise c": "before require, derive or when",
+    "when a then raise b ^edition 2": "before require, derive or when",
+    "follows ^twin require a": 'write "the"',
+    "ends only with a ^and b require a": '"," between parties',
+    'ends only with ^"a" require a': "without quotes",
+    "ends only with a^/admin require a": "a party is a member",
+    "ends only with a, b, c, d, ^e require a": "at most 4 parties",
+    "edition ^3 require a": "write 1 or 2",
+    "edition 1 ^edition 2 require a": "named twice",
+    "edition 1 when a ^for 1m then raise b": 'has no "for"; write "edition 2"',
+    "edition 1 require ^related(a).b": 'has no "related"',
+    "edition 1 ^follows the twin require a": 'write "edition 2"',
 }
 
 
@@ -99,6 +139,14 @@ def test_a_mistake_has_its_line_its_column_and_what_to_write_instead():
         assert (result.line, result.column) == (2, column + 1), marked
         assert result.excerpt == f"{line}\n{' ' * column}^"
         assert advice in result.message, marked
+
+
+def test_silences_may_stand_anywhere_in_a_row_and_in_parentheses():
+    plain = parse_rule(HEAD + "when silent(a) && silent(b) && c && d for 1h then raise e")
+    assert plain.when.silent == ["reported/a", "reported/b"]
+    assert plain.when.condition == parse_expression("c && d")
+    mixed = "when (c && (silent(b)) && d && silent(a) && silent(b)) for 1h then raise e"
+    assert parse_rule(HEAD + mixed) == plain
 
 
 def test_the_ledgers_own_limits_are_reported_before_anything_is_sent():

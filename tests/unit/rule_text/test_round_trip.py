@@ -12,11 +12,13 @@ from tests.unit.rule_text.strategies import (
     call,
     literal,
     rule,
+    second_rule,
     tree,
 )
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.untrusted import legible
 from twinledger.rule_text import parse_expression, parse_rule
+from twinledger.rule_text.parser import parse_with_positions
 from twinledger.twins.rules.functions import FUNCTIONS
 from twinledger.twins.rules.printing import print_expression, print_rule
 from twinledger.v1.rule_pb2 import Assignment, Expression, RuleDefinition
@@ -38,13 +40,16 @@ def test_a_printed_expression_parses_to_the_same_tree(seed):
         assert "\n" not in text
 
 
+@pytest.mark.parametrize("generate", [rule, second_rule])
 @pytest.mark.parametrize("seed", seeds(1, 20))
-def test_a_printed_rule_parses_to_the_same_tree(seed):
+def test_a_printed_rule_parses_to_the_same_tree(seed, generate):
     rng = random.Random(seed)
     for _ in range(60):
-        definition = rule(rng)
+        definition = generate(rng)
         text = print_rule(definition)
         assert parse_rule(text) == definition, text
+        stated = print_rule(definition, with_edition=True)
+        assert parse_with_positions(stated, 2, lambda _scope: True)[0] == definition, stated
         assert_harmless(text)
 
 
@@ -88,6 +93,29 @@ def test_a_rule_that_the_ledger_would_refuse_still_prints_harmlessly():
         printed = print_rule(RuleDefinition(name=text, twin_id=text, **fields))
         assert_harmless(printed)
         assert printed.count("\n") == 8
+
+
+def test_a_malformed_rule_of_the_second_edition_prints_harmlessly():
+    for text in HOSTILE:
+        paths = [f"{source}{text}" for source in ("before/", "related/", "before/before/")]
+        paths += [f"related/{text}/reported/{text}", f"related/a/before/{text}"]
+        condition = call("list", *[Expression(read=each) for each in paths])
+        actions = [{kind: {"relationship": text, "each": True}} for kind in ("set", "send")]
+        when = {"condition": condition, "actions": actions, "duration_us": -1, "silent": paths}
+        second = {"subtypes": True, "follows": True, "parties": [text, "a"]}
+        fields: dict[str, Any] = {"when": when, "second": second}
+        printed = print_rule(RuleDefinition(name="a", twin_id=text, **fields))
+        assert_harmless(printed)
+        assert printed.count("\n") == 8
+
+
+def test_a_variable_called_before_does_not_look_like_a_previous_value():
+    previous = Expression(read="before/reported/x")
+    field = call(".", call(".", Expression(variable="before"), literal("reported")), literal("x"))
+    for test in (previous, field):
+        message = call("all", call("list"), Expression(variable="before"), test)
+        assert parse_expression(print_expression(message)) == message
+    assert parse_expression("[].all(before, before.reported.x)").arguments[2] == field
 
 
 def test_own_names_in_backticks_are_escaped():

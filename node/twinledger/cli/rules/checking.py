@@ -61,8 +61,9 @@ twinledger rule check service.rule --models machine.json
 def check(file: Path, connection: Connection) -> None:
     """Checks a rule against its model, and explains what it would do. Changes nothing.
 
-    It prints the rule as the ledger would show it, and the type of each value. Exits 1 if there
-    are problems.
+    It prints the rule as the ledger would show it, and the type of each value. A text that names
+    no edition gets the newest that the ledger has; without a ledger, the oldest that fits it.
+    Exits 1 if there are problems.
     """
     _print_checked(connection.run(lambda ledger: ledger.rules.check(file)), file)
     if not wants_json():

@@ -194,6 +194,8 @@ def _missing_text(
 ) -> str:
     permission, twin_id = str(right.permission.name).lower(), harmless(right.twin_id)
     text = f"{rule.id} lacks the permission {permission} at {right.path} of {twin_id}"
+    if right.relater:
+        text += f", since {harmless(right.relater)} made the relationship and may not read that"
     if (policy := policies[right.twin_id]) and policy.partial:
         text += ", as far as you may see its policy"
     if right.sign_off:
@@ -201,7 +203,7 @@ def _missing_text(
     effect = _effect(rule, right.permission)
     grant = Step.GRANT_ACCESS.inline(
         twin=twin_id,
-        subject=f"member:{rule.member}:operator",
+        subject=f"member:{right.relater or rule.member}:operator",
         permission=permission,
         path=right.path,
     )

@@ -1,7 +1,7 @@
 """Checks the text of a rule against the models, twins and other rules of a ledger."""
 
 import asyncio
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 from twinledger import rule_text
 from twinledger.client.models import Models
@@ -10,6 +10,7 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.rule_rights import sampled_twins
 from twinledger.rule_text import Checked
+from twinledger.rule_text.parser import SECOND
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 from twinledger.v1.model_pb2 import Model
@@ -23,6 +24,7 @@ async def check(
     *,
     others: Iterable[RuleRecord] | None = None,
     twin_model: str | None = None,
+    members: Collection[str] | None = None,
     default_edition: int | None = None,
 ) -> Checked:
     """Returns the result of a rule's check, which may have problems.
@@ -34,6 +36,7 @@ async def check(
         timeout_seconds: The timeout of each read.
         others: The rules that count as its copies for other models; by default all that are added.
         twin_model: For a rule for one twin, the model that the twin is about to get.
+        members: The consortium's members, if the rule's parties are to be checked.
         default_edition: As in `check_rule`. None is right for the text of a stored version.
 
     Raises:
@@ -41,18 +44,15 @@ async def check(
         LedgerError: MODEL_NOT_FOUND or TWIN_NOT_FOUND for those that the rule names.
     """
     parsed = await asyncio.to_thread(rule_text.outline, text)
+    is_second = parsed.HasField("second") or default_edition == SECOND
     names_models = parsed.model or any(each.create.model for each in parsed.when.actions)
-    twins, parents = (
-        [],
-        await model_parents(reads) if names_models or parsed.HasField("second") else {},
-    )
+    twins, parents = [], await model_parents(reads) if names_models or is_second else {}
     if parsed.twin_id:
         twins = [await reads.twin(parsed.twin_id, timeout_seconds)]
-    elif parsed.model.startswith(CHECKED_PREFIX):
-        if others is None:
-            others = await all_rules(reads, timeout_seconds)
-    else:
+    elif not parsed.model.startswith(CHECKED_PREFIX):
         twins = await sampled_twins(reads, parsed, "", timeout_seconds)
+    if others is None and (is_second or parsed.model.startswith(CHECKED_PREFIX)):
+        others = await all_rules(reads, timeout_seconds)
     if twin_model is None:
         twin_model = twins[0].model if parsed.twin_id else ""
     needed: dict[str, Model] = {}
@@ -74,6 +74,7 @@ async def check(
         parents=parents,
         others=[each.definition for each in others or () if not each.disabled],
         properties={name for twin in twins for name in twin.reported},
+        members=members,
         default_edition=default_edition,
     )
 

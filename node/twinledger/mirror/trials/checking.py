@@ -1,14 +1,14 @@
 """Checks a rule's text against the models and the series that the mirror knows."""
 
 from collections.abc import Iterable
-from typing import Final
+from typing import Any, Final
 
-from sqlalchemy import select
+from sqlalchemy import Select, select
 
 from twinledger.client.rule_rights import SAMPLED_TWINS
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading import consortium
+from twinledger.mirror.reading import consortium, rules
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.sql import rights
@@ -26,11 +26,13 @@ from twinledger.rule_text import (
 from twinledger.twins.models import read_model
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.rules.printing import print_rule
+from twinledger.twins.rules.records import version_name
 from twinledger.v1.model_pb2 import Model
 from twinledger.v1.rule_pb2 import RuleDefinition
 
 _MODELS_MAX: Final = 256
-_SERIES_MAX: Final = 1_000
+_NAMES_MAX: Final = 1_000
+_RULES_MAX: Final = 256
 
 
 def check(view: View, text: str) -> RuleCheck:
@@ -70,6 +72,9 @@ def checked(view: View, text: str) -> Checked:
         twin_model=twin_model,
         series=series,
         parents=parents,
+        others=_accepted_derives(view),
+        properties=_properties(view, definition),
+        members=[each.name for each in consortium.current(view).members],
         default_edition=consortium.protocol_in_force(view),
     )
     if result.definition.HasField("second"):
@@ -77,17 +82,46 @@ def checked(view: View, text: str) -> Checked:
     return result
 
 
-def _series(view: View, definition: RuleDefinition) -> list[str]:
-    """Returns the readable series of a rule's one twin, or of the first twins of its model."""
-    twins, series = schema.twins.c, schema.series.c
-    twin_id = definition.twin_id
+def _first_twins(view: View, definition: RuleDefinition) -> Select[Any]:
+    """Returns the query for a rule's one twin, or for the first twins of its model."""
+    twins, twin_id = schema.twins.c, definition.twin_id
     scope = twins.twin_id == twin_id if twin_id else twins.model == definition.model
     first = select(twins.twin_id).where(scope, ~twins.retired, rights.sees(view, twins.twin_id))
+    return first.order_by(twins.twin_id).limit(SAMPLED_TWINS)
+
+
+def _series(view: View, definition: RuleDefinition) -> list[str]:
+    """Returns the readable series of those twins."""
+    series = schema.series.c
     query = select(series.name).where(
-        series.twin_id.in_(first.order_by(twins.twin_id).limit(SAMPLED_TWINS)),
+        series.twin_id.in_(_first_twins(view, definition)),
         rights.reads(view, series.twin_id, SERIES_PREFIX + series.name),
     )
-    return [row.name for row in view.rows(query.distinct().order_by("name").limit(_SERIES_MAX))]
+    return [row.name for row in view.rows(query.distinct().order_by("name").limit(_NAMES_MAX))]
+
+
+def _properties(view: View, definition: RuleDefinition) -> list[str]:
+    """Returns the readable reported properties of those twins."""
+    rows = schema.properties.c
+    query = select(rows.path).where(
+        rows.twin_id.in_(_first_twins(view, definition)),
+        rows.section == "reported",
+        rights.reads(view, rows.twin_id, "reported/" + rows.path),
+    )
+    return [row.path for row in view.rows(query.distinct().order_by("path").limit(_NAMES_MAX))]
+
+
+def _accepted_derives(view: View) -> list[RuleDefinition]:
+    """Returns the first of the `derive` rules that some member has accepted."""
+    versions, accepted = schema.rule_versions.c, schema.rule_acceptances.c
+    query = select(versions.rule, versions.version).where(
+        versions.kind == "derive",
+        accepted.rule == versions.rule,
+        accepted.version == versions.version,
+    )
+    rows = view.rows(query.distinct().order_by(versions.rule, versions.version).limit(_RULES_MAX))
+    definition_of = rules.definitions(view)
+    return [definition_of(version_name(row.rule, row.version)).to_message() for row in rows]
 
 
 def _with_needed(view: View, model_ids: Iterable[str]) -> dict[str, Model]:

@@ -88,16 +88,13 @@ def print_rule(definition: RuleDefinition, *, with_edition: bool = False) -> str
 
 def print_condition(when: When) -> str:
     """Returns the condition of a `when` with its silences and its duration, on one line."""
-    parts = [f"silent({_twin_path(each)})" for each in when.silent]
+    parts, condition = [f"silent({_twin_path(each)})" for each in when.silent], when.condition
     if not parts:
-        parts.append(print_expression(when.condition))
-    elif not when.condition.literal.bool_value:
-        parts.append(
-            _operand(when.condition, _AND if when.condition.call == "&&" else _RELATION, 0)
-        )
-    return " && ".join(parts) + (
-        f" for {print_duration(when.duration_us)}" * bool(when.duration_us)
-    )
+        parts.append(print_expression(condition))
+    elif not condition.literal.bool_value:
+        parts.append(_operand(condition, _AND, 0))
+    duration = f" for {print_duration(when.duration_us)}" if when.duration_us else ""
+    return " && ".join(parts) + duration
 
 
 def print_action(action: RuleAction) -> str:
@@ -196,7 +193,7 @@ def _operand(message: Expression, binding_min: int, depth: int) -> str:
         text = print_read(message.read)
     elif kind == "variable":
         name = message.variable
-        text = f"`{name}`" if name in RESERVED else _name(name)
+        text = f"`{name}`" if name in RESERVED or name == "before" else _name(name)
     else:
         text = _INVALID
     return text if binding >= binding_min else f"({text})"
