@@ -137,6 +137,8 @@ class RuleRegistry:
         if accept and not was_accepted:
             changes.append(operations.accept_rule(name, version))
         receipt = None
+        if changes or was_accepted:  # the other pitfalls are found in the stored form
+            warn(f"{version_name(name, version)}: {each.message}" for each in checked.guesses)
         if changes and dry_run:
             await self._sender.simulate(changes, timeout_seconds)
         elif changes:

@@ -51,6 +51,7 @@ class Checked:
         pitfalls: Those of the warnings by which it will miss data, or fail on data that is valid.
         notes: How its edition was chosen, if the text leaves that open.
         names_edition: Whether the text names its edition.
+        guesses: Those of the pitfalls that are about bare names, which the stored rule has lost.
     """
 
     definition: RuleDefinition
@@ -61,6 +62,7 @@ class Checked:
     pitfalls: tuple[Problem, ...] = ()
     notes: tuple[str, ...] = ()
     names_edition: bool = False
+    guesses: tuple[Problem, ...] = ()
 
     def require_valid(self) -> None:
         """Raises InvalidRule if there are problems."""
@@ -155,6 +157,7 @@ def check_rule(
         report.pitfalls(),
         (_CHOSEN,) if definition.HasField("second") and not positions.edition else (),
         positions.edition is not None,
+        report.guesses(),
     )
 
 

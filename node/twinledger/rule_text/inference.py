@@ -72,6 +72,7 @@ class Report:
         self.errors: list[tuple[int, str]] = []
         self._warnings: list[tuple[int, str]] = []
         self._pitfalls: list[tuple[int, str]] = []
+        self._guesses: list[tuple[int, str]] = []
 
     def error(self, part: object, message: str) -> None:
         """Adds an error."""
@@ -85,6 +86,11 @@ class Report:
         """Adds a warning that the rule will miss data, or fail on data that is valid."""
         self.warn(part, message)
         self._pitfalls.append(self._warnings[-1])
+
+    def guess(self, part: object, message: str) -> None:
+        """Adds a pitfall about how a bare name was resolved."""
+        self.pitfall(part, message)
+        self._guesses.append(self._warnings[-1])
 
     @contextmanager
     def refusals(self, part: object) -> Iterator[None]:
@@ -116,6 +122,10 @@ class Report:
     def pitfalls(self) -> tuple[Problem, ...]:
         """Returns the first pitfalls in the text."""
         return self._first(self._pitfalls)
+
+    def guesses(self) -> tuple[Problem, ...]:
+        """Returns the first of those pitfalls in the text."""
+        return self._first(self._guesses)
 
     def _first(self, entries: Sequence[tuple[int, str]]) -> tuple[Problem, ...]:
         return tuple(problem_at(self._text, *each) for each in sorted(entries)[:PROBLEMS_MAX])

@@ -161,9 +161,9 @@ class Traps:
             if is_doubtful:
                 as_series = print_read(read.read.replace(f"reported/{path}", f"{_SERIES}{path}"))
                 fault = f"no model says what this is, so it means the property {text}"
-                self._report.pitfall(read, f"{fault}; for a series write {as_series}")
+                self._report.guess(read, f"{fault}; for a series write {as_series}")
             elif advice := previous_advice(read.read, is_second=self._is_second):
-                self._report.pitfall(read, f"this means the property {text}{advice}")
+                self._report.warn(read, f"this means the property {text}{advice}")
 
     def _of_several_series(self, series: Collection[str]) -> None:
         known = series if self._model is None else self._model.series()

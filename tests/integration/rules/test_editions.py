@@ -110,3 +110,13 @@ def test_before_is_a_property_where_the_twins_of_a_label_have_one(world: World):
     assert "before.reported.size" in print_rule(world.ledger.rules.check(text).definition)
     world.ledger.twins.create("repair-1", model="Repair", set={"before": {"size": 3}})
     assert "reported.before.size" in print_rule(world.ledger.rules.check(text).definition)
+
+
+def test_adding_warns_of_what_only_the_ledger_and_the_bare_names_show(world: World):
+    output = world.type("add", 'rule mute for model "Fan" when silent(t) for 1h then raise a')
+    assert output.count("for a series write telemetry.t") == 1
+    world.ledger.rules.add('rule heat for model "Fan" derive heat = telemetry.t')
+    output = world.type("add", 'rule hot for model "Fan" when heat > 8 then raise a')
+    assert output.count("the rule heat derives reported.heat only from the last sample") == 1
+    with pytest.raises(InvalidRule, match="did you mean utility"):
+        world.ledger.rules.add('rule a for model "Fan" ends only with utilty require true')

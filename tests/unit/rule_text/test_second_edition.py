@@ -143,8 +143,8 @@ def test_without_a_model_doubtful_names_are_warned_of_unless_twins_have_them():
         ("when t > ^old.t then raise a", "write before.t", "old"),
         ("edition 1 derive d = ^before.t", '"edition 2", which needs protocol 2,', "before/t"),
     ):
-        assert_one(check(marked.replace("^", ""), "Pack-a").pitfalls, marked, words)
-        assert not check(marked.replace("^", ""), "Pack-a", properties=[known]).pitfalls
+        assert_one(check(marked.replace("^", ""), "Pack-a").warnings, marked, words)
+        assert not check(marked.replace("^", ""), "Pack-a", properties=[known]).warnings
 
 
 def test_before_is_the_property_of_a_model_that_has_one_and_under_protocol_1():
