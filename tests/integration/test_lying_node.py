@@ -174,6 +174,7 @@ UNPROVEN: dict[str, str] = {
     "LedgerService.GetReadHeight": "a height to wait for; a lie delays a read, or makes it older",
     "TwinService.GetTwins": "only a client that trusts its node asks; others use ProveTwins",
     "TwinService.GetFleetRules": "for warnings, and if a proof of none may be denied to the caller",
+    "TwinService.GetTwinRules": "for warnings and triggers, and if proofs are denied to the caller",
     "ContentService.StageContent": "what the author's own node stored; statements confirm it later",
     "ContentService.ListHeld": "a list for a warning; the SDK says it is unproven",
     "OperatorService.GetStatus": "how the node itself is, which only it knows",

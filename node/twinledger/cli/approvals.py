@@ -1,11 +1,13 @@
 """`twinledger approval`: reads, answers and proves approvals. ``shell.asking`` asks for them."""
 
+from collections.abc import Mapping, Sequence
 from contextlib import aclosing
 from pathlib import Path
 from typing import Final
 
 import click
 
+from twinledger.cli.rules.reading import print_text_and_needs
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import hex_bytes
 from twinledger.cli.shell.asking.rendering import party_text, print_operations, print_preview
@@ -16,6 +18,7 @@ from twinledger.cli.shell.options import full_option
 from twinledger.cli.shell.output import (
     print_fields,
     print_json,
+    print_sentence,
     print_table,
     time_text,
     wants_json,
@@ -29,15 +32,20 @@ from twinledger.client import (
     ApprovalPreview,
     ApprovalStatus,
     Ledger,
+    Operation,
+    RuleRecord,
     proofs,
 )
 from twinledger.client.records.approvals import SIGNATURES_MISSING
+from twinledger.client.rule_warnings.terms import coming_with
 from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import legible_quote, printable, shortened
 from twinledger.proofs.wording.operations import describe
 from twinledger.proofs.wording.phrases import listing, without_escapes
 from twinledger.twins.approvals import Seat
+from twinledger.twins.rules.records import version_name
 
 _HASH_BYTES: Final = 32
 _CELL_LENGTH_MAX: Final = 60
@@ -127,23 +135,55 @@ def show(number: int, full: bool, connection: Connection) -> None:
     What it would change is one node's unproven answer. With --full each operation is printed with
     all its fields.
     """
-    approval, preview = connection.run(lambda ledger: _read(ledger, number))
+    approval, preview, rules = connection.run(lambda ledger: _read(ledger, number))
     if wants_json():
-        print_json(to_json(approval) | {"preview": preview} | warnings_json([]))
+        texts = {"rules": [*rules.values()]} if rules else {}
+        print_json(to_json(approval) | {"preview": preview} | texts | warnings_json([]))
         return
-    _print_approval(approval, preview, full=full)
+    _print_approval(approval, preview, rules, full=full)
     if approval.waits_for_me and not (preview and preview.outdated):
         approve = next_command(Step.APPROVE, number=number, hash=approval.hash.hex())
         click.echo(f"\nTo approve exactly this: {approve}")
 
 
-async def _read(ledger: Ledger, number: int) -> tuple[Approval, ApprovalPreview | None]:
-    approval = await ledger.approvals.get(number)
+async def _read(
+    ledger: Ledger, number: int
+) -> tuple[Approval, ApprovalPreview | None, dict[str, RuleRecord]]:
+    """Returns an approval with its preview, and the versions of rules that it would agree to."""
+    approval, rules = await ledger.approvals.get(number), {}
+    for version in dict.fromkeys(it for each in approval.operations for it in _agreed_to(each)):
+        with suppress_codes(Code.UNKNOWN_RULE, Code.BAD_REQUEST):  # it may add that one first
+            rules[version] = await ledger.rules.get(version)
     is_open = approval.status is ApprovalStatus.OPEN
-    return approval, await ledger.approvals.preview(number) if is_open else None
+    return approval, await ledger.approvals.preview(number) if is_open else None, rules
 
 
-def _print_approval(approval: Approval, preview: ApprovalPreview | None, *, full: bool) -> None:
+def _agreed_to(operation: Operation) -> Sequence[str]:
+    if operation.HasField("accept_rule"):
+        return [version_name(operation.accept_rule.rule, operation.accept_rule.version)]
+    return operation.transfer_twin.rules
+
+
+def _print_rules(operations: Sequence[Operation], rules: Mapping[str, RuleRecord]) -> None:
+    """Prints the text of each version once, however many twins it comes with."""
+    unprinted = {**rules}
+    for each in operations:
+        versions = _agreed_to(each)
+        if each.transfer_twin.rules:
+            coming = coming_with(each.transfer_twin.twin_id, len(versions))
+            print_sentence(f"\n{coming}: {printable(listing(versions))}.")
+        for rule in [unprinted.pop(it) for it in versions if it in unprinted]:
+            click.echo(f"\n{rule.id}:")
+            print_text_and_needs(rule)
+
+
+def _print_approval(
+    approval: Approval,
+    preview: ApprovalPreview | None,
+    rules: Mapping[str, RuleRecord],
+    *,
+    full: bool,
+) -> None:
     status, closed = str(approval.status), approval.closed
     if closed is not None:
         status += (
@@ -166,6 +206,7 @@ def _print_approval(approval: Approval, preview: ApprovalPreview | None, *, full
     )
     click.echo("\nIt asks for approval to:")
     print_operations(approval.operations, full=full)
+    _print_rules(approval.operations, rules)
     click.echo()
     print_table(("PARTY", "ANSWER", "BY", "TIME", "REASON"), map(_seat_row, approval.seats))
     if preview is not None:
@@ -207,9 +248,9 @@ def approve(
     approval_hash = None if expected is None else hex_bytes(expected, _HASH_BYTES, "--hash")
 
     async def work(ledger: Ledger) -> AnsweredApproval:
-        approval, preview = await _read(ledger, number)
+        approval, preview, rules = await _read(ledger, number)
         if not wants_json():
-            _print_approval(approval, preview, full=full)
+            _print_approval(approval, preview, rules, full=full)
             click.echo()
         signed = approval_hash or approval.hash
         return await ledger.approvals.approve(number, signed, dry_run=dry_run)

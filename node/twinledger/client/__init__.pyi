@@ -65,7 +65,10 @@ from twinledger.client.records.receipts import Stage as Stage
 from twinledger.client.records.receipts import TransactionReceipt as TransactionReceipt
 from twinledger.client.records.receipts import TransactionStatus as TransactionStatus
 from twinledger.client.records.receipts import Wait as Wait
+from twinledger.client.records.rules import FanOutProgress as FanOutProgress
 from twinledger.client.records.rules import RuleRecord as RuleRecord
+from twinledger.client.records.rules import TriggeredRule as TriggeredRule
+from twinledger.client.records.rules import TwinRule as TwinRule
 from twinledger.client.records.simulations import Simulation as Simulation
 from twinledger.client.records.twins import ChangedProperty as ChangedProperty
 from twinledger.client.records.twins import Trace as Trace

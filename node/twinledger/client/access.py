@@ -6,11 +6,15 @@ from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Count, Seconds, Time
 from twinledger.arguments.names import KeyName, TwinName
 from twinledger.client import operations
+from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import warn
 from twinledger.client.models import Models
+from twinledger.client.reading.twin_rules import following
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.rule_rights import lineage
+from twinledger.client.rule_warnings.terms import sale_warning
 from twinledger.client.sending.sender import Sender
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.errors import Code, LedgerError
@@ -32,7 +36,8 @@ class AccessControl:
     example `Rejected` with ACCESS_DENIED or SIGN_OFF_MISSING.
     """
 
-    def __init__(self, sender: Sender, reads: Reads) -> None:
+    def __init__(self, session: Session, sender: Sender, reads: Reads) -> None:
+        self._session = session
         self._sender = sender
         self._reads = reads
 
@@ -223,6 +228,7 @@ class AccessControl:
         twin_id: TwinName,
         new_owner: str,
         *,
+        rules: Sequence[str] | None = None,
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
         timeout_seconds: Seconds | None = None,
@@ -230,9 +236,21 @@ class AccessControl:
         """Transfers a twin to another member.
 
         `authors` must include an identity that may transfer the twin, and an admin or operator of
-        the new owner.
+        the new owner; an admin or delegate if rules follow the twin. `rules` are the versions of
+        those that the new owner has agreed to. By default they are read, and a `LedgerWarning`
+        names them. A rule that does not follow ends, which needs an author of each of its parties.
+
+        Raises:
+            Rejected: RULES_NOT_AGREED or PARTY_MISSING among others.
         """
-        operation = operations.transfer_twin(twin_id, new_owner, expected_version=expected_version)
+        if rules is None:
+            coming = await following(self._session, twin_id, new_owner, timeout_seconds)
+            rules = [each.id for each in coming]
+            if rules:
+                warn([sale_warning(twin_id, new_owner, rules)])
+        operation = operations.transfer_twin(
+            twin_id, new_owner, expected_version=expected_version, rules=rules
+        )
         return await self._sender.commit(operation, timeout_seconds, authors)
 
     async def policy(

@@ -103,7 +103,7 @@ class Ledger:
         self.predictions: Predictions = Predictions(session, sender, reads)
         self.identities: Identities = Identities(session, sender, reads)
         self.imports: Imports = Imports(session, sender, reads)
-        self.access: AccessControl = AccessControl(sender, reads)
+        self.access: AccessControl = AccessControl(session, sender, reads)
         sender.asker = asker = Asker(session, sender, self.content)
         self.approvals: Approvals = Approvals(session, sender, reads, asker)
 
@@ -190,7 +190,7 @@ class Ledger:
 
         wait = Wait.CERTIFIED if certified else Wait.COMMITTED
         status = await self._sender.write(operations, attempt, timeout_seconds, authors=authors)
-        return self._sender.warn_after(receipt_of(status))
+        return await self._sender.warn_after(receipt_of(status))
 
     async def send(
         self,
@@ -206,7 +206,7 @@ class Ledger:
         """
         wait = Wait.CERTIFIED if certified else Wait.COMMITTED
         status = await self._warn_and_send(transaction, wait, timeout_seconds)
-        return self._sender.warn_after(receipt_of(status))
+        return await self._sender.warn_after(receipt_of(status))
 
     async def _warn_and_send(
         self, transaction: SignedTransaction, wait: Wait, timeout_seconds: float | None

@@ -2,7 +2,7 @@
 
 import asyncio
 import re
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -11,18 +11,25 @@ from typing import Final, TypeAlias
 
 from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Seconds
+from twinledger.arguments.names import TwinName
 from twinledger.client import operations
+from twinledger.client.approvals.asker import require_protocol_2
+from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.models import Models
-from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.reading import twin_rules
+from twinledger.client.reading.verified_reads import Reads, VerifiedReads
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.records.rules import RuleRecord
+from twinledger.client.records.rules import FanOutProgress, RuleRecord, TriggeredRule, TwinRule
 from twinledger.client.rule_rights import RuleRights, missing_rights, sampled_twins, visible_policy
 from twinledger.client.rule_warnings import rule_checking
+from twinledger.client.rule_warnings.firings import failures
 from twinledger.client.rule_warnings.lookout import Lookout
-from twinledger.client.sending.sender import Sender
+from twinledger.client.sending.asking import refuse_if_asking
+from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
+from twinledger.credentials.identity import Identity
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
@@ -151,36 +158,115 @@ class RuleRegistry:
         return AddedRule(version_name(name, version), checked, offered_to, added, accepted, receipt)
 
     async def accept(
-        self, version: str, *, timeout_seconds: Seconds | None = None
+        self,
+        version: str,
+        *,
+        authors: Sequence[Identity] = (),
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Binds this client's member's twins by a version, such as `acme/service@2`.
 
         It replaces any other version of that rule. The number is required, so that a version which
         was added meanwhile is never accepted unseen. Each of its `pitfalls`, such as a missing
-        right, is first issued as a `LedgerWarning`.
+        right, is first issued as a `LedgerWarning`. If the version that it replaces has parties,
+        `authors` lists all signers, this member's first; or use `Approvals.ask_for`.
 
         Raises:
-            Rejected: UNKNOWN_RULE, RULE_WITHDRAWN, RULE_NOT_OFFERED or TOO_MANY_ACCEPTED among
-                others.
+            Rejected: UNKNOWN_RULE, RULE_WITHDRAWN, RULE_NOT_OFFERED, PARTY_MISSING or
+                TOO_MANY_ACCEPTED among others.
         """
         name, number = self._split(version)
         if not number:
             raise LedgerError(Code.BAD_REQUEST, f"name the version to accept, as in {name}@1")
         operation = operations.accept_rule(name, number)
-        return await self._sender.commit(operation, timeout_seconds)
+        return await self._sender.commit(operation, timeout_seconds, authors)
 
     async def disable(
-        self, name: str, *, everywhere: bool = False, timeout_seconds: Seconds | None = None
+        self,
+        name: str,
+        *,
+        everywhere: bool = False,
+        twin_id: TwinName | None = None,
+        authors: Sequence[Identity] = (),
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Frees this client's member's twins from a rule, whichever version it had accepted.
 
-        With `everywhere` the rule's own member ends all versions so far, for every member.
+        Twins that the rule has followed stay bound: `twin_id` frees one of those instead. With
+        `everywhere` the rule's own member ends all versions so far, for every member and twin. If
+        the rule has parties, `authors` is as in `accept`.
 
         Raises:
-            Rejected: UNKNOWN_RULE, RULE_NOT_ACCEPTED or RULE_WITHDRAWN among others.
+            Rejected: UNKNOWN_RULE, RULE_NOT_ACCEPTED, RULE_NOT_FOLLOWING, PARTY_MISSING or
+                RULE_WITHDRAWN among others.
         """
-        operation = operations.disable_rule(self.full_name(name), everywhere=everywhere)
-        return await self._sender.commit(operation, timeout_seconds)
+        if twin_id is None:
+            operation = operations.disable_rule(self.full_name(name), everywhere=everywhere)
+        elif everywhere:
+            raise LedgerError(Code.BAD_REQUEST, "give everywhere or twin_id, not both")
+        else:
+            operation = operations.end_rule(self.full_name(name), twin_id)
+        return await self._sender.commit(operation, timeout_seconds, authors)
+
+    async def trigger(
+        self,
+        name: str,
+        twin_id: TwinName,
+        *,
+        progress: Callable[[FanOutProgress], object] | None = None,
+        timeout_seconds: Seconds | None = None,
+    ) -> TriggeredRule:
+        """Has the ledger do what is due for a rule and a twin, as mirrors do by themselves.
+
+        It needs an admin or an auditor. If the rule acts on each related twin, it sends triggers
+        until none is left, and calls `progress` in the event loop after each. `timeout_seconds`
+        applies to each transaction. What the rule was refused is issued as `LedgerWarning`s.
+
+        Raises:
+            LedgerError: RULE_NOT_DUE, TWIN_NOT_FOUND or ACCESS_DENIED among others.
+        """
+        refuse_if_asking("a trigger needs nobody's approval")
+        operation, seconds = operations.trigger_rule(self.full_name(name), twin_id), timeout_seconds
+        read = partial(self._binding, operation.trigger_rule.rule, twin_id, seconds)
+        await require_protocol_2(self._session, seconds, "triggers")
+        rule, receipts = await read(), list[TransactionReceipt]()
+        try:
+            while True:
+                earlier = rule.progress
+                try:
+                    signed = await self._sender.sign([operation], (), seconds)
+                    status = await self._sender.submit(signed, timeout_seconds=seconds)
+                    receipts.append(receipt_of(status))
+                except Rejected as error:  # a mirror may have finished it first
+                    if error.code is not Code.RULE_NOT_DUE or not earlier or earlier.finished:
+                        raise
+                rule = await read()
+                if rule.progress and progress:
+                    progress(rule.progress)
+                if rule.progress in (None, earlier) or (rule.progress and rule.progress.finished):
+                    return TriggeredRule(rule.id, tuple(receipts), rule.progress)
+        finally:
+            warn(failures(it for each in receipts for it in each.firings), may_raise=False)
+
+    async def _binding(self, name: str, twin_id: str, timeout_seconds: float | None) -> TwinRule:
+        for rule in await twin_rules.reported(self._session, twin_id, timeout_seconds):
+            if rule.name == name:
+                return rule
+        raise LedgerError(Code.RULE_NOT_DUE, f"{name} does not bind {twin_id}")
+
+    async def of_twin(
+        self, twin_id: TwinName, *, timeout_seconds: Seconds | None = None
+    ) -> tuple[TwinRule, ...]:
+        """Returns the rules that bind a twin, in their order; proven only to admins and auditors.
+
+        Raises:
+            LedgerError: TWIN_NOT_FOUND.
+        """
+        if isinstance(self._reads, VerifiedReads):
+            proven = await twin_rules.proven(self._reads.light, twin_id, timeout_seconds)
+            if proven is not None:
+                return proven
+        return await twin_rules.reported(self._session, twin_id, timeout_seconds)
 
     async def get(self, name: str, *, timeout_seconds: Seconds | None = None) -> RuleRecord:
         """Returns the version that is named, or else the rule's newest. It is proven as in `list`.

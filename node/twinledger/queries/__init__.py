@@ -3,6 +3,6 @@
 ``trace`` follows relationships through two callables, which return those out of and into one twin,
 so a query about a small neighbourhood never loads the whole graph. ``rebuilding`` computes a twin
 as it was from its updates, which ``updates`` reads from a block. ``approval_parties`` finds whose
-signatures operations need, and ``approval_outlook`` whom an approval waits for. Nothing here opens
-a store or enforces access rights.
+signatures operations need, and ``approval_outlook`` whom an approval waits for. ``twin_rules``
+foresees which rules bind a twin. Nothing here opens a store or enforces access rights.
 """

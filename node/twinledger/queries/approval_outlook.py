@@ -1,15 +1,13 @@
 """Whom an open approval waits for, and which rules it would end. Nodes and mirrors both ask."""
 
-from collections.abc import Iterable
-from dataclasses import replace
+from collections.abc import Sequence
 
 from twinledger.consortium.identities import IdentityRecord
-from twinledger.ledger.names import MemberName
 from twinledger.ledger.state import StateView
+from twinledger.queries.twin_rules import bindings, moves_of
 from twinledger.twins.approval_ground import signer_of
 from twinledger.twins.approvals import ApprovalRecord, ApprovalStatus, Seat
 from twinledger.twins.records import TwinRecord
-from twinledger.twins.rules.binding import binding_rules
 from twinledger.v1.operation_pb2 import Operation
 
 
@@ -34,16 +32,14 @@ def waits_for(
 
 
 def changed_bindings(
-    state: StateView, twin: TwinRecord, operations: Iterable[Operation]
+    state: StateView, twin: TwinRecord, operations: Sequence[Operation]
 ) -> tuple[list[str], list[str]]:
-    """Returns the rules that transfers and migrations would end for a twin, and those to begin."""
-    after = twin
-    for each in operations:
-        if each.transfer_twin.twin_id == twin.twin_id:
-            after = replace(after, owner=MemberName(each.transfer_twin.new_owner))
-        elif each.migrate_twin.twin_id == twin.twin_id:
-            after = replace(after, model=each.migrate_twin.model)
-    if after == twin:
+    """Returns the rules that some operations would end for a twin, and those to begin."""
+    moves = moves_of(twin.twin_id, operations)
+    freed = {each.end_rule.rule for each in operations if each.end_rule.twin_id == twin.twin_id}
+    if not moves and not freed:
         return [], []
-    old, new = binding_rules(state, twin), binding_rules(state, after)
+    old, after = bindings(state, twin).versions, bindings(state, twin, moves)
+    new = [each for each in after.versions if each.partition("@")[0] not in freed]
+    new += [each for each in after.accepted if each.partition("@")[0] in freed]
     return [rule for rule in old if rule not in new], [rule for rule in new if rule not in old]

@@ -15,10 +15,12 @@ from twinledger.consortium.identities import (
     identities_at,
 )
 from twinledger.consortium.members import load_consortium
+from twinledger.consortium.storing import is_removed
 from twinledger.ledger import names
-from twinledger.ledger.names import IdentityName, TwinId
+from twinledger.ledger.names import IdentityName, MemberName, TwinId
 from twinledger.ledger.roles import VOTERS, Role
 from twinledger.ledger.state import SortedState
+from twinledger.queries.twin_rules import bindings, moves_of
 from twinledger.twins.access import KEEPERS, Access, signed_enough
 from twinledger.twins.access_rules import (
     COMMANDS,
@@ -34,6 +36,7 @@ from twinledger.twins.access_rules import (
 from twinledger.twins.operations.exposure import path_of
 from twinledger.twins.operations.kind import TwinOperationKind
 from twinledger.twins.operations.registry import KINDS
+from twinledger.twins.rules import binding, records
 from twinledger.twins.state_keys import series_leaf_key
 from twinledger.twins.visibility import Visibility
 from twinledger.v1.operation_pb2 import Operation
@@ -42,8 +45,8 @@ _CHOICES_MAX: Final = 2_000
 """How many sets of parties are tried. Beyond that all are asked, and execution waits for enough."""
 _ROLES: Final[dict[str, Collection[Role]]] = {
     **dict.fromkeys(("create_twin", "register_model", "submit_evidence"), KEEPERS),
-    **dict.fromkeys(("vote", "accept_rule", "disable_rule"), VOTERS),
-    "recount_samples": frozenset(Role),
+    **dict.fromkeys(("vote", "accept_rule", "disable_rule", "end_rule"), VOTERS),
+    **dict.fromkeys(("recount_samples", "trigger_rule"), frozenset(Role)),
 }
 """The roles that need no admin for an operation that no policy decides."""
 
@@ -77,6 +80,9 @@ def needed_parties(
     parties = [
         each for each in parties if stand_in(state, each, [asker], visibility.time_us)
     ] or parties
+    if len(parties) >= load_consortium(state).limits.max_authors:  # too many seats
+        admins = {each.member for each in parties if each.role is Role.ADMIN}
+        parties = [it for it in parties if not (it.role is Role.DELEGATE and it.member in admins)]
     signers, tried = {each: least_signer(each) for each in parties}, 0
     for count in range(1, len(parties) + 1):
         choices = list(islice(combinations(parties, count), _CHOICES_MAX - tried))
@@ -133,20 +139,59 @@ def _demands(
     visibility: Visibility[SortedState], operations: Sequence[Operation]
 ) -> Iterator[SignOff]:
     """Yields the signatures that operations need, each in the form of a sign-off."""
-    asker, created = visibility.reader, set[str]()
+    asker, state, created = visibility.reader, visibility.state, set[str]()
+    transferred = set[str]()
     for operation in operations:
         kind, twin_id = operation.WhichOneof("kind") or "", updated_twin(operation)
         message = getattr(operation, kind)
         buyer = operation.transfer_twin.new_owner
         if buyer and (asker.member != buyer or asker.role not in KEEPERS):
             yield _demand(buyer, of_admin=asker.member == buyer)
+        if operation.transfer_twin.rules:
+            yield _voter_of(buyer)
+        if kind in ("accept_rule", "disable_rule"):
+            yield from _consents(state, _ended_for_member(state, asker.member, operation))
         if kind == "create_twin":
             created.add(message.twin_id)
         if twin_id is None or twin_id in created:
             yield from _admin_demands(asker, kind, message)
         else:
-            access = visibility.access(visibility.load(twin_id))
-            yield from _twin_demands(access, asker, kind, message)
+            twin = visibility.load(twin_id)
+            if kind == "end_rule":  # no policy decides it
+                yield _voter_of(twin.owner)
+                followed = bindings(state, twin).followed
+                yield from _consents(
+                    state, [e for e in followed if e.startswith(f"{message.rule}@")]
+                )
+                continue
+            yield from _twin_demands(visibility.access(twin), asker, kind, message)
+            if kind == "transfer_twin" and twin_id not in transferred:
+                transferred.add(twin_id)
+                ended = bindings(state, twin, moves_of(twin_id, operations)).ended
+                yield from _consents(state, ended)
+
+
+def _ended_for_member(state: SortedState, member: str, operation: Operation) -> list[str]:
+    """Returns the names under which the terms stand that accepting or disabling a rule ends."""
+    rule = operation.accept_rule.rule or operation.disable_rule.rule
+    ended = [rule] if operation.disable_rule.everywhere else []
+    accepted = records.find_acceptance(state, rule, member)
+    if accepted is not None and accepted.version != operation.accept_rule.version:
+        name = records.version_name(rule, accepted.version)
+        ended += [name] if binding.is_in_force(state, name) else []
+    return ended
+
+
+def _consents(state: SortedState, ended: Iterable[str]) -> Iterator[SignOff]:
+    """Yields a demand for each remaining party of the rules that end."""
+    for terms in filter(None, (binding.find_terms(state, each) for each in ended)):
+        yield from (_voter_of(it) for it in terms.parties if not is_removed(state, MemberName(it)))
+
+
+def _voter_of(member: str) -> SignOff:
+    """Returns the demand for an admin or a delegate, which no single subject expresses."""
+    parties = tuple(Subject.parse(f"member:{member}:{role}") for role in ("admin", "delegate"))
+    return SignOff(WHOLE_TWIN, Permission.ADMINISTER, 1, parties, None)
 
 
 def _demand(member: str, *, of_admin: bool) -> SignOff:
@@ -158,7 +203,8 @@ def _admin_demands(asker: IdentityRecord, kind: str, message: Any) -> Iterator[S
     """Yields the demand of an operation that no existing twin's policy decides, if it has one."""
     member: str = asker.member
     roles = _ROLES.get(kind, ())
-    if isinstance(KINDS[kind], TwinOperationKind):  # of a twin that the asker's member creates
+    if kind not in _ROLES and isinstance(KINDS[kind], TwinOperationKind):
+        # It is for a twin that the asker's member creates.
         rights = {permission for permission, _ in _rights(kind, message)}
         roles = () if Permission.ADMINISTER in rights else KEEPERS
     elif identity := getattr(message, "identity", ""):
@@ -200,9 +246,9 @@ def _rights(kind: str, message: Any) -> list[tuple[Permission, str]]:
             return [(Permission.CORRECT, series_leaf_key(message.series))]
         case "relate" | "unrelate":
             return [(Permission.RELATE, f"{RELATIONSHIPS}/{message.name}/{message.target_id}")]
-        case "send_command" | "answer_command" | "raise_event":
+        case "send_command" | "answer_command" | "raise_event" | "close_alarm":
             permission = Permission.COMMAND if kind == "send_command" else Permission.WRITE
-            return [(permission, f"{EVENTS if kind == 'raise_event' else COMMANDS}/{message.name}")]
+            return [(permission, f"{COMMANDS if 'command' in kind else EVENTS}/{message.name}")]
     entry = getattr(message, "rule", None) or getattr(message, "sign_off", message)
     is_parting = kind in ("retire_twin", "transfer_twin")
     return [

@@ -1296,3 +1296,140 @@ class ExplainAccessResponse(google.protobuf.message.Message):
     def ClearField(self, field_name: typing.Literal["decisions", b"decisions", "height", b"height"]) -> None: ...
 
 global___ExplainAccessResponse = ExplainAccessResponse
+
+@typing.final
+class TwinMove(google.protobuf.message.Message):
+    """A transfer or a migration of a twin."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    OWNER_FIELD_NUMBER: builtins.int
+    MODEL_FIELD_NUMBER: builtins.int
+    owner: builtins.str
+    """Its new owner. Empty: the same."""
+    model: builtins.str
+    """Its new model. Empty: the same."""
+    def __init__(
+        self,
+        *,
+        owner: builtins.str = ...,
+        model: builtins.str = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["model", b"model", "owner", b"owner"]) -> None: ...
+
+global___TwinMove = TwinMove
+
+@typing.final
+class GetTwinRulesRequest(google.protobuf.message.Message):
+    """Asks for the rules that bind a twin."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    TWIN_ID_FIELD_NUMBER: builtins.int
+    MIN_HEIGHT_FIELD_NUMBER: builtins.int
+    MOVES_FIELD_NUMBER: builtins.int
+    twin_id: builtins.str
+    """The twin."""
+    min_height: builtins.int
+    """Wait until this node has executed this height."""
+    @property
+    def moves(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TwinMove]:
+        """Answer as if these had happened, in order; at most 8."""
+
+    def __init__(
+        self,
+        *,
+        twin_id: builtins.str = ...,
+        min_height: builtins.int = ...,
+        moves: collections.abc.Iterable[global___TwinMove] | None = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["min_height", b"min_height", "moves", b"moves", "twin_id", b"twin_id"]) -> None: ...
+
+global___GetTwinRulesRequest = GetTwinRulesRequest
+
+@typing.final
+class FanOutProgress(google.protobuf.message.Message):
+    """How far a rule's last action on each related twin has come."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    DONE_FIELD_NUMBER: builtins.int
+    FAILED_FIELD_NUMBER: builtins.int
+    TOTAL_FIELD_NUMBER: builtins.int
+    FINISHED_FIELD_NUMBER: builtins.int
+    done: builtins.int
+    """The twins on which it has acted."""
+    failed: builtins.int
+    """The twins for which the action was refused."""
+    total: builtins.int
+    """The number of related twins when it fired."""
+    finished: builtins.bool
+    """Whether no twin is left."""
+    def __init__(
+        self,
+        *,
+        done: builtins.int = ...,
+        failed: builtins.int = ...,
+        total: builtins.int = ...,
+        finished: builtins.bool = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["done", b"done", "failed", b"failed", "finished", b"finished", "total", b"total"]) -> None: ...
+
+global___FanOutProgress = FanOutProgress
+
+@typing.final
+class TwinRule(google.protobuf.message.Message):
+    """A version of a rule that binds a twin."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    VERSION_FIELD_NUMBER: builtins.int
+    RECORD_FIELD_NUMBER: builtins.int
+    FOLLOWED_FIELD_NUMBER: builtins.int
+    PROGRESS_FIELD_NUMBER: builtins.int
+    version: builtins.str
+    """Its name, such as maker/service@2."""
+    record: builtins.bytes
+    """Its canonical record in the state."""
+    followed: builtins.bool
+    """Whether it has followed the twin, and so binds it whatever the owner has accepted."""
+    @property
+    def progress(self) -> global___FanOutProgress:
+        """Absent if it has not acted on each related twin, or the caller may not read that relationship."""
+
+    def __init__(
+        self,
+        *,
+        version: builtins.str = ...,
+        record: builtins.bytes = ...,
+        followed: builtins.bool = ...,
+        progress: global___FanOutProgress | None = ...,
+    ) -> None: ...
+    def HasField(self, field_name: typing.Literal["progress", b"progress"]) -> builtins.bool: ...
+    def ClearField(self, field_name: typing.Literal["followed", b"followed", "progress", b"progress", "record", b"record", "version", b"version"]) -> None: ...
+
+global___TwinRule = TwinRule
+
+@typing.final
+class GetTwinRulesResponse(google.protobuf.message.Message):
+    """The rules that bind a twin."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    RULES_FIELD_NUMBER: builtins.int
+    HEIGHT_FIELD_NUMBER: builtins.int
+    height: builtins.int
+    """The height at which they were read."""
+    @property
+    def rules(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TwinRule]:
+        """In the order in which they run."""
+
+    def __init__(
+        self,
+        *,
+        rules: collections.abc.Iterable[global___TwinRule] | None = ...,
+        height: builtins.int = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["height", b"height", "rules", b"rules"]) -> None: ...
+
+global___GetTwinRulesResponse = GetTwinRulesResponse

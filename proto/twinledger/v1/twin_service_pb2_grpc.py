@@ -86,6 +86,11 @@ class TwinServiceStub(object):
                 request_serializer=twinledger_dot_v1_dot_twin__service__pb2.GetFleetRulesRequest.SerializeToString,
                 response_deserializer=twinledger_dot_v1_dot_twin__service__pb2.GetFleetRulesResponse.FromString,
                 _registered_method=True)
+        self.GetTwinRules = channel.unary_unary(
+                '/twinledger.v1.TwinService/GetTwinRules',
+                request_serializer=twinledger_dot_v1_dot_twin__service__pb2.GetTwinRulesRequest.SerializeToString,
+                response_deserializer=twinledger_dot_v1_dot_twin__service__pb2.GetTwinRulesResponse.FromString,
+                _registered_method=True)
 
 
 class TwinServiceServicer(object):
@@ -165,6 +170,13 @@ class TwinServiceServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def GetTwinRules(self, request, context):
+        """The rules that act by themselves and bind a twin, now or after some transfers and migrations.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_TwinServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -217,6 +229,11 @@ def add_TwinServiceServicer_to_server(servicer, server):
                     servicer.GetFleetRules,
                     request_deserializer=twinledger_dot_v1_dot_twin__service__pb2.GetFleetRulesRequest.FromString,
                     response_serializer=twinledger_dot_v1_dot_twin__service__pb2.GetFleetRulesResponse.SerializeToString,
+            ),
+            'GetTwinRules': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetTwinRules,
+                    request_deserializer=twinledger_dot_v1_dot_twin__service__pb2.GetTwinRulesRequest.FromString,
+                    response_serializer=twinledger_dot_v1_dot_twin__service__pb2.GetTwinRulesResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -491,6 +508,33 @@ class TwinService(object):
             '/twinledger.v1.TwinService/GetFleetRules',
             twinledger_dot_v1_dot_twin__service__pb2.GetFleetRulesRequest.SerializeToString,
             twinledger_dot_v1_dot_twin__service__pb2.GetFleetRulesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetTwinRules(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/twinledger.v1.TwinService/GetTwinRules',
+            twinledger_dot_v1_dot_twin__service__pb2.GetTwinRulesRequest.SerializeToString,
+            twinledger_dot_v1_dot_twin__service__pb2.GetTwinRulesResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -87,6 +87,12 @@ class TwinServiceStub:
     ]
     """Protocol 2. A member's access rules for all its twins of a model, which every identity may see."""
 
+    GetTwinRules: grpc.UnaryUnaryMultiCallable[
+        twinledger.v1.twin_service_pb2.GetTwinRulesRequest,
+        twinledger.v1.twin_service_pb2.GetTwinRulesResponse,
+    ]
+    """The rules that act by themselves and bind a twin, now or after some transfers and migrations."""
+
 class TwinServiceAsyncStub:
     """Reads twins as this node has executed them, as far as the caller may read them. A twin of which
     it may read nothing is reported as not found.
@@ -155,6 +161,12 @@ class TwinServiceAsyncStub:
         twinledger.v1.twin_service_pb2.GetFleetRulesResponse,
     ]
     """Protocol 2. A member's access rules for all its twins of a model, which every identity may see."""
+
+    GetTwinRules: grpc.aio.UnaryUnaryMultiCallable[
+        twinledger.v1.twin_service_pb2.GetTwinRulesRequest,
+        twinledger.v1.twin_service_pb2.GetTwinRulesResponse,
+    ]
+    """The rules that act by themselves and bind a twin, now or after some transfers and migrations."""
 
 class TwinServiceServicer(metaclass=abc.ABCMeta):
     """Reads twins as this node has executed them, as far as the caller may read them. A twin of which
@@ -244,5 +256,13 @@ class TwinServiceServicer(metaclass=abc.ABCMeta):
         context: _ServicerContext,
     ) -> typing.Union[twinledger.v1.twin_service_pb2.GetFleetRulesResponse, collections.abc.Awaitable[twinledger.v1.twin_service_pb2.GetFleetRulesResponse]]:
         """Protocol 2. A member's access rules for all its twins of a model, which every identity may see."""
+
+    @abc.abstractmethod
+    def GetTwinRules(
+        self,
+        request: twinledger.v1.twin_service_pb2.GetTwinRulesRequest,
+        context: _ServicerContext,
+    ) -> typing.Union[twinledger.v1.twin_service_pb2.GetTwinRulesResponse, collections.abc.Awaitable[twinledger.v1.twin_service_pb2.GetTwinRulesResponse]]:
+        """The rules that act by themselves and bind a twin, now or after some transfers and migrations."""
 
 def add_TwinServiceServicer_to_server(servicer: TwinServiceServicer, server: typing.Union[grpc.Server, grpc.aio.Server]) -> None: ...

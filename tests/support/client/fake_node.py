@@ -451,6 +451,9 @@ class FakeNode(
     def GetFleetRules(self, request: Any, context: Any) -> Any:
         raise NotImplementedError("fleet rules are tested on real nodes")
 
+    def GetTwinRules(self, request: Any, context: Any) -> Any:
+        raise NotImplementedError("the rules of a twin are tested on real nodes")
+
     def GetTotals(self, request: Any, context: Any) -> Any:
         raise NotImplementedError("totals are tested on real nodes")
 

@@ -3,5 +3,5 @@
 They read files, call the SDK, and print the results. They decide nothing about rules, and only the
 command line imports them. The access rules of a twin are in ``twins.access``.
 
-Read in this order: ``group``, ``checking``, ``reading``, ``changing``.
+Read in this order: ``group``, ``checking``, ``reading``, ``changing``, ``triggering``.
 """

@@ -12,12 +12,18 @@ from twinledger.cli.rules.checking import (
     file_argument,
     print_rule_warnings,
 )
-from twinledger.cli.rules.reading import print_text_and_needs, scope_text
+from twinledger.cli.rules.reading import print_text_and_needs, scope_text, twin_option
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.output import print_json, print_warnings, wants_json, warnings_json
+from twinledger.cli.shell.output import (
+    print_json,
+    print_sentence,
+    print_warnings,
+    wants_json,
+    warnings_json,
+)
 from twinledger.client import (
     AddedRule,
     InvalidRule,
@@ -28,6 +34,7 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.connection.warning import warn
+from twinledger.client.rule_warnings.terms import commitments
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.rules.printing import print_rule
@@ -91,6 +98,8 @@ def add(
     click.echo("".join(f"{each}\n" for each in checked.notes), nl=False)
     if outcome.accepted:
         _print_binding(outcome.id, outcome.checked.definition, connection, dry_run)
+        terms = commitments(outcome.checked.definition, _member(connection))
+        click.echo("".join(f"{each}\n" for each in terms), nl=False)
     if outcome.offered_to is not None:
         click.echo(_offer_text(outcome.offered_to, _member(connection)))
     if advice and not dry_run:
@@ -136,7 +145,8 @@ def accept(name: str, dry_run: bool, connection: Connection) -> None:
 
     It prints the rule and what it may do; to read that first, use --dry-run. The version may be
     left out only while the rule has just one. Another member's rule that creates twins must be
-    offered to your company.
+    offered to your company. If the version that it replaces has parties, they must agree: use --ask
+    or --also-sign.
     """
 
     async def work(ledger: Ledger) -> tuple[RuleRecord, TransactionReceipt | None, list[str]]:
@@ -145,9 +155,14 @@ def accept(name: str, dry_run: bool, connection: Connection) -> None:
             show = Step.SHOW_RULE.inline(rule=record.id)
             detail = f"{record.name} has {record.latest} versions, so name one, as in {record.id}"
             raise LedgerError(Code.BAD_REQUEST, f"{detail}. To read that one: {show}")
+        if record.parties_left:
+            raise LedgerError(Code.MEMBER_NOT_FOUND, f"the parties of {record.id}, so it has ended")
         if record.disabled:
             raise LedgerError(Code.RULE_WITHDRAWN, record.id)
         require_offered(record.id, record.offered_to, _member(connection))
+        if not wants_json():
+            print_text_and_needs(record)
+            click.echo()
         warnings = await _check_warnings(ledger, record)
         warnings += await _idle_warnings(ledger, record.id, record.definition)
         if _member(connection) in record.accepted_by:
@@ -158,11 +173,10 @@ def accept(name: str, dry_run: bool, connection: Connection) -> None:
 
     record, receipt, warnings = connection.run_up_to_date(work)
     if wants_json():
-        facts = {"id": record.id, "text": record.text, "receipt": receipt}
+        terms = [*commitments(record.definition, record.member)]
+        facts = {"id": record.id, "text": record.text, "commitments": terms, "receipt": receipt}
         print_json({**facts, "warnings": [], **warnings_json(warnings)})
         return
-    print_text_and_needs(record)
-    click.echo()
     _print_binding(record.id, record.definition, connection, dry_run)
     if receipt is None:
         click.echo(_UNCHANGED)
@@ -203,6 +217,7 @@ async def _idle_warnings(ledger: Ledger, version: str, definition: RuleDefinitio
 @exampled_command(
     example="""
 twinledger rule disable maker/service --devnet D
+twinledger rule disable maker/warranty --twin pack-7 --ask --reason "scrapped" --devnet D
 twinledger rule disable maker/service --everywhere --devnet D --as maker/admin
 """,
 )
@@ -212,28 +227,38 @@ twinledger rule disable maker/service --everywhere --devnet D --as maker/admin
     is_flag=True,
     help="End all its versions so far, for every member and for good. Only for your own rules.",
 )
+@twin_option("Free only this twin, which the rule has followed from another owner or model.")
 @dry_run_option
 @writing_options
-def disable(name: str, everywhere: bool, dry_run: bool, connection: Connection) -> None:
+def disable(
+    name: str, everywhere: bool, twin_id: str | None, dry_run: bool, connection: Connection
+) -> None:
     """Frees your company's twins from a rule. What it has done so far stays.
 
-    Without --everywhere you can accept it again later.
+    Without --everywhere you can accept it again later. Twins that the rule has followed stay bound
+    until you name them with --twin. If it has parties, they must agree: use --ask or --also-sign.
     """
+    if everywhere and twin_id is not None:
+        raise click.UsageError("use --everywhere or --twin, not both")
 
     async def work(ledger: Ledger) -> tuple[str, TransactionReceipt | None]:
         rule = ledger.rules.full_name(name)
-        operation = operations.disable_rule(rule, everywhere=everywhere)
+        if twin_id is None:
+            operation = operations.disable_rule(rule, everywhere=everywhere)
+        else:
+            operation = operations.end_rule(rule, twin_id)
         return rule, await _submit(ledger, operation, dry_run)
 
-    rule, receipt = connection.run(work)
+    rule, receipt = connection.run_up_to_date(work)
     if wants_json():
-        print_json({"name": rule, "everywhere": everywhere, "receipt": receipt})
+        facts = {"name": rule, "everywhere": everywhere, "twin": twin_id, "receipt": receipt}
+        print_json(facts | warnings_json([]))
         return
-    whom = "every member" if everywhere else f"the twins of {_member(connection)}"
+    whom = twin_id or ("every member" if everywhere else f"the twins of {_member(connection)}")
     if dry_run:
-        click.echo(f"Would disable {rule} for {whom}. {_UNCHANGED}")
+        print_sentence(f"Would disable {rule} for {whom}. {_UNCHANGED}")
     else:
-        click.echo(f"Disabled {rule} for {whom}.")
+        print_sentence(f"Disabled {rule} for {whom}.")
 
 
 async def _submit(ledger: Ledger, operation: Operation, dry_run: bool) -> TransactionReceipt | None:

@@ -23,6 +23,9 @@ COMMANDS: Final = {
         f"{_HERE}.reading", "list_rules", "client", "List the rules, and who has accepted them."
     ),
     "show": LazyCommand(f"{_HERE}.reading", "show", "client", "Show a rule, and what it may do."),
+    "trigger": LazyCommand(
+        f"{_HERE}.triggering", "trigger", "client", "Have a rule do now what is due for a twin."
+    ),
     "disable": LazyCommand(
         f"{_HERE}.changing", "disable", "client", "Free your company's twins from a rule."
     ),

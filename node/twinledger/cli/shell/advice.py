@@ -72,7 +72,7 @@ def _own_values() -> dict[str, object]:
         "node_toml": own.get("--config") or _devnet_config(devnet, node),
         "identity": meta.get(_IDENTITY),
         "number": own.get("approval"),
-        "twin": own.get("twin_id"),
+        "twin": own.get("twin_id") or own.get("--twin"),
         "content_name": own.get("name"),
         "transaction_id": own.get("transaction_id"),
     }

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterable, Sequence
+from operator import attrgetter
 from typing import Any, Final
 
 import click
@@ -16,16 +17,18 @@ from twinledger.client import (
     PropertyValue,
     TransactionReceipt,
 )
+from twinledger.client.reading.best_effort import some
 from twinledger.ledger import json_form
 from twinledger.ledger.escapes import path_name, relationship_name, twin_name, with_own_names
 from twinledger.ledger.receipt import Firing
 from twinledger.ledger.untrusted import legible_quote, printable, shortened
 from twinledger.proofs.wording.operations import describe
-from twinledger.proofs.wording.phrases import without_escapes
+from twinledger.proofs.wording.phrases import plural, without_escapes
 from twinledger.twins.fleets import fleet_name
 from twinledger.v1 import access_pb2
 
 _SUMMARY_LENGTH_MAX: Final = 300
+_PARTS_MAX: Final = 5
 _TERSE: Final = frozenset({"create", "update", "relate", "unrelate", "retire"})
 """The operations that fill a history. They are written like their commands, the rest in words."""
 _STILL_STORED: Final = (
@@ -41,7 +44,10 @@ def outcome_text(outcome: str, code: str | None) -> str:
 
 
 def event_lines(receipt: TransactionReceipt) -> list[str]:
-    """Returns a line for each event; effects are indented below their rule or approval."""
+    """Returns a line for each event; effects are indented below their rule or approval.
+
+    Many firings of an action on each related twin take a few lines together.
+    """
     texts = (f"  {each}" if each.effect else str(each) for each in receipt.events)
     lines = [with_own_names(printable(each), legible_quote) for each in texts]
     causes: list[ApprovalRun | Firing] = [*receipt.approvals, *receipt.firings]
@@ -49,7 +55,45 @@ def event_lines(receipt: TransactionReceipt) -> list[str]:
         if cause.code:
             reason = f"{cause.code}: {cause.detail}" if cause.detail else cause.code
             lines[cause.position] += f" ({reason})"
+    for parts, others in reversed(_fan_outs(receipt.firings)):
+        if len(parts) > _PARTS_MAX:
+            last = max((*parts, *others), key=attrgetter("position"))
+            end = last.position + len(last.events) + 1
+            lines[parts[0].position : end] = _part_lines(parts, others)
     return lines
+
+
+def _fan_outs(firings: Sequence[Firing]) -> list[tuple[list[Firing], list[Firing]]]:
+    """Returns the firings of each action on each related twin, and those of these twins' rules."""
+    groups: list[tuple[list[Firing], list[Firing]]] = []
+    part = None
+    for each in firings:
+        if each.related_id:
+            if part is None or (part.rule, part.twin_id) != (each.rule, each.twin_id):
+                groups.append(([], []))
+            groups[-1][0].append(part := each)
+        elif part is not None and each.twin_id == part.related_id:
+            groups[-1][1].append(each)
+        else:
+            part = None
+    return groups
+
+
+def _part_lines(parts: Sequence[Firing], others: Sequence[Firing]) -> list[str]:
+    """Returns a line for the twins that were acted on, and one for each code of refusal."""
+    by_code: dict[tuple[bool, str], list[str]] = {}
+    for each in parts:
+        by_code.setdefault((each.failed, each.code), []).append(each.related_id)
+    lines = []
+    for (failed, code), twins in sorted(by_code.items()):
+        kind = outcome_text("RULE_FAILED" if failed else "RULE_FIRED", code)
+        count = plural(len(twins), "related twin")
+        lines.append(f"{kind} {parts[0].rule} on {parts[0].twin_id}, for {count}: {some(twins)}")
+    if others:
+        failures = sum(each.failed for each in others)
+        rules, times = some({each.rule for each in others}), plural(len(others), "time")
+        lines.append(f"  their rules ran {times}, and {failures:,} failed: {rules}")
+    return [with_own_names(printable(each), legible_quote) for each in lines]
 
 
 def value_text(value: PropertyValue, *, full: bool) -> str:

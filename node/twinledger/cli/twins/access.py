@@ -1,13 +1,16 @@
 """`twinledger access`: show, explain and change who may do what to a twin."""
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any, Final
 
 import click
 
+from twinledger.cli.rules.reading import print_coming
 from twinledger.cli.shell.arguments import escaping, time_of
 from twinledger.cli.shell.completion import twin_argument
-from twinledger.cli.shell.connection import Connection, connection_options
+from twinledger.cli.shell.connection import Connection, connection_options, writing_options
+from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
 from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
 from twinledger.cli.shell.options import expected_version_option
 from twinledger.cli.shell.output import (
@@ -17,18 +20,26 @@ from twinledger.cli.shell.output import (
     time_text,
     wants_json,
 )
+from twinledger.cli.shell.rendering import read_warnings
 from twinledger.cli.twins.writing import submits
 from twinledger.client import (
     AccessDecision,
     Effect,
     FleetRule,
     Ground,
+    Ledger,
     Operation,
     Permission,
     SignOff,
+    Simulation,
     Subject,
+    TransactionReceipt,
     operations,
 )
+from twinledger.client.connection.warning import warn
+from twinledger.client.ledger import session_of
+from twinledger.client.reading.twin_rules import following
+from twinledger.client.rule_warnings.terms import sale_warning
 from twinledger.ledger.escapes import escape_key, with_own_names
 from twinledger.ledger.json_form import record_to_json, to_json
 from twinledger.proofs.wording.phrases import listing
@@ -333,14 +344,36 @@ twinledger access transfer pump-7 maintenance \\
 )
 @twin_argument
 @click.argument("new_owner", metavar="MEMBER")
-@_changes_policy
-def transfer(twin_id: str, new_owner: str, expected_version: int | None) -> Operation:
+@expected_version_option
+@dry_run_option
+@writing_options
+def transfer(
+    twin_id: str,
+    new_owner: str,
+    expected_version: int | None,
+    dry_run: bool,
+    connection: Connection,
+) -> None:
     """Transfers a twin to another member. An admin or operator of that member must sign too.
 
     Its access rules and sign-offs stay as they are. It is bound by the rules that the new owner has
-    accepted; a warning names each that ends or starts. Begin with --dry-run.
+    accepted; a warning names each that ends or starts. Rules that follow the twin are printed
+    first, and need an admin or a delegate of the new owner. Begin with --dry-run.
     """
-    return operations.transfer_twin(twin_id, new_owner, expected_version=expected_version)
+    build = partial(operations.transfer_twin, twin_id, new_owner, expected_version=expected_version)
+    warnings = read_warnings([build()])
+
+    async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
+        coming = await following(session_of(ledger), twin_id, new_owner, None)
+        versions = [each.id for each in coming]
+        if versions and wants_json():
+            warn([sale_warning(twin_id, new_owner, versions)])
+        elif versions:
+            print_coming(twin_id, [await ledger.rules.get(each) for each in versions])
+            click.echo()
+        return await submit_or_simulate(ledger, [build(rules=versions)], dry_run=dry_run)
+
+    print_result(connection.run(send), warnings)
 
 
 def _permissions(names: Sequence[str]) -> list[Permission]:

@@ -249,7 +249,7 @@ def _print_reading(content: SampleFile) -> None:
 
 
 def _print_firings(receipts: Sequence[TransactionReceipt]) -> None:
-    firings = [each for receipt in receipts for each in receipt.firings]
+    firings = [each for receipt in receipts for each in receipt.firings if not each.related_id]
     counts = Counter((each.rule, each.failed, each.code) for each in firings)
     last_details = {(each.rule, each.code): each.detail for each in firings}
     for (rule, failed, code), count in sorted(counts.items()):
@@ -259,6 +259,9 @@ def _print_firings(receipts: Sequence[TransactionReceipt]) -> None:
         )
         outcome = f"failed {times} ({': '.join(reason)})" if failed else f"fired {times}"
         click.echo(printable(f"The rule {rule} {outcome}."))
+    acted = (it for each in receipts for it in each.firings if it.related_id and not it.failed)
+    for rule, count in sorted(Counter(each.rule for each in acted).items()):
+        click.echo(printable(f"The rule {rule} acted on {plural(count, 'related twin')}."))
 
 
 async def _import(

@@ -26,6 +26,7 @@ from twinledger.client.records.approvals import (
     AskedApproval,
 )
 from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.rule_warnings.terms import sale_warning
 from twinledger.client.sending.asking import (
     EXPIRES_SECONDS,
     Asked,
@@ -162,6 +163,9 @@ class Approvals:
         _require_open(approval, approval_hash)
         _require_executable(approval, preview)
         warn(await kept_policy_warnings(self._session, approval.operations))
+        member = member_of(self._sender.signer().identity)
+        sales = (each.transfer_twin for each in approval.operations if each.transfer_twin.rules)
+        warn(sale_warning(it.twin_id, member, it.rules) for it in sales if it.new_owner == member)
         recount = partial(recountings_for, self._session, self._series_reads, approval.operations)
         is_ready = preview.simulation is not None and preview.simulation.receipt.committed
         recountings = [] if is_ready else await recount()

@@ -42,11 +42,13 @@ class _Checked(NamedTuple):
     preview: ApprovalPreview
 
 
-async def require_protocol_2(session: Session, timeout_seconds: float | None) -> None:
-    """Raises PROTOCOL_TOO_OLD unless the next block can hold approvals, by a node's word."""
+async def require_protocol_2(
+    session: Session, timeout_seconds: float | None, things: str = "approvals"
+) -> None:
+    """Raises PROTOCOL_TOO_OLD unless the next block can hold some `things`, by a node's word."""
     state = await session.read(read_consortium, timeout_seconds)
     if state.protocol_in_force == 1:
-        raise LedgerError(Code.PROTOCOL_TOO_OLD, "approvals need version 2")
+        raise LedgerError(Code.PROTOCOL_TOO_OLD, f"{things} need version 2")
 
 
 class Asker:

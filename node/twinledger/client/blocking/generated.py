@@ -54,7 +54,7 @@ from twinledger.client.records.content import ContentStatus, HeldPath, OpenedCon
 from twinledger.client.records.differences import TwinDiff
 from twinledger.client.records.evidence import ListedEvidence
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
-from twinledger.client.records.rules import RuleRecord
+from twinledger.client.records.rules import FanOutProgress, RuleRecord, TriggeredRule, TwinRule
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
 from twinledger.client.rule_rights import RuleRights
@@ -1154,23 +1154,68 @@ class SyncRuleRegistry:
             )
         )
 
-    def accept(self, version: str, *, timeout_seconds: Seconds | None = None) -> TransactionReceipt:
+    def accept(
+        self,
+        version: str,
+        *,
+        authors: Sequence[Identity] = (),
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
         """Binds this client's member's twins by a version, such as `acme/service@2`.
 
         See `RuleRegistry.accept`.
         """
-        return self._thread.run(self._async.accept(version, timeout_seconds=timeout_seconds))
+        return self._thread.run(
+            self._async.accept(version, authors=authors, timeout_seconds=timeout_seconds)
+        )
 
     def disable(
-        self, name: str, *, everywhere: bool = False, timeout_seconds: Seconds | None = None
+        self,
+        name: str,
+        *,
+        everywhere: bool = False,
+        twin_id: TwinName | None = None,
+        authors: Sequence[Identity] = (),
+        timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Frees this client's member's twins from a rule, whichever version it had accepted.
 
         See `RuleRegistry.disable`.
         """
         return self._thread.run(
-            self._async.disable(name, everywhere=everywhere, timeout_seconds=timeout_seconds)
+            self._async.disable(
+                name,
+                everywhere=everywhere,
+                twin_id=twin_id,
+                authors=authors,
+                timeout_seconds=timeout_seconds,
+            )
         )
+
+    def trigger(
+        self,
+        name: str,
+        twin_id: TwinName,
+        *,
+        progress: Callable[[FanOutProgress], object] | None = None,
+        timeout_seconds: Seconds | None = None,
+    ) -> TriggeredRule:
+        """Has the ledger do what is due for a rule and a twin, as mirrors do by themselves.
+
+        See `RuleRegistry.trigger`.
+        """
+        return self._thread.run(
+            self._async.trigger(name, twin_id, progress=progress, timeout_seconds=timeout_seconds)
+        )
+
+    def of_twin(
+        self, twin_id: TwinName, *, timeout_seconds: Seconds | None = None
+    ) -> tuple[TwinRule, ...]:
+        """Returns the rules that bind a twin, in their order; proven only to admins and auditors.
+
+        See `RuleRegistry.of_twin`.
+        """
+        return self._thread.run(self._async.of_twin(twin_id, timeout_seconds=timeout_seconds))
 
     def get(self, name: str, *, timeout_seconds: Seconds | None = None) -> RuleRecord:
         """Returns the version that is named, or else the rule's newest. It is proven as in `list`.
@@ -1670,6 +1715,7 @@ class SyncAccessControl:
         twin_id: TwinName,
         new_owner: str,
         *,
+        rules: Sequence[str] | None = None,
         expected_version: int | None = None,
         authors: Sequence[Identity] = (),
         timeout_seconds: Seconds | None = None,
@@ -1682,6 +1728,7 @@ class SyncAccessControl:
             self._async.transfer(
                 twin_id,
                 new_owner,
+                rules=rules,
                 expected_version=expected_version,
                 authors=authors,
                 timeout_seconds=timeout_seconds,

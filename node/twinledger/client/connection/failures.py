@@ -175,23 +175,38 @@ class RuleLacksRight(Rejected):
         rule: The rule's version, such as `maker/plausible@1`.
         twin_id: The twin.
         path: The first path that the rule's member may not read.
+        relationship: If that is a path of a related twin, the relationship to it; else empty.
     """
 
     def __init__(
-        self, detail: str, receipt: TransactionReceipt, rule: str, twin_id: str, path: str
+        self,
+        detail: str,
+        receipt: TransactionReceipt,
+        rule: str,
+        twin_id: str,
+        path: str,
+        relationship: str = "",
     ) -> None:
         super().__init__(Code.RULE_VIOLATED, detail, receipt)
         self.rule = rule
         self.twin_id = twin_id
         self.path = path
+        self.relationship = relationship
 
     @property
     def next_step(self) -> str:
         """The advice, with the grant that is missing."""
         subject = f"member:{self.rule.partition('/')[0]}:operator"
+        twin = "TARGET" if self.relationship else self.twin_id
         grant = Step.GRANT_ACCESS.inline(
-            twin=self.twin_id, subject=subject, permission="read", path=self.path
+            twin=twin, subject=subject, permission="read", path=self.path
         )
+        if self.relationship:
+            return (
+                "Your values may be valid: the rule rejects what it may not read. The owner of the"
+                f" twin that {self.twin_id} has as its {self.relationship} can grant that right:"
+                f" {grant}. The member that related the two twins needs it too."
+            )
         return (
             "Your values may be valid: the rule rejects what it may not read. An admin of the"
             f" twin's owner can disable the rule, or grant that right: {grant}. For a new twin,"

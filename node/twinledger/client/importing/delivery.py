@@ -228,7 +228,7 @@ class Delivery:
             if each.kind == "twins":
                 self._existing.add(each.twins[0])
         self._note(sum(each.number for each in writes))
-        self._sender.warn_after(receipt)
+        await self._sender.warn_after(receipt)
 
     async def _timely(self, writes: _Transaction) -> _Transaction:
         """Leaves out all values that have become late, after one read of each updated twin."""

@@ -13,7 +13,9 @@ from twinledger.twins.approvals import Answer, ApprovalRecord, ApprovalStatus, S
 from twinledger.v1 import consortium_service_pb2 as pb
 from twinledger.v1.operation_pb2 import Operation
 
-SIGNATURES_MISSING: Final = frozenset({Code.ACCESS_DENIED, Code.SIGN_OFF_MISSING, Code.NOT_A_VOTER})
+SIGNATURES_MISSING: Final = frozenset(
+    {Code.ACCESS_DENIED, Code.SIGN_OFF_MISSING, Code.NOT_A_VOTER, Code.PARTY_MISSING}
+)
 """The refusals that the signature of another identity may overcome."""
 
 
@@ -102,7 +104,7 @@ class ApprovalPreview:
         outdated: Why it can no longer be executed; None if nothing that it rests on has changed.
         simulation: The outcome if somebody of each party approves, which may be a rejection. None
             if this identity may not read enough.
-        binding_changes: The rules that its transfers and migrations would end or begin.
+        binding_changes: The rules that it would end or begin for its twins.
     """
 
     outdated: str | None

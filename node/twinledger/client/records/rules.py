@@ -4,37 +4,26 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json
 from twinledger.twins.records import Origin
 from twinledger.twins.rules import listing, records
 from twinledger.twins.rules.printing import print_rule
+from twinledger.v1 import twin_service_pb2
 from twinledger.v1.rule_pb2 import RuleDefinition
 
 
-@dataclass(frozen=True, slots=True)
-class RuleRecord:
-    """One version of a rule, and whom it binds.
+class RuleVersion:
+    """The properties that follow from a version's name, number and syntax tree."""
 
-    Attributes:
-        name: The rule's full name, such as `acme/service`.
-        version: The number of this version, from 1.
-        latest: The number of the rule's newest version.
-        definition: Its syntax tree.
-        origin: The transaction that added it.
-        accepted_by: The members whose twins it binds, by name; none if it is disabled.
-        disabled: Whether it was disabled everywhere or its member was removed. Both are final.
-        offered_to: The other members that may accept it; None if it creates no twins, so all may.
-    """
+    __slots__ = ()
 
     name: str
     version: int
-    latest: int
     definition: RuleDefinition
-    origin: Origin
-    accepted_by: tuple[str, ...]
-    disabled: bool
-    offered_to: tuple[str, ...] | None
 
     @property
     def id(self) -> str:
@@ -56,9 +45,133 @@ class RuleRecord:
         """The rule as text, printed from the syntax tree that the nodes execute."""
         return print_rule(self.definition)
 
+    @property
+    def edition(self) -> int:
+        """1, or 2 for a rule that sees every sample and can have terms."""
+        return 2 if self.definition.HasField("second") else 1
+
+    @property
+    def follows(self) -> bool:
+        """Whether it goes on binding a twin that is transferred."""
+        return self.definition.second.follows
+
+    @property
+    def parties(self) -> tuple[str, ...]:
+        """The members that must agree to its end."""
+        return tuple(self.definition.second.parties)
+
+    @property
+    def has_terms(self) -> bool:
+        """Whether it follows or has parties. It then also stays with a twin that is migrated."""
+        return self.follows or bool(self.parties)
+
     def to_json(self) -> Any:
-        """Returns its JSON form, which includes the id, the kind and the text."""
-        return record_to_json(self, id=self.id, kind=self.kind, text=self.text)
+        """Returns its JSON form, which includes the id, the kind, the text and the terms."""
+        terms: dict[str, Any]
+        terms = {"edition": self.edition, "follows": self.follows, "parties": self.parties}
+        return record_to_json(self, id=self.id, kind=self.kind, text=self.text, **terms)
+
+
+@dataclass(frozen=True, slots=True)
+class RuleRecord(RuleVersion):
+    """One version of a rule, and whom it binds.
+
+    Attributes:
+        name: The rule's full name, such as `acme/service`.
+        version: The number of this version, from 1.
+        latest: The number of the rule's newest version.
+        definition: Its syntax tree.
+        origin: The transaction that added it.
+        accepted_by: The members whose twins it binds, by name; none if it is disabled.
+        disabled: Whether it was disabled everywhere, or its member or all its parties were
+            removed. Each is final.
+        offered_to: The other members that may accept it; None if it creates no twins, so all may.
+        parties_left: Whether it has parties, and all of them were removed.
+    """
+
+    name: str
+    version: int
+    latest: int
+    definition: RuleDefinition
+    origin: Origin
+    accepted_by: tuple[str, ...]
+    disabled: bool
+    offered_to: tuple[str, ...] | None
+    parties_left: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class FanOutProgress:
+    """How far a rule's last action on each related twin has come.
+
+    Attributes:
+        done: The twins on which it has acted.
+        failed: The twins for which the action was refused. They are not tried again.
+        total: The number of related twins when it fired.
+        finished: Whether no twin is left.
+    """
+
+    done: int
+    failed: int
+    total: int
+    finished: bool
+
+    @property
+    def reached(self) -> int:
+        """The twins that it has acted on or was refused."""
+        return self.done + self.failed
+
+    def __str__(self) -> str:
+        total = self.reached if self.finished else max(self.total, self.reached)
+        refused = f", {self.failed:,} refused" if self.failed else ""
+        return f"{self.reached:,} of {total:,} {'twin' if total == 1 else 'twins'}{refused}"
+
+
+@dataclass(frozen=True, slots=True)
+class TwinRule(RuleVersion):
+    """A version of a rule that binds one twin.
+
+    Attributes:
+        name: The rule's full name, such as `acme/service`.
+        version: The number of this version.
+        definition: Its syntax tree.
+        followed: Whether it has followed the twin, and so binds it whatever its owner has accepted.
+        progress: Of its last action on each related twin; None if there was none, or this identity
+            may not read that relationship.
+    """
+
+    name: str
+    version: int
+    definition: RuleDefinition
+    followed: bool = False
+    progress: FanOutProgress | None = None
+
+    @classmethod
+    def from_message(cls, message: twin_service_pb2.TwinRule) -> "TwinRule":
+        """Converts the protobuf message, or raises DATA_DAMAGED."""
+        if not names.is_rule_version(message.version):
+            raise LedgerError(Code.DATA_DAMAGED, "the name of a rule")
+        name, version = records.split_version_name(message.version)
+        definition = records.VersionRecord.decode(message.record).definition.to_message()
+        counts, progress = message.progress, None
+        if message.HasField("progress"):
+            progress = FanOutProgress(counts.done, counts.failed, counts.total, counts.finished)
+        return cls(name, version, definition, message.followed, progress)
+
+
+@dataclass(frozen=True, slots=True)
+class TriggeredRule:
+    """The outcome of `RuleRegistry.trigger`. Like any receipt, it is a node's word.
+
+    Attributes:
+        id: The version that binds the twin.
+        receipts: Those of the triggers that were due; none if others finished the work first.
+        progress: As in `TwinRule`, after the last of them.
+    """
+
+    id: str
+    receipts: tuple[TransactionReceipt, ...]
+    progress: FanOutProgress | None
 
 
 def rule_names(state: Mapping[bytes, bytes]) -> list[str]:
@@ -79,12 +192,13 @@ def versions_of(name: str, state: Mapping[bytes, bytes], wanted: int) -> Iterato
     for version in listing.listed_versions(head, accepted, wanted):
         key = records.version_key(records.version_name(name, version))
         stored = records.VersionRecord.decode(state.get(key, b""))
-        disabled = version <= head.withdrawn or name.partition("/")[0] not in members
-        by = () if disabled else tuple(each for each in accepted if accepted[each] == version)
         definition = stored.definition.to_message()
-        yield RuleRecord(
-            name, version, head.latest, definition, stored.origin, by, disabled, stored.offered_to
-        )
+        parties = {*definition.second.parties}
+        left = bool(parties) and parties.isdisjoint(members)
+        disabled = left or version <= head.withdrawn or name.partition("/")[0] not in members
+        by = () if disabled else tuple(each for each in accepted if accepted[each] == version)
+        origin, offer = stored.origin, stored.offered_to
+        yield RuleRecord(name, version, head.latest, definition, origin, by, disabled, offer, left)
 
 
 def member_names(state: Mapping[bytes, bytes]) -> list[str]:

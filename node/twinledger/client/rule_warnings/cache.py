@@ -7,18 +7,24 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from twinledger.client.connection.session import Session
 from twinledger.client.models import Models
-from twinledger.client.reading import twin_requests
+from twinledger.client.reading import twin_requests, twin_rules
 from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.client.records.rules import RuleRecord
+from twinledger.client.records.rules import RuleRecord, RuleVersion
 from twinledger.client.records.twins import Twin
-from twinledger.client.rule_rights import SAMPLED_TWINS, lineage, needs_of
+from twinledger.client.rule_rights import SAMPLED_TWINS, lineage
 from twinledger.client.rule_warnings.rule_checking import all_rules
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import from_node
 from twinledger.queries.trace import Direction
+from twinledger.queries.twin_rules import MOVES_MAX
+from twinledger.twins.models.family import family
 from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.twins.rules.definitions import ActionKind, Definition
+from twinledger.twins.rules.expressions import RELATED, own_paths, related_path
 from twinledger.twins.rules.well_formed import read_definition
+from twinledger.v1.twin_service_pb2 import TwinMove
 
 _REMEMBERED_MAX: Final = 10_000
 _TARGET_READS_MAX: Final = 100
@@ -34,11 +40,13 @@ class Writing:
         rules: The ids of the rules that bind it.
         latest_us: The time of each series' latest sample, as it was read.
         sent_us: The latest time that was sent or simulated since, which may have had no effect.
+        is_whole: False if `rules` may lack those of the second edition, which see every sample.
     """
 
     rules: frozenset[str]
     latest_us: Mapping[str, int]
     sent_us: dict[str, int] = field(default_factory=dict)
+    is_whole: bool = True
 
 
 class RuleCache:
@@ -47,19 +55,25 @@ class RuleCache:
     Attributes:
         reads: Reads without proofs.
         models: Reads models in the same way.
-        rules: The versions that some member has accepted, as `refresh` last read them.
-        on_series: Each `require` and `when` among them, with each series that it reads.
-        on_properties: Each of them with each property that it reads, by section and path.
-        following: Those that act along a relationship, by its name.
+        rules: The versions that some member has accepted or that can have followed a twin, as
+            `refresh` last read them.
+        has_unlisted: Whether older versions exist, one of which may have followed a twin too.
+        fanning_out: The ids of those that act on each related twin.
+        on_series: Each `require` and `when` of the first edition, with each series that it reads.
+        on_properties: Each rule with each property that it reads, by section and path.
+        following: Those that read or act along a relationship, by its name.
         target_reads_left: How many more twins may be examined for those, until the next `refresh`.
         writing: The twins whose samples or private values a rule may read, by id.
         creating: The warnings for a new twin, by its owner and its registered model.
     """
 
-    def __init__(self, reads: PlainReads, models: Models) -> None:
+    def __init__(self, session: Session, reads: PlainReads, models: Models) -> None:
+        self._session = session
         self.reads = reads
         self.models = models
         self.rules: Sequence[RuleRecord] = ()
+        self.has_unlisted: bool = False
+        self.fanning_out: set[str] = set()
         self.on_series: Sequence[tuple[RuleRecord, str]] = ()
         self.on_properties: Sequence[tuple[RuleRecord, str]] = ()
         self.following: Mapping[str, Sequence[RuleRecord]] = {}
@@ -70,6 +84,7 @@ class RuleCache:
         self._read_at = self._failed_at = self._expired_at = -math.inf
         self._lock = asyncio.Lock()
         self._protocol = 1
+        self._protocol_read_at = -math.inf
 
     def is_fresh(self, age_seconds: float) -> bool:
         """Returns whether the rules were read, or given up on, at most so long ago."""
@@ -83,7 +98,10 @@ class RuleCache:
             if self._read_at > max(oldest, self._expired_at):
                 return
             started = time.monotonic()
-            rules = [each for each in await all_rules(self.reads, None) if each.accepted_by]
+            listed = await all_rules(self.reads, None)
+            rules = [it for it in listed if it.accepted_by or (it.has_terms and not it.disabled)]
+            newest = {each.name: each.latest for each in listed}
+            self.has_unlisted = sum(newest.values()) > len(listed)
             self._read_at, self.target_reads_left = started, _TARGET_READS_MAX
             if rules != self.rules:
                 self._arrange(rules)
@@ -94,19 +112,20 @@ class RuleCache:
         self.on_series = [
             (each, path.removeprefix(_SERIES))
             for each, definition in definitions
-            if each.kind != "derive"
+            if each.kind != "derive" and each.edition == 1
             for path in definition.expression.paths
             if path.startswith(_SERIES)
         ]
         self.on_properties = [
             (each, path)
             for each, definition in definitions
-            for path in definition.paths
+            for path in watched_paths(definition)
             if not path.startswith(_SERIES)
         ]
+        self.fanning_out = {each.id for each, definition in definitions if definition.fan_out}
         self.following = following = dict[str, list[RuleRecord]]()
-        for each in rules:
-            for name in relationships_of(each):
+        for each, definition in definitions:
+            for name in definition.relationships:
                 following.setdefault(name, []).append(each)
 
     def give_up(self) -> None:
@@ -117,15 +136,38 @@ class RuleCache:
         """Makes the next `refresh` read the rules."""
         self._expired_at = time.monotonic()
 
-    def binding(self, twin: Twin) -> list[RuleRecord]:
-        """Returns the rules that bind a twin."""
+    async def binding(self, twin: Twin, moves: Sequence[TwinMove] = ()) -> Sequence[RuleVersion]:
+        """Returns the rules that bind a twin after some transfers and migrations.
+
+        A node is asked only if a rule may bind subtypes, or may have followed the twin.
+        """
+        owner, model = twin.owner, twin.model
+        for move in moves:
+            owner, model = move.owner or owner, move.model or model
+        is_open = any(
+            each.has_terms or (each.definition.second.subtypes and owner in each.accepted_by)
+            for each in self.rules
+        )
+        is_open = is_open or (self.has_unlisted and await self.has_second_edition())
+        if is_open and len(moves) <= MOVES_MAX:
+            return await twin_rules.reported(self._session, twin.id, None, moves)
+        return self._accepted_for(twin.id, owner, model)
+
+    def _accepted_for(self, twin_id: str, owner: str, model: str) -> Sequence[RuleVersion]:
         return [
             each
             for each in self.rules
-            if twin.owner in each.accepted_by
-            if (each.definition.twin_id or twin.id, each.definition.model or twin.model)
-            == (twin.id, twin.model)
+            if owner in each.accepted_by
+            if (each.definition.twin_id or twin_id, each.definition.model or model)
+            == (twin_id, model)
         ]
+
+    async def is_for(self, rule: RuleVersion, twin_id: str, model: str) -> bool:
+        """Returns whether a twin with this id and model is in a rule's scope."""
+        definition = rule.definition
+        if definition.second.subtypes and model.startswith(CHECKED_PREFIX):
+            return model in family(definition.model, await self.ancestry([model]))
+        return (definition.twin_id or twin_id, definition.model or model) == (twin_id, model)
 
     async def twin(self, twin_id: str) -> Twin | None:
         """Reads a twin; None if it does not exist or is hidden from this client."""
@@ -137,7 +179,7 @@ class RuleCache:
             return None
 
     async def sources(self, twin_id: str) -> list[Twin]:
-        """Returns the first few twins from which a rule may act on this one."""
+        """Returns the first few twins from which a rule may read this one, or act on it."""
         if not (names := sorted(self.following)):
             return []
         request = twin_requests.trace(twin_id, Direction.UPSTREAM, 1, names, SAMPLED_TWINS + 1)
@@ -145,16 +187,19 @@ class RuleCache:
         sources = [await self.twin(each.id) for each in reached if each.id != twin_id]
         return [each for each in sources if each and not each.retired]
 
-    async def start_writing(self, twin_id: str) -> Writing:
+    async def start_writing(self, twin_id: str, *, is_whole: bool) -> Writing:
         """Reads and remembers a twin that this client records to."""
         if len(self.writing) >= _REMEMBERED_MAX:
             self.writing.clear()
         # Until the answer is there, and if none comes, other calls do not ask again.
         writing = self.writing[twin_id] = Writing(frozenset(), {})
         if twin := await self.twin(twin_id):
-            rules = frozenset(each.id for each in self.binding(twin))
+            rules = self._accepted_for(twin.id, twin.owner, twin.model)
+            if is_whole := is_whole or bool(rules):  # one that has followed may displace these
+                rules = await self.binding(twin)
+            ids = frozenset(each.id for each in rules)
             latest_us = {each.name: each.latest_us for each in twin.series}
-            writing = self.writing[twin_id] = Writing(rules, latest_us)
+            writing = self.writing[twin_id] = Writing(ids, latest_us, is_whole=is_whole)
         return writing
 
     async def has_fleet_rules(self) -> bool:
@@ -162,6 +207,13 @@ class RuleCache:
         if self._protocol == 1:
             agreed = await self.reads.consortium(None, allow_uncertified=True)
             self._protocol = agreed.protocol_in_force
+        return self._protocol > 1
+
+    async def has_second_edition(self) -> bool:
+        """Returns the same of the second edition, asking at most once for each `refresh`."""
+        if self._protocol_read_at < self._read_at:
+            self._protocol_read_at = self._read_at
+            await self.has_fleet_rules()
         return self._protocol > 1
 
     async def fleet_names(self, model: str) -> set[str]:
@@ -189,9 +241,20 @@ class RuleCache:
         return ancestry
 
 
-def relationships_of(rule: RuleRecord) -> list[str]:
-    """Returns the relationships along which a rule acts."""
-    return sorted({each.relationship for each in needs_of(rule.definition)} - {""})
+def watched_paths(definition: Definition) -> tuple[str, ...]:
+    """Returns the twin's own properties and series that a rule reads, or whose silence it does."""
+    return own_paths([*definition.paths, *(definition.second.silent if definition.second else ())])
+
+
+def read_along(definition: Definition) -> set[str]:
+    """Returns the relationships whose only target a rule reads."""
+    return {related_path(each)[0] for each in definition.paths if each.startswith(RELATED)}
+
+
+def acting_along(definition: Definition) -> set[str]:
+    """Returns the relationships on whose only target a rule acts."""
+    actions = (it for it in definition.actions if it.kind is not ActionKind.CREATE and not it.each)
+    return {each.relationship for each in actions} - {""}
 
 
 def harmless(name: str) -> str:

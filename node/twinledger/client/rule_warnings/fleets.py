@@ -101,7 +101,9 @@ async def _lost_rights(
         each
         for each in cache.rules
         if member in each.accepted_by
-        if each.definition.twin_id or models & await cache.fleet_names(each.definition.model)
+        if each.definition.twin_id
+        or each.definition.second.subtypes
+        or models & await cache.fleet_names(each.definition.model)
     ]
     warnings = []
     for rule in concerned[:_RULES_MAX]:

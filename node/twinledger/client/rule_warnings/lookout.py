@@ -12,7 +12,14 @@ from twinledger.client.operations import Operation
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.rules import RuleRecord
-from twinledger.client.rule_warnings import fleets, new_data, rule_changes, targets, twin_changes
+from twinledger.client.rule_warnings import (
+    firings,
+    fleets,
+    new_data,
+    rule_changes,
+    targets,
+    twin_changes,
+)
 from twinledger.client.rule_warnings.cache import RuleCache
 from twinledger.client.rule_warnings.rights import Outlook
 from twinledger.client.sending.sender import Sender
@@ -30,17 +37,24 @@ _PIPELINE_AGE_SECONDS: Final = 1.0
 _STREAM_SECONDS_MAX: Final = 2.0
 _CHANGE_SECONDS_MAX: Final = 20.0
 
-_IN_STREAMS: Final = frozenset({"create_twin", "record", "put_content", "relate", "retire_twin"})
+_IN_STREAMS: Final = frozenset(
+    {"create_twin", "record", "put_content", "relate", "unrelate", "retire_twin"}
+)
 _ENDING_RULES: Final = frozenset({"migrate_twin", "transfer_twin", "accept_rule"})
 _EXAMINED: Final = (
     _IN_STREAMS
     | _ENDING_RULES
-    | {"add_rule", "register_model", "propose"}
+    | {"add_rule", "disable_rule", "end_rule", "register_model", "propose"}
     | {"put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off"}
     | {"put_fleet_rule", "delete_fleet_rule"}
 )
 _RULE_EVENTS: Final = (EventKind.RULE_ACCEPTED, EventKind.RULE_DISABLED)
-_TWIN_EVENTS: Final = (EventKind.TWIN_CREATED, EventKind.TWIN_MIGRATED, EventKind.TWIN_TRANSFERRED)
+_TWIN_EVENTS: Final = (
+    EventKind.TWIN_CREATED,
+    EventKind.TWIN_MIGRATED,
+    EventKind.TWIN_TRANSFERRED,
+    EventKind.RULE_ENDED,
+)
 _UNCHECKED: Final = "No node said in time which rules this ends, starts or keeps from working."
 
 
@@ -50,7 +64,7 @@ class Lookout:
     def __init__(self, session: Session, sender: Sender) -> None:
         reads = PlainReads(session)
         self._session = session
-        self._cache = RuleCache(reads, Models(sender, reads))
+        self._cache = RuleCache(session, reads, Models(sender, reads))
 
     async def before(
         self,
@@ -101,11 +115,12 @@ class Lookout:
     ) -> list[str]:
         cache, now_us = self._cache, self._session.time.now_us
         warnings = await rule_changes.of_rules(cache, member, operations, now_us)
+        warnings += await rule_changes.of_endings(cache, member, examined)
         for twin_id in filter(None, dict.fromkeys(map(twin_changes.affected_twin, examined))):
             warnings += await twin_changes.of_twin(cache, twin_id, operations, now_us)
         warnings += await fleets.of_operations(cache, member, operations, now_us)
         for removed in filter(None, (each.propose.remove_member.member for each in examined)):
-            warnings += rule_changes.of_removal(cache, removed)
+            warnings += await rule_changes.of_removal(cache, removed)
         if models := [e.register_model.model for e in examined if e.HasField("register_model")]:
             warnings += await new_data.of_models(cache, models)
         for model_id in filter(None, dict.fromkeys(each.create_twin.model for each in examined)):
@@ -124,17 +139,12 @@ class Lookout:
             elif event.kind in _TWIN_EVENTS:
                 self._cache.writing.pop(event.subject, None)
         if receipt.firings:
-            outcome = ("would fail", "would take") if simulated else ("failed", "took")
-            texts = (
-                printable(
-                    f"The rule {each.rule} {outcome[0]} on {each.twin_id}"
-                    f" ({': '.join(filter(None, (each.code, each.detail))) or 'no reason given'})."
-                    f" The transaction itself {outcome[1]} effect.".replace("`", "'")
-                )
-                for each in receipt.firings
-                if each.failed
-            )
-            warn(texts, may_raise=simulated)
+            warn(firings.failures(receipt.firings, simulated=simulated), may_raise=simulated)
+
+    async def after_firings(self, receipt: TransactionReceipt) -> None:
+        """Warns of the actions on each related twin that a transaction has only begun."""
+        texts = await firings.unfinished(self._session, receipt, self._cache.fanning_out)
+        warn(texts, may_raise=False)
 
     async def of_acceptance(self, member: str, rule: RuleRecord) -> list[str]:
         """Returns the warnings for a member that accepts a version, or has accepted it."""

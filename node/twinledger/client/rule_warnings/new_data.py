@@ -19,6 +19,9 @@ _TWINS_READ_MAX: Final = 32
 """How many twins one transaction may cause to be read."""
 _RECENT_US: Final = 60_000_000
 """A lone sample that is no older is taken to be its series' newest, unless the twin is known."""
+_SECOND_EDITION: Final = (
+    ' A new version of the rule with "edition 2" after its scope sees every sample, also late ones.'
+)
 
 
 async def of_models(cache: RuleCache, models: Sequence[Model]) -> list[str]:
@@ -62,9 +65,9 @@ async def of_private_values(cache: RuleCache, puts: Sequence[PutContent]) -> lis
     for put in puts:
         rules = [rule for rule, path in cache.on_properties if overlap(put.path, path)]
         writing = cache.writing.get(put.twin_id)
-        if rules and writing is None and reads_left:
+        if rules and not (writing and writing.is_whole) and reads_left:
             reads_left -= 1
-            writing = await cache.start_writing(put.twin_id)
+            writing = await cache.start_writing(put.twin_id, is_whole=True)
         warnings += [
             f"The rule {each.id} does not see private values, so for it {put.path} is missing."
             for each in rules
@@ -99,7 +102,7 @@ async def of_samples(cache: RuleCache, records: Sequence[Record], now_us: int) -
         is_news = any((each.id, series) not in warnings for each in rules)
         if is_doubtful and is_news and reads_left:
             reads_left -= 1
-            writing = await cache.start_writing(twin_id)
+            writing = await cache.start_writing(twin_id, is_whole=False)
         if writing is None:
             continue
         is_backdated = newest_us < writing.latest_us.get(series, newest_us)
@@ -107,7 +110,8 @@ async def of_samples(cache: RuleCache, records: Sequence[Record], now_us: int) -
             if rule.id in writing.rules and (count > 1 or is_backdated):
                 warnings[rule.id, series] = _unseen_text(rule, series, is_backdated=is_backdated)
         writing.sent_us[series] = max(newest_us, writing.sent_us.get(series, newest_us))
-    return [*warnings.values()]
+    advice = _SECOND_EDITION if warnings and await cache.has_second_edition() else ""
+    return [each + advice for each in warnings.values()]
 
 
 def _unseen_text(rule: RuleRecord, series: str, *, is_backdated: bool) -> str:

@@ -7,7 +7,7 @@ from typing import Final
 from twinledger.client.operations import Operation, put_fleet_rule
 from twinledger.client.operations import rule as access_rule
 from twinledger.client.records.access import TwinPolicy, fleet_rule_of
-from twinledger.client.records.rules import RuleRecord
+from twinledger.client.records.rules import RuleVersion
 from twinledger.client.records.twins import Twin
 from twinledger.client.rule_rights import (
     MissingRight,
@@ -16,7 +16,13 @@ from twinledger.client.rule_rights import (
     needs_of,
     visible_policy,
 )
-from twinledger.client.rule_warnings.cache import RuleCache, harmless, relationships_of
+from twinledger.client.rule_warnings.cache import (
+    RuleCache,
+    acting_along,
+    harmless,
+    read_along,
+    watched_paths,
+)
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.limits import WIDEST_LIMITS
@@ -32,10 +38,12 @@ from twinledger.twins.access_rules import (
 )
 from twinledger.twins.fleets import fleet_name
 from twinledger.twins.rules.deciding import acting_identity
-from twinledger.twins.rules.definitions import overlap
+from twinledger.twins.rules.definitions import Definition, RuleKind, overlap
+from twinledger.twins.rules.expressions import RELATED
 from twinledger.twins.rules.well_formed import read_definition
 
 _SPELLED_OUT_MAX: Final = 8
+_TARGETS_MAX: Final = 3
 
 
 class Outlook:
@@ -51,28 +59,43 @@ class Outlook:
         self._operations = operations
         self._policies: dict[str, TwinPolicy | None] = {}
 
-    async def obstacles(self, rule: RuleRecord, twin: Twin) -> list[str]:
-        """Returns a warning for each thing that keeps a rule from working on a twin."""
-        paths = read_definition(rule.definition).paths
+    async def obstacles(self, rule: RuleVersion, twin: Twin, target_id: str = "") -> list[str]:
+        """Returns a warning for each thing that keeps a rule from working on a twin.
+
+        Of the twins that an action on each one reaches, it examines `target_id` or the first few.
+        """
+        definition = read_definition(rule.definition)
+        paths = watched_paths(definition)
         warnings = [
             f"{rule.id} does not see {harmless(each.path)} of {twin.id}, which is private."
             for each in twin.contents
             if not each.erased and any(overlap(each.path, path) for path in paths)
         ]
-        for name in relationships_of(rule):
-            targets = [each.target_id for each in twin.relationships if each.name == name]
-            failure = f"{rule.id} fails whenever it fires on {twin.id}"
-            if len(targets) > 1:
-                warnings.append(f"{failure}, which has several {name}: it can follow only one.")
-            elif targets and rule.member != twin.owner:
-                policy = await self.policy(targets[0])
+        acted, examined = acting_along(definition), []
+        single, fan_out = acted | read_along(definition), definition.fan_out
+        for name in definition.relationships:
+            links = [each for each in twin.relationships if each.name == name]
+            if name not in single:
+                links = [it for it in links if target_id in ("", it.target_id)][:_TARGETS_MAX]
+            elif len(links) > 1:
+                failure = failing(definition, name, f"{twin.id}, which has several {name}")
+                warnings.append(f"{rule.id} {failure}: it can follow only one.")
+                continue
+            examined += links
+            acts = name in acted or (fan_out is not None and fan_out.relationship == name)
+            for link in links if acts and rule.member != twin.owner else ():
+                policy = await self.policy(link.target_id)
                 if policy is not None and policy.owner != twin.owner:
-                    reason = f"its {name}, {targets[0]}, has another owner, and no grant helps"
-                    warnings.append(f"{failure}: {reason}.")
-        missing = await missing_rights([twin], rule.id, rule.definition, self.policy, self._now_us)
+                    fails = "fails" if name in acted else "fails for one twin"
+                    reason = f"its {name}, {link.target_id}, has another owner, and no grant helps"
+                    warnings.append(f"{rule.id} {fails} whenever it fires on {twin.id}: {reason}.")
+        narrowed = [replace(twin, relationships=tuple(examined))]
+        missing = await missing_rights(
+            narrowed, rule.id, rule.definition, self.policy, self._now_us
+        )
         return warnings + [_missing_text(rule, each, self._policies) for each in missing]
 
-    async def fleet_grants(self, owner: str, rule: RuleRecord) -> list[FleetRule]:
+    async def fleet_grants(self, owner: str, rule: RuleVersion) -> list[FleetRule]:
         """Returns the fleet grants that a rule for a model needs on an owner's future twins."""
         caller, model = acting_identity(rule.id), rule.definition.model
         shared = await self._fleet(owner, model)
@@ -138,7 +161,18 @@ class Outlook:
         return tuple(each for each in self._fleets[owner] if not model or each.model in names)
 
 
-def fleet_advice(rule: RuleRecord, grant: FleetRule) -> str:
+def failing(definition: Definition, relationship: str, twin: str) -> str:
+    """Returns the words for a rule that cannot follow a relationship, to follow the rule's name."""
+    if not any(
+        each.startswith(f"{RELATED}{relationship}/") for each in definition.expression.paths
+    ):
+        return f"fails whenever it fires on {twin}"
+    if definition.kind is RuleKind.REQUIRE:
+        return f"rejects changes of {twin}"
+    return f"fails on {twin}"
+
+
+def fleet_advice(rule: RuleVersion, grant: FleetRule) -> str:
     """Returns the warning that a rule needs one of its `Outlook.fleet_grants`."""
     words = to_json(grant.permissions)
     command = Step.GRANT_FLEET.inline(
@@ -190,7 +224,7 @@ def _changed(policy: TwinPolicy, twin_id: str, operations: Iterable[Operation]) 
 
 
 def _missing_text(
-    rule: RuleRecord, right: MissingRight, policies: Mapping[str, TwinPolicy | None]
+    rule: RuleVersion, right: MissingRight, policies: Mapping[str, TwinPolicy | None]
 ) -> str:
     permission, twin_id = str(right.permission.name).lower(), harmless(right.twin_id)
     text = f"{rule.id} lacks the permission {permission} at {right.path} of {twin_id}"
@@ -210,6 +244,6 @@ def _missing_text(
     return f"{text}. {effect}. To grant it to that member's operators and rules: {grant}"
 
 
-def _effect(rule: RuleRecord, lacking: Permission) -> str:
+def _effect(rule: RuleVersion, lacking: Permission) -> str:
     rejects = rule.kind == "require" and Permission.READ in lacking
     return "It will reject updates and samples, also valid ones" if rejects else "It will fail"

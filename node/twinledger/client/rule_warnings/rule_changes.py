@@ -9,8 +9,10 @@ from twinledger.client.rule_rights import SAMPLED_TWINS, sampled_twins
 from twinledger.client.rule_warnings import rule_checking
 from twinledger.client.rule_warnings.cache import RuleCache, harmless
 from twinledger.client.rule_warnings.rights import Outlook, first_few, fleet_advice
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.transaction import TransactionId
+from twinledger.proofs.wording.phrases import listing
 from twinledger.rule_text import InvalidRule
 from twinledger.rule_text.coverage import same_effect
 from twinledger.twins.records import Origin
@@ -55,11 +57,13 @@ async def of_acceptance(
     along: Sequence[RuleRecord] = (),
 ) -> list[str]:
     """Returns the warnings for a member that accepts a version, `along` with some others."""
+    if rule.parties_left:
+        return [f"{rule.id} has ended and binds no twin, because all its parties were removed."]
     own = [each for each in cache.rules if member in each.accepted_by]
     others = [*(each for each in own if each.name != rule.name), *along]
     warnings = await _pitfalls(cache, rule, others)
     for old in own:
-        if old.name == rule.name and _scope(old) != _scope(rule):
+        if old.name == rule.name and not await _covers(cache, rule, old):
             copies = [each.definition for each in others if _scope(each) == _scope(old)]
             if not any(same_effect(old.definition, each) for each in copies):
                 warnings.append(
@@ -84,13 +88,50 @@ async def of_acceptance(
     return warnings
 
 
-def of_removal(cache: RuleCache, member: str) -> list[str]:
-    """Returns a warning for each rule of a member that binds the twins of others."""
-    return [
-        f"Removing {member} ends the rule {each.id} for the twins of {', '.join(bound)}."
-        for each in cache.rules
-        if each.member == member and (bound := [it for it in each.accepted_by if it != member])
-    ]
+async def of_endings(cache: RuleCache, member: str, operations: Sequence[Operation]) -> list[str]:
+    """Returns a warning for each rule that a transaction disables, and that goes on binding."""
+    warnings, disabled = [], {each.disable_rule.rule for each in operations} - {""}
+    for each in operations:
+        if (name := each.disable_rule.rule) and not each.disable_rule.everywhere:
+            if await _may_have_followed(cache, member, name):
+                warnings.append(
+                    f"Any twin that {name} has followed from another owner or model stays bound. To"
+                    f" free one: {Step.END_RULE.inline(rule=name)}"
+                )
+        elif (name := each.end_rule.rule) and name not in disabled:
+            if (twin := await cache.twin(each.end_rule.twin_id)) is None:
+                continue
+            for rule in (it for it in cache.rules if it.name == name):
+                if twin.owner in rule.accepted_by and await cache.is_for(rule, twin.id, twin.model):
+                    accepted = f"{harmless(twin.owner)} has accepted {rule.id}"
+                    warnings.append(f"{accepted}, which binds {harmless(twin.id)} afterwards.")
+    return warnings
+
+
+async def _may_have_followed(cache: RuleCache, member: str, name: str) -> bool:
+    """Returns whether a member has accepted a rule, and some version has terms or is not listed."""
+    versions = [each for each in cache.rules if each.name == name]
+    if not any(member in each.accepted_by for each in versions):
+        return False  # the error says the rest
+    has_others = versions[0].latest > len(versions) and cache.has_unlisted
+    return any(it.has_terms for it in versions) or (has_others and await cache.has_second_edition())
+
+
+async def of_removal(cache: RuleCache, member: str) -> list[str]:
+    """Returns a warning for each rule that binds others, and is a member's or has it as a party."""
+    staying = set[str]()
+    if any(member in each.parties for each in cache.rules):
+        agreed = await cache.reads.consortium(None, allow_uncertified=True)
+        staying = {str(each.name) for each in agreed.consortium.members} - {member}
+    warnings = []
+    for rule in cache.rules:
+        if rule.member == member or (member in rule.parties and staying.isdisjoint(rule.parties)):
+            owners = ", ".join(each for each in rule.accepted_by if each != member)
+            twins = [f"the twins of {owners}"] * bool(owners)
+            twins += ["the twins that it has followed"] * rule.has_terms
+            if twins:
+                warnings.append(f"Removing {member} ends the rule {rule.id} for {listing(twins)}.")
+    return warnings
 
 
 async def _pitfalls(
@@ -110,4 +151,12 @@ async def _pitfalls(
 
 
 def _scope(rule: RuleRecord) -> str:
-    return rule.definition.twin_id or f"the twins of {harmless(rule.definition.model)}"
+    subtypes = " and its subtypes" * rule.definition.second.subtypes
+    return rule.definition.twin_id or f"the twins of {harmless(rule.definition.model)}{subtypes}"
+
+
+async def _covers(cache: RuleCache, rule: RuleRecord, old: RuleRecord) -> bool:
+    """Returns whether a version binds all twins of an older one."""
+    if rule.definition.second.subtypes:
+        return await cache.is_for(rule, "", old.definition.model)
+    return _scope(old) == _scope(rule)

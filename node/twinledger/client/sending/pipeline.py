@@ -155,7 +155,7 @@ class Pipeline:
             results = [again.get(each.position, each) for each in results]
         for each in results:
             if each.status and each.status.receipt:
-                self._sender.warn_after(each.status.receipt)
+                await self._sender.warn_after(each.status.receipt)
         return results
 
     async def _amend(self, result: TransactionResult) -> TransactionResult:

@@ -186,7 +186,7 @@ class Recorder:
         while self._queue:
             receipts.append(await self._commit(self._queue[0]))
             self._queue.popleft()
-            self._sender.warn_after(receipts[-1])
+            await self._sender.warn_after(receipts[-1])
         return receipts
 
     async def send_around_rejections(self) -> None:

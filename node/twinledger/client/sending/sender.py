@@ -45,7 +45,9 @@ _UNTIMED_SECONDS_MAX: Final = SLOW_SECONDS + 2 * CHECK_SECONDS
 """The longest that a call waits on a stream before it is woken."""
 _SIGNS_ITSELF: Final = "it signs or sends transactions of its own"
 _LACKING_RIGHT: Final = re.compile(
-    rf"([\w.-]+/[\w-]+@\d+) on (\w[\w.:-]*), {UNREADABLE} (\w[\w./-]*)", re.ASCII
+    rf"([\w.-]+/[\w-]+@\d+) on (\w[\w.:-]*), {UNREADABLE} (\w[\w./-]*)"
+    r"(?: at the target of (\w[\w.-]*))?",
+    re.ASCII,
 )
 
 
@@ -64,6 +66,9 @@ class RuleWarnings(Protocol):
 
     def after(self, receipt: TransactionReceipt, /, *, simulated: bool = False) -> None:
         """Warns of the rules that failed after a transaction."""
+
+    async def after_firings(self, receipt: TransactionReceipt, /) -> None:
+        """Warns of the actions on each related twin that a transaction has only begun."""
 
 
 class Writing(Protocol):
@@ -185,10 +190,12 @@ class Sender:
         if self.rule_warnings and author:
             await self.rule_warnings.before(operations, author.member, timeout_seconds)
 
-    def warn_after(self, receipt: TransactionReceipt) -> TransactionReceipt:
-        """Warns of the rules that failed after a transaction, and returns its receipt."""
+    async def warn_after(self, receipt: TransactionReceipt) -> TransactionReceipt:
+        """Warns of the rules that failed or are not finished, and returns the receipt."""
         if self.rule_warnings:
             self.rule_warnings.after(receipt)
+            if receipt.firings:
+                await self.rule_warnings.after_firings(receipt)
         return receipt
 
     def signer(self, author: Identity | None = None) -> Signer:
@@ -396,7 +403,7 @@ class Sender:
             return await self.submit(transaction, timeout_seconds=timeout_seconds)
 
         status = await self.write(operations, attempt, timeout_seconds, authors=authors)
-        return self.warn_after(receipt_of(status))
+        return await self.warn_after(receipt_of(status))
 
     async def simulate(
         self,
@@ -496,5 +503,5 @@ def rejected(receipt: TransactionReceipt) -> Rejected:
     if receipt.code is None or receipt.code not in Code.__members__:
         return Rejected(Code.INTERNAL, f"unknown code {receipt.code}: {detail}", receipt)
     if receipt.code == Code.RULE_VIOLATED and (lack := _LACKING_RIGHT.match(detail)):
-        return RuleLacksRight(detail, receipt, *lack.groups())
+        return RuleLacksRight(detail, receipt, *lack.groups(""))
     return Rejected(Code(receipt.code), detail, receipt)

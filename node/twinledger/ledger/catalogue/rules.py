@@ -41,7 +41,7 @@ RULES: dict[Code, Entry] = {
     Code.RULE_NOT_ACCEPTED: Entry(
         "Your member has not accepted this rule",
         "There is nothing to disable for your twins. If the rule is your member's, you can disable"
-        " it everywhere.",
+        f" it everywhere. To free a twin that it has followed: {Step.END_RULE}",
         STATE,
     ),
     Code.TOO_MANY_ACCEPTED: Entry(
@@ -64,30 +64,32 @@ RULES: dict[Code, Entry] = {
     ),
     Code.NO_RELATED_TWIN: Entry(
         "A rule acts on a related twin, but there is none or more than one",
-        "The change that caused it stands. Give the twin exactly one relationship of that name.",
+        "The change that caused it stands. Give the twin exactly one relationship of that name. To"
+        " act on several, a rule of edition 2 says 'on each'.",
         STATE,
     ),
     Code.RULE_NOT_DUE: Entry(
         "The rule has nothing to do for this twin now",
         "Nothing was changed. Its time has not come, another member has triggered it already, or"
-        " it does not bind the twin.",
+        f" it does not bind the twin. See {Step.LIST_TWIN_RULES}.",
         STATE,
     ),
     Code.RULE_NOT_FOLLOWING: Entry(
         "This rule has not followed the twin from an earlier owner or model",
-        "If it binds the twin because your member accepted it, disable it for your member.",
+        f"See {Step.LIST_TWIN_RULES}. If it binds the twin because your member accepted it, disable"
+        " it for your member.",
         STATE,
     ),
     Code.RULES_NOT_AGREED: Entry(
         "The transfer does not list exactly the rules that follow the twin",
-        f"Read each of them with {Step.SHOW_RULE}, and make the transfer again with a client that"
-        " knows protocol 2.",
+        "The new owner must agree to them. Put their versions into the transfer's rules. The SDK's"
+        f" access.transfer does that by itself, and so does {Step.ASK_TO_TRANSFER}.",
         STATE,
     ),
     Code.PARTY_MISSING: Entry(
         "The rule ends only with the consent of its parties",
-        "Put the change up for their approval with --ask, or have an admin or a delegate of each"
-        " of them sign it too. The twin's owner can always retire the twin.",
+        "Repeat it with --ask --reason TEXT, which puts it up for their approval. Or have an admin"
+        " or a delegate of each of them sign it too. The twin's owner can always retire the twin.",
         STATE,
     ),
 }

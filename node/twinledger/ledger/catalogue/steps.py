@@ -53,6 +53,10 @@ class Step(Enum):
     ACCEPT_RULE = "rule accept RULE --profile PROFILE"
     LIST_RULES = "rule list --profile PROFILE"
     SHOW_RULE = "rule show RULE --profile PROFILE"
+    LIST_TWIN_RULES = "rule list --twin TWIN --profile PROFILE"
+    END_RULE = "rule disable RULE --twin TWIN --profile PROFILE"
+    TRIGGER_RULE = "rule trigger RULE --twin TWIN --profile PROFILE"
+    ASK_TO_TRANSFER = "access transfer TWIN NEW_OWNER --ask --reason REASON --profile PROFILE"
 
     LIST_APPROVALS = "approval list --profile PROFILE"
     SHOW_APPROVAL = "approval show NUMBER --profile PROFILE"

@@ -16,11 +16,8 @@ from twinledger.mirror.reading.answers import TwinDetail
 from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.view import View
+from twinledger.queries.twin_rules import bindings, moves_of
 from twinledger.rule_text.coverage import mistaken_for
-from twinledger.twins.rules import records
-from twinledger.twins.rules.definitions import model_scope as scope_of_model
-from twinledger.twins.rules.definitions import twin_scope
-from twinledger.v1.rule_pb2 import RuleDefinition
 
 _PARTS_MAX: Final = 32
 """How many properties and series of a transaction are compared, and how many labels and twins."""
@@ -59,19 +56,12 @@ def _moved_twins(operations: Sequence[Operation]) -> list[str]:
 def _changed_rules(view: View, twin_id: str, operations: Sequence[Operation]) -> Iterator[str]:
     twin = view.twin(twin_id)
     before = Standing(twin_id, twin.owner, twin.model)
-    after = before.after(operations)
-    return ended_and_started(before, after, _binding(view, before), _binding(view, after))
-
-
-def _binding(view: View, twin: Standing) -> dict[str, RuleDefinition]:
     definition_of = rules.definitions(view)
-    return {
-        version.id: definition_of(version.id).to_message()
-        for scope in (scope_of_model(twin.model), twin_scope(twin.id))
-        for name in records.load_binding(view.state, twin.owner, scope)
-        for version in rules.get(view, records.split_version_name(name)[0]).versions
-        if version.id == name and version.state == "active"
-    }
+    old, new = (
+        {name: definition_of(name).to_message() for name in bindings(view.state, twin, it).versions}
+        for it in ([], moves_of(twin_id, operations))
+    )
+    return ended_and_started(before, before.after(operations), old, new)
 
 
 def _earlier_times(view: View, twin: TwinDetail, path: str, times_us: list[int]) -> list[int]:

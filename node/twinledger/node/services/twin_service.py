@@ -37,6 +37,7 @@ from twinledger.node.services.rendering import (
 from twinledger.node.services.updates import Sendable, Updates
 from twinledger.node.services.watchers import Watcher, Watchers
 from twinledger.queries.trace import MAX_TWINS, Direction, trace
+from twinledger.queries.twin_rules import MOVES_MAX, twin_rules
 from twinledger.queries.updates import WHOLE_BLOCK
 from twinledger.storage.chain.past import PastLeaves
 from twinledger.storage.chain.proofs import ChainProofs
@@ -271,6 +272,23 @@ class TwinService:
         """Returns a member's fleet rules."""
         with self.chain.snapshot() as state:
             return _fleet(state, request)
+
+    @rpc(Audience.PER_CALLER, LISTS)
+    async def get_twin_rules(self, request: pb.GetTwinRulesRequest, caller: Caller) -> bytes:
+        """Returns the rules that bind a twin."""
+        if len(request.moves) > MOVES_MAX:
+            raise LedgerError(Code.BAD_REQUEST, f"at most {MOVES_MAX} transfers and migrations")
+        await self.notifier.reached(request.min_height)
+        return await self.readers.run(caller.sender, self._twin_rules, request, caller)
+
+    def _twin_rules(self, request: pb.GetTwinRulesRequest, caller: Caller) -> bytes:
+        with self.chain.snapshot() as state:
+            visibility = visibility_of(caller, state)
+            twin = visibility.load(names.twin_id(request.twin_id))
+            reads = partial(visibility.reads, twin.twin_id)
+            rules = twin_rules(state, twin, request.moves, reads)
+            height = state.applied_height or 0
+            return serialized(pb.GetTwinRulesResponse(rules=rules, height=height))
 
     def _start(self, request: pb.WatchRequest) -> _Position:
         if not request.HasField("after"):

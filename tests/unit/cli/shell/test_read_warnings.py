@@ -23,6 +23,7 @@ NEVER_RESTRICTING = {
     *("admit_identity", "revoke_identity", "rotate_key"),
     *("propose", "vote", "withdraw", "update_node", "replace_node", "submit_evidence"),
     *("recount_samples", "correct_samples", "ask_approval", "approve", "decline"),
+    *("trigger_rule", "end_rule", "close_alarm"),
 }
 
 

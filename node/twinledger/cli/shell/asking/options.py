@@ -36,6 +36,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import to_json
 
 _HINT_SECONDS: Final = 2.0
+_OTHERS_MISSING: Final = ("accepting ", "only an admin or a delegate of ")
 
 
 def ask_options(command: Command) -> Callable[..., Any]:
@@ -138,7 +139,7 @@ class _CanBeAsked(Rejected):
 async def pointing_to_ask(ledger: Ledger, error: LedgerError) -> LedgerError:
     """Returns an error with advice to ask, if that would help and is possible; else itself."""
     ctx = click.get_current_context(silent=True)
-    lacks_buyer = error.code is Code.ACCESS_DENIED and error.detail.startswith("accepting ")
+    lacks_buyer = error.code is Code.ACCESS_DENIED and error.detail.startswith(_OTHERS_MISSING)
     if not (isinstance(error, Rejected) and (lacks_buyer or error.code is Code.SIGN_OFF_MISSING)):
         return error
     if ctx is None or "ask" not in ctx.params or asking_terms():

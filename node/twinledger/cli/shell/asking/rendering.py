@@ -2,6 +2,7 @@
 
 import json
 import re
+from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
@@ -14,7 +15,7 @@ from twinledger.ledger.escapes import twin_name
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.operations import describe
-from twinledger.proofs.wording.phrases import listing, name, without_escapes
+from twinledger.proofs.wording.phrases import listing, name, plural, without_escapes
 from twinledger.twins.rules.printing import print_rule
 
 _SUMMARIZED: Final = frozenset({"register_model", "propose", "vote", "update_node", "replace_node"})
@@ -62,9 +63,13 @@ def print_preview(preview: ApprovalPreview, *, full: bool) -> None:
             if differences:
                 click.echo(f"\nIt would change {printable(twin_name(twin_id))}:")
                 print_differences(differences, full=full)
-        for firing in simulation.receipt.firings:
-            verb = "fail" if firing.failed else "fire"
-            click.echo(f"The rule {name(firing.rule)} would then {verb} on {name(firing.twin_id)}.")
+        firings = simulation.receipt.firings
+        counts = Counter((it.rule, it.twin_id, it.failed, bool(it.related_id)) for it in firings)
+        for (rule, twin_id, failed, is_part), count in counts.items():
+            twins = f"{plural(count, 'twin')} related to " * is_part + name(twin_id)
+            click.echo(
+                f"The rule {name(rule)} would then {'fail' if failed else 'fire'} on {twins}."
+            )
     for change in preview.binding_changes:
         verb = "END for" if change.ends else "BEGIN to bind"
         twin = without_escapes(name(change.twin_id))

@@ -1,0 +1,98 @@
+"""Reads the rules that bind a twin, as a node reports them or computed from proven state.
+
+The answer rests on records that are absent, and callers with limited rights are often refused
+proofs of absence. They get the node's word, once it is proven that they may not read everything.
+"""
+
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from typing import Final
+
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.session import Session
+from twinledger.client.reading.light_client import LightClient
+from twinledger.client.reading.single_node import read_consortium
+from twinledger.client.reading.verified_access import state_unless_denied
+from twinledger.client.records.rules import TwinRule
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.queries.twin_rules import twin_rules
+from twinledger.twins.reading import load_twin
+from twinledger.v1 import twin_service_pb2 as pb
+
+_ROUNDS_MAX: Final = 16
+"""Each proof names the keys of the next. Six suffice, unless the twin or its rules change."""
+
+
+async def reported(
+    session: Session, twin_id: str, timeout_seconds: float | None, moves: Sequence[pb.TwinMove] = ()
+) -> tuple[TwinRule, ...]:
+    """Returns one node's word on a twin's rules after some moves, or raises TWIN_NOT_FOUND."""
+
+    async def attempt(node: RemoteNode, seconds: float) -> tuple[TwinRule, ...]:
+        request = pb.GetTwinRulesRequest(
+            twin_id=twin_id, min_height=session.seen.height, moves=moves
+        )
+        return _records((await node.twins.GetTwinRules(request, timeout=seconds)).rules)
+
+    return await session.read(attempt, timeout_seconds)
+
+
+async def following(
+    session: Session, twin_id: str, new_owner: str, timeout_seconds: float | None
+) -> list[TwinRule]:
+    """Returns the rules that would follow a twin to a new owner; none if the twin is hidden.
+
+    A node that lies only gets the transfer rejected, since the ledger compares the list.
+    """
+    if (await session.read(read_consortium, timeout_seconds)).protocol_in_force > 1:
+        with suppress_codes(Code.TWIN_NOT_FOUND):
+            rules = await reported(
+                session, twin_id, timeout_seconds, [pb.TwinMove(owner=new_owner)]
+            )
+            return [each for each in rules if each.followed]
+    return []
+
+
+class _ProvenState:
+    """The records of one proof. Any other reads as absent, and is noted for the next proof."""
+
+    def __init__(self, values: dict[bytes, bytes | None]) -> None:
+        self._values = values
+        self.unproven: set[bytes] = set()
+
+    def get(self, key: bytes) -> bytes | None:
+        if key not in self._values:
+            self.unproven.add(key)
+        return self._values.get(key)
+
+
+async def proven(
+    light: LightClient, twin_id: str, timeout_seconds: float | None
+) -> tuple[TwinRule, ...] | None:
+    """Returns a twin's rules; None if they are not proven to this caller.
+
+    Raises:
+        LedgerError: TWIN_NOT_FOUND.
+    """
+    checked, values = names.twin_id(twin_id), dict[bytes, bytes | None]()
+    for _ in range(_ROUNDS_MAX):
+        state, rules = _ProvenState(values), None
+        with suppress_codes(Code.TWIN_NOT_FOUND):
+            rules = twin_rules(state, load_twin(state, checked), (), lambda _: True)
+        if not state.unproven:
+            if rules is None:
+                raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
+            return _records(rules)
+        # All keys are proven again, so that the answer is of one height.
+        answer = await state_unless_denied(light, [*values, *state.unproven], timeout_seconds)
+        if answer is None:
+            return None
+        values = answer[0]
+    raise LedgerError(Code.VERSION_MISMATCH, f"the rules of {twin_id} keep changing")
+
+
+def _records(messages: Iterable[pb.TwinRule]) -> tuple[TwinRule, ...]:
+    with suppress(LedgerError):
+        return tuple(map(TwinRule.from_message, messages))
+    raise LedgerError(Code.ANSWER_UNPROVEN, "a rule of the twin is unreadable")
