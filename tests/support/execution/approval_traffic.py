@@ -9,7 +9,7 @@ from tests.support.ledger.wire import admit
 from twinledger.consortium.governance.proposals import count as proposal_count
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import load_consortium
-from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.limits import DAY_US, DEFAULT_LIMITS, Limits
 from twinledger.ledger.roles import Role
 from twinledger.ledger.state import decode_leaf
 from twinledger.ledger.transaction import Signer
@@ -38,9 +38,9 @@ def upgrade(chain: Chain, height: int, voters: Sequence[str]) -> None:
     assert all(each.committed for each in chain.append(*[chain.sign(vote, by=[a]) for a in others]))
 
 
-def founded_later(chain_type: type[Chain] = Chain) -> Chain:
+def founded_later(chain_type: type[Chain] = Chain, limits: Limits = DEFAULT_LIMITS) -> Chain:
     """The consortium of `founded` under protocol 2, with delegates."""
-    chain = founded(chain_type)
+    chain = founded(chain_type, limits)
     upgrade(chain, chain.newest.header.height + 3, FOUNDERS[:4])
     for name in FOUNDERS[:3]:
         new = signer(f"{name}/delegate")

@@ -27,6 +27,7 @@ from tests.support.execution.protocol_2_traffic import (
     about_to_upgrade,
 )
 from tests.support.execution.rule_traffic import RuleTraffic
+from tests.support.execution.second_edition_traffic import SecondEditionTraffic
 from tests.support.execution.twin_traffic import MIXED_LIMITS, mixed_blocks, populated
 from twinledger.compiled import FORM
 from twinledger.consensus import EntryKind
@@ -90,6 +91,10 @@ def main(first_seed: int, transactions: int) -> None:
                 events |= kinds_of_events(chain, RuleTraffic(seed).blocks(chain, ROUNDS))
                 chain = copied(upgrading[seed % 2])
                 events |= kinds_of_events(chain, Protocol2Traffic(seed).blocks(chain, 6 * ROUNDS))
+                chain = copied(later)
+                events |= kinds_of_events(
+                    chain, SecondEditionTraffic(seed).blocks(chain, 3 * ROUNDS)
+                )
         except Exception as error:
             error.add_note(f"seed {seed}")
             raise

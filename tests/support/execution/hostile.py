@@ -80,6 +80,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import MessageSigner
+from twinledger.ledger.limits import DEFAULT_LIMITS, Limits
 from twinledger.ledger.names import IdentityName, MemberName, member_of
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer, assemble, author_names, signature
@@ -115,10 +116,10 @@ ODD_VALUES: Final[tuple[Any, ...]] = (
 )
 
 
-def founded(chain_type: type[Chain] = Chain) -> Chain:
+def founded(chain_type: type[Chain] = Chain, limits: Limits = DEFAULT_LIMITS) -> Chain:
     """A consortium with identities and twins, of which each open proposal lacks one vote."""
     members = [member(name, 2000 + 10 * i) for i, name in enumerate(FOUNDERS)]
-    chain = chain_type(genesis=Genesis.parse(build("hostile", START_US, members)))
+    chain = chain_type(genesis=Genesis.parse(build("hostile", START_US, members, limits)))
     for name in FOUNDERS:
         admins = [signer(f"{name}/admin")]
         deputy = signer(f"{name}/deputy")

@@ -21,6 +21,7 @@ from tests.support.execution.hostile import (
     voting,
 )
 from tests.support.execution.protocol_2_traffic import Protocol2Traffic
+from tests.support.execution.second_edition_traffic import SecondEditionTraffic
 from tests.support.execution.twin_traffic import (
     LIMITS,
     VERSIONS,
@@ -44,6 +45,7 @@ from twinledger.ledger.roles import Role
 from twinledger.v1.governance_pb2 import Propose, UpdateNode
 from twinledger.v1.operation_pb2 import Operation
 
+NOTICES: Final = ("rule-failed", "rule-migrated", "rule-unrelated")
 NARROW: Final = replace(
     LIMITS,
     max_authors=3,
@@ -162,6 +164,27 @@ def run_protocol_2(chain: Chain, seed: int) -> Counter[str]:
         totals = record_at(chain, f"totals/{twin_id}/{series}/{hour_of(hour_us)}")
         assert totals[1:6] == [*figures, reduce(add, map(float, numbers), 0.0)]
     return counted
+
+
+def run_second_edition(chain: Chain, seed: int, rounds: int) -> Counter[str]:
+    """Blocks about such rules. It also counts each rule's firings, the notices and the records."""
+    counted = Counter[str]()
+    for payload in SecondEditionTraffic(seed).blocks(chain, rounds):
+        counted += append(chain, payload)
+        for result in judged(chain.newest):
+            is_triggered = any(event.kind == "RULE_TRIGGERED" for event in result.events)
+            for firing in result.firings:
+                kind = "failed" if firing.failed else "fired"
+                counted[f"part {kind}"] += bool(firing.related_id)
+                counted[f"{kind} by a trigger"] += is_triggered
+                counted[f"{kind} {firing.rule.split('/')[1].split('@')[0]}"] += 1
+        effects = b"".join(chain.newest.receipts)
+        counted.update(name for name in NOTICES if name.encode() in effects)
+        for key, raw in chain.newest.writes.items():
+            counted[key.decode().split("/")[0] + ("/" if raw else "/ deleted")] += 1
+            if key.startswith(b"fan-out/"):
+                counted["fan-out unfinished"] += not record_at(chain, key.decode())["finished"]
+    return +counted
 
 
 def run_approvals(chain: Chain, seed: int) -> Counter[str]:

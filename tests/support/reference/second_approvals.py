@@ -4,6 +4,7 @@ import struct
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
+from tests.support.reference.second_binding import Binding
 from tests.support.reference.second_corrections import is_reason
 from tests.support.reference.second_implementation import (
     PARTY,
@@ -11,7 +12,6 @@ from tests.support.reference.second_implementation import (
     Event,
     Map,
     RefusedError,
-    Transaction,
     domain,
     encode,
     get,
@@ -26,7 +26,9 @@ from twinledger.v1.operation_pb2 import Operation, Relate
 
 WorkOf = Callable[[Any, int, dict[str, int]], int]
 """Returns the work of a well-formed operation with a number of authors."""
-NOT_APPROVABLE: Final = ("ask_approval", "approve", "decline", "put_content", "recount_samples")
+NOT_APPROVABLE: Final = (
+    *("ask_approval", "approve", "decline", "put_content", "recount_samples", "trigger_rule"),
+)
 ENTRY: Final = struct.Struct(">QQI")
 """Of an open list."""
 
@@ -83,7 +85,7 @@ def key_of(number: int) -> str:
     return f"approval/{number:010}"
 
 
-class Approvals(Transaction):
+class Approvals(Binding):
     """Asks for approvals, answers them, and executes them after the signed operations."""
 
     work_of: WorkOf
@@ -107,14 +109,7 @@ class Approvals(Transaction):
     def terms(self, twin_id: str) -> Any:
         if (twin := get(self.state, f"twin/{twin_id}")) is None:
             return None
-        versions = []
-        for scope in (f"model/{twin['model']}", f"twin/{twin_id}"):
-            for version in get(self.state, f"accepted/{twin['owner']}/{scope}") or []:
-                name, number = version.split("@")
-                is_current = int(number) > get(self.state, f"rule/{name}")["withdrawn"]
-                members = (name.split("/")[0], twin["owner"])
-                if is_current and not any(f"dead-member/{each}" in self.state for each in members):
-                    versions.append(version)
+        versions = self.binding(twin_id, self.remains) if self.remains(twin["owner"]) else []
         policy, fleet = self.state.get(f"policy/{twin_id}"), encode(self.fleet_of(twin))
         return [twin["owner"], twin["model"], twin["retired"], policy, fleet, versions]
 

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from tests.support.reference.second_implementation import (
+    NAME,
     RELATIONSHIP,
     RULE_NAME,
     SEGMENT,
@@ -20,6 +21,7 @@ from tests.support.reference.second_implementation import (
 from twinledger.v1.operation_pb2 import Relate
 
 PATH: Final = f"{SEGMENT}(/{SEGMENT}){{0,15}}"
+OWN_PATH: Final = f"(reported|desired|telemetry)/{PATH}"
 ARGUMENTS: Final = {
     name: counts
     for counts, names in {
@@ -51,7 +53,7 @@ def flattened(m: Any, declared: frozenset[str], depth: int) -> list[Any]:
         need(is_value(m.literal, 0))
         return [kind, value_of(m.literal)]
     if kind == "read":
-        need(matches(f"(reported|desired|telemetry)/{PATH}", m.read))
+        need(matches(f"(before/|related/{RELATIONSHIP}/)?{OWN_PATH}", m.read))
         return [kind, m.read]
     if kind == "variable":
         need(m.variable in declared and matches("[A-Za-z_][A-Za-z0-9_]{0,63}", m.variable))
@@ -100,6 +102,9 @@ def action_of(action: Any) -> Map:
         name, value = m.name, flat_form(m.value) if m.HasField("value") else None
         need(matches(PATH, name))
     common = {"assignments": assignments, "kind": kind, "name": name, "value": value}
+    if getattr(m, "each", False):
+        need(relationship)
+        common["each"] = True
     return common | {"relationship": relationship, "timeout_us": getattr(m, "timeout_us", 0)}
 
 
@@ -120,7 +125,34 @@ def read_definition(m: Any) -> tuple[str, Map]:
         tree["actions"] = [action_of(action) for action in m.when.actions]
     else:
         tree["expression"] = flat_form(m.require)
-    return f"model/{m.model}" if m.model else f"twin/{m.twin_id}", tree
+    paths = set[str]().union(*map(paths_of, expressions_of(tree)))
+    reads_only_itself = all(matches(OWN_PATH, path) for path in paths)
+    if m.HasField("second"):
+        need(reads_only_itself or kind != "derive")
+        tree["second"] = second_edition_of(m, tree)
+    else:
+        need(reads_only_itself and not m.when.duration_us and not m.when.silent)
+        need(not any("each" in action for action in tree["actions"]))
+    scope = "family" if m.second.subtypes else "model"
+    return f"{scope}/{m.model}" if m.model else f"twin/{m.twin_id}", tree
+
+
+def second_edition_of(m: Any, tree: Map) -> Map:
+    """Returns the entry `second` of a tree, if what that edition adds is well-formed."""
+    parties, silent, duration = list(m.second.parties), list(m.when.silent), m.when.duration_us
+    need(not m.second.subtypes or m.model.startswith("dtmi:"))
+    for texts, most, form in ((parties, 4, NAME), (silent, 8, OWN_PATH)):
+        need(len(texts) <= most and texts == sorted(set(texts)))
+        need(all(matches(form, text) for text in texts))
+    need(bool(silent) <= duration <= 3_660 * 86_400_000_000)
+    need(sum("each" in action for action in tree["actions"]) <= 1)
+    need(not duration or not any(p.startswith("before/") for p in paths_of(tree["expression"])))
+    terms = {"follows": m.second.follows, "parties": parties}
+    return terms | {"duration_us": duration, "silent": silent}
+
+
+def name_of(version: str) -> str:
+    return version.split("@", maxsplit=1)[0]
 
 
 class RuleOperations(Transaction):
@@ -135,7 +167,10 @@ class RuleOperations(Transaction):
         scope, tree = read_definition(m.definition)
         rule, origin = f"{self.administered()}/{tree['name']}", self.origin(Relate(), "")["origin"]
         head = get(self.state, f"rule/{rule}") or {"latest": 0, "withdrawn": 0}
-        need(not scope.startswith("model/dtmi:") or scope in self.state)
+        need(
+            not m.definition.model.startswith("dtmi:")
+            or f"model/{m.definition.model}" in self.state
+        )
         need(m.version == head["latest"] + 1)
         self.put(f"rule/{rule}", head | {"latest": m.version})
         creates = any(action["kind"] == "create" for action in tree["actions"])
@@ -152,14 +187,27 @@ class RuleOperations(Transaction):
         record = get(self.state, f"rule-version/{version}")
         need(record and m.version > get(self.state, f"rule/{m.rule}")["withdrawn"])
         need(not record["creates"] or member in (m.rule.split("/")[0], *record["offered_to"]))
-        self.remove_acceptance(m.rule, member)
-        key = f"accepted/{member}/{record['scope']}"
-        others = get(self.state, key) or []
-        need(len(others) < 16)
-        self.put(key, sorted([*others, version], key=lambda each: each.split("@")[0]))
-        accepted = {"origin": self.origin(Relate(), "")["origin"], "scope": record["scope"]}
-        self.put(f"acceptance/{m.rule}/{member}", accepted | {"version": m.version})
+        old = get(self.state, f"acceptance/{m.rule}/{member}")
+        if not (old and old["version"] == m.version and "second" in record["tree"]):
+            self.remove_acceptance(m.rule, member)
+            self.enlist(member, record["scope"], version)
+            accepted = {"origin": self.origin(Relate(), "")["origin"], "scope": record["scope"]}
+            self.put(f"acceptance/{m.rule}/{member}", accepted | {"version": m.version})
         return ["RULE_ACCEPTED", version, 0]
+
+    def enlist(self, member: str, scope: str, version: str) -> None:
+        others = get(self.state, f"accepted/{member}/{scope}") or []
+        need(len(others) < 16)
+        self.put(f"accepted/{member}/{scope}", sorted([*others, version], key=name_of))
+
+    def delist(self, member: str, scope: str, version: str) -> None:
+        key = f"accepted/{member}/{scope}"
+        self.put_unless_empty(key, [each for each in get(self.state, key) if each != version])
+
+    def put_unless_empty(self, key: str, value: Any) -> None:
+        self.state.pop(key, None)
+        if value:
+            self.put(key, value)
 
     def disable_rule(self, m: Any) -> Event:
         member = self.administered(or_delegate=not m.everywhere)
@@ -174,9 +222,6 @@ class RuleOperations(Transaction):
         """Removes a member's acceptance, and returns whether there was one."""
         old = get(self.state, f"acceptance/{rule}/{member}")
         if old:
-            key = f"accepted/{member}/{old['scope']}"
-            others = [each for each in get(self.state, key) if each.split("@")[0] != rule]
-            del self.state[key], self.state[f"acceptance/{rule}/{member}"]
-            if others:
-                self.put(key, others)
+            self.delist(member, old["scope"], f"{rule}@{old['version']}")
+            del self.state[f"acceptance/{rule}/{member}"]
         return bool(old)

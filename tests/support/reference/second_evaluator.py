@@ -119,8 +119,9 @@ class Run:
                 else (rest[0] if name == "literal" else bound[rest[0]])
             )
         if name == "read":
-            need(rest[0] in self.twin, MissingError)
-            return self.twin[rest[0]]
+            path = rest[0] if rest[0] in self.twin else rest[0].removeprefix("before/")
+            need(path in self.twin, MissingError)
+            return self.twin[path]
         if name in ("&&", "||", "?:", "has", "exists", "all"):
             return self.lazy(name, rest, bound)
         return self.strict(name, [self.value(argument, bound) for argument in rest])

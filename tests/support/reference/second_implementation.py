@@ -457,11 +457,13 @@ def operation_work(operation: Any, n: int, limits: dict[str, int]) -> int:
 def is_of_version_2(m: Any) -> bool:
     """Whether a message of version 1 has a later field, role or permission."""
     fields = {field.name: value for field, value in m.ListFields()}
-    inner = [fields[name] for name in ("rule", "sign_off") if name in fields]
+    nested = ("rule", "sign_off", "definition", "when", "set", "send")
+    inner = [*[fields[name] for name in nested if name in fields], *fields.get("actions", ())]
+    later = {"unless_late", "reason", "rules", "second", "duration_us", "silent", "each"}
     lists = [fields.get(name, ()) for name in ("parties", "readers", "add", "remove")]
     subjects = [fields.get("subject", ""), *[subject for each in lists for subject in each]]
     return (
-        bool(fields.keys() & {"unless_late", "reason"})
+        bool(fields.keys() & later)
         or (isinstance(m, Relate) and "properties" in fields)
         or fields.get("role") == 5
         or 7 in fields.get("permissions", ())
@@ -988,7 +990,7 @@ def fitted(table: Table, wanted: str, value: Any) -> Any:
 
 def get(state: State, key: str) -> Any:
     """The value at a key, or None."""
-    return decode(state[key]) if key in state else None
+    return decode_at(state[key], 0)[0] if key in state else None
 
 
 def load_consortium(state: State) -> Map:

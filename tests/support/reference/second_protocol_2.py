@@ -1,6 +1,7 @@
 """Version 2 of the protocol, written a second time from docs/formats/protocol-2.md alone.
 
-Corrections and approvals have files of their own. Names in quotes are sections of the page.
+Corrections, approvals and the second edition of rules have files of their own. Names in quotes are
+sections of the page.
 """
 
 from typing import Any, Final
@@ -12,12 +13,18 @@ from tests.support.reference.second_corrections import (
     is_reason,
     recount_work,
 )
+from tests.support.reference.second_definitions import PATH
+from tests.support.reference.second_edition import SecondEdition
 from tests.support.reference.second_implementation import (
     ADMINISTER,
     EFFECTS,
+    NAME,
+    RULE_NAME,
     SUBJECT,
+    TWIN,
     WELL_FORMED,
     WORK,
+    WRITE,
     Event,
     Map,
     Transaction,
@@ -45,7 +52,7 @@ from tests.support.reference.second_rules import LedgerWithRules, WithRules
 from twinledger.v1.model_pb2 import Model
 
 OF_RETIRED_TWINS: Final = (
-    *("unrelate", "share_content", "erase_content"),
+    *("unrelate", "share_content", "erase_content", "close_alarm"),
     *("put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off"),
 )
 
@@ -62,6 +69,8 @@ def operation_work(operation: Any, n: int, limits: dict[str, int]) -> int:
     if kind in ("approve", "decline"):
         need(m.approval < 2**63 and len(m.hash) == 32 and is_reason(getattr(m, "reason", "")))
         return 10 * n + (1_500 if kind == "approve" else 1_000)
+    if kind in ("close_alarm", "trigger_rule", "end_rule"):
+        return 10 * n + work_about_rules(kind, m, n)
     if kind in ("put_fleet_rule", "delete_fleet_rule"):
         need(matches("[ -~]{1,128}", m.model))
         need(WELL_FORMED[kind.replace("fleet", "access")](m, limits))
@@ -70,7 +79,19 @@ def operation_work(operation: Any, n: int, limits: dict[str, int]) -> int:
     return 10 * n + (recount_work if kind == "recount_samples" else correction_work)(m, n, limits)
 
 
+def work_about_rules(kind: str, m: Any, n: int) -> int:
+    need(matches(TWIN, m.twin_id))
+    if kind == "close_alarm":
+        need(matches(PATH, m.name) and is_reason(m.reason))
+        return 140 + n * (30 + 10 * len(m.name.split("/")))
+    need(matches(f"{NAME}/{RULE_NAME}", m.rule))
+    return 100 if kind == "trigger_rule" else 500
+
+
 def work_of_new_fields(kind: str, m: Any, limits: dict[str, int]) -> int:
+    versions = getattr(m, "rules", ())
+    need(len(versions) <= 16)
+    need(all(matches(f"{NAME}/{RULE_NAME}@[1-9][0-9]{{0,9}}", each) for each in versions))
     need(kind != "propose" or is_reason(m.reason))
     need(kind != "update_twin" or not m.unless_late or m.HasField("observed_at_us"))
     if kind != "relate" or not m.HasField("properties"):
@@ -107,7 +128,7 @@ def relationship_types(m: Any) -> str:
     return "\n" + "".join(sorted(lines))
 
 
-class Version2(WithRules, Approvals, Corrections):
+class Version2(SecondEdition, Approvals, Corrections):
     """Executes a transaction under version 2."""
 
     work_of = staticmethod(operation_work)
@@ -166,12 +187,14 @@ class Version2(WithRules, Approvals, Corrections):
         return event
 
     def migrate_twin(self, m: Any) -> Event:
+        old = self.record_of(m.twin_id)
         event = super().migrate_twin(m)
         for name in m.relationships:
             raw = self.state[f"relationship/{m.twin_id}/{name}"]
             if properties := decode(raw).get("properties"):
                 self.pay(2 * len(raw))
                 self.check_properties(m.twin_id, name.split("/")[0], properties)
+        self.carry(m.twin_id, old, is_sold=False)
         return event
 
     def check_properties(self, twin_id: str, name: str, properties: Map) -> None:
@@ -190,11 +213,22 @@ class Version2(WithRules, Approvals, Corrections):
             need(line in types)
             fitted(table, types[line], value)
 
+    # "Alarms"
+
+    def close_alarm(self, m: Any) -> Event:
+        record = self.record_of(m.twin_id)
+        need(record)
+        self.need_right(WRITE, m.twin_id, record, f"event/{m.name}")
+        need(1 <= m.through_version <= record["version"])
+        return self.update(m.twin_id, record, "ALARM_CLOSED")
+
     # "Fleet rules"
 
     def perform(self, operation: Any) -> Event:
         kind, twin = operation.WhichOneof("kind"), get(self.state, f"twin/{twin_named(operation)}")
-        if twin and kind != "create_twin" and (kind in OF_RETIRED_TWINS or not twin["retired"]):
+        is_free = kind in ("create_twin", "trigger_rule", "end_rule")
+        is_free |= kind == "raise_event" and self.acts_by_second_edition()
+        if twin and not is_free and (kind in OF_RETIRED_TWINS or not twin["retired"]):
             self.pay_for_fleet(twin)
         return super().perform(operation)
 

@@ -6,7 +6,7 @@ a type and a number, so values are converted on their way there and back.
 
 import struct
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import contextmanager, nullcontext, suppress
 from typing import Any, Final, NamedTuple
 
 from google.protobuf.message import Message
@@ -49,12 +49,20 @@ FAILED: Final = object()
 FIELDS: Final = {bool: "bool", int: "int", float: "double", str: "string", bytes: "bytes"}
 
 
+class OutOfStepsError(RejectedError):
+    """An evaluation has taken all its steps."""
+
+
 class Rule(NamedTuple):
     """A rule in force, with the twin that it is in force for."""
 
     version: str
     tree: Map
     twin_id: str
+    related_id: str = ""
+    """In a fan-out, the target."""
+    visit: tuple[State, list[str]] | None = None
+    """If the twin is a related one: whose policy counts, and members of which one must read too."""
 
     @property
     def author(self) -> Author:
@@ -65,7 +73,7 @@ class Rule(NamedTuple):
         return f"fired/{self.twin_id}/{self.version.split('@')[0]}"
 
     def event(self, kind: str) -> Event:
-        return [kind, f"{self.version} {self.twin_id}", 0]
+        return [kind, f"{self.version} {self.twin_id} {self.related_id}".strip(), 0]
 
 
 class Plan(NamedTuple):
@@ -101,6 +109,18 @@ def canonical(m: Any) -> Any:
     return m if type(m) in (int, bool, str) else [canonical(item) for item in m]
 
 
+def to_message(value: Any) -> Map:
+    """Returns the fields of a `Value`."""
+    if type(value) is list:
+        return {"list_value": {"items": [*map(to_message, value)]}}
+    if type(value) is dict:
+        keys = sorted(value, key=str.encode)
+        return {"map_value": {"entries": [{"key": k, "value": to_message(value[k])} for k in keys]}}
+    if value is None:
+        return {"null_value": True}
+    return {f"{FIELDS.get(type(value), 'timestamp')}_value": value}
+
+
 def salted(seed: bytes, number: int, text: str) -> bytes:
     return domain("twin-salt", seed + struct.pack(">I", number) + text.encode())[:16]
 
@@ -110,25 +130,32 @@ def change_of(path: str, **how: Any) -> Map:
     return {"path": rest, "section": 2 if section == "desired" else 1, **how}
 
 
+def part_of(value: Any, keys: list[str]) -> Any:
+    """Returns what a value has at these keys, for the evaluator."""
+    for key in keys:
+        value = value.get(key, MISSING) if type(value) is dict else MISSING
+    return converted(value)
+
+
 class Reading(dict[str, Any]):
     """A twin in one state as a rule reads it, each path once."""
 
     def __init__(self, transaction: "WithRules", rule: Rule, state: State) -> None:
         super().__init__()
         self.transaction, self.rule, self.state = transaction, rule, state
+        self.forbidden = set[str]()
 
     def __contains__(self, path: object) -> bool:
         return self[str(path)] is not MISSING
 
     def __missing__(self, path: str) -> Any:
-        need(self.transaction.may_read(self.rule, path))
+        if path in self.forbidden or not self.transaction.may_read(self.rule, path):
+            self.forbidden.add(path)
+            raise RefusedError
         raw, keys = self.transaction.readable_leaf(self.rule, self.state, path)
         below = f"property/{self.rule.twin_id}/{path}/"
         need(raw or not any(key.startswith(below) for key in self.state))
-        value = decode(raw)["value"] if raw else MISSING
-        for key in keys:
-            value = value.get(key, MISSING) if type(value) is dict else MISSING
-        return self.setdefault(path, converted(value))
+        return self.setdefault(path, part_of(decode(raw)["value"] if raw else MISSING, keys))
 
 
 class WithRules(RuleOperations):
@@ -137,18 +164,21 @@ class WithRules(RuleOperations):
     def execute(self) -> list[Event]:
         self.before, self.paid = dict(self.state), set[str]()
         self.events = super().execute()
-        heads = {each: self.record_of(each)["history"] for each in self.changed(self.events)}
         try:
-            rules = [rule for twin_id in heads for rule in self.derive_all(twin_id)]
-            whens = [rule for rule in rules if rule.tree["kind"] == "when"]
-            for rule, plan in [(rule, self.decide_when(rule, heads)) for rule in whens]:
-                if plan is FAILED or (plan and not self.fire(rule, plan)):
-                    self.fail(rule)
-            for rule in rules:
-                need(rule.tree["kind"] != "require" or self.is_true(rule, self.state))
+            self.run_rules()
         except RejectedError as error:
             raise RefusedError from error
         return self.events
+
+    def run_rules(self) -> None:
+        heads = {each: self.record_of(each)["history"] for each in self.changed(self.events)}
+        rules = [rule for twin_id in heads for rule in self.derive_all(twin_id)]
+        whens = [rule for rule in rules if rule.tree["kind"] == "when"]
+        for rule, plan in [(rule, self.decide_when(rule, heads)) for rule in whens]:
+            if plan is FAILED or (plan and not self.fire(rule, plan)):
+                self.fail(rule)
+        for rule in rules:
+            need(rule.tree["kind"] != "require" or self.is_true(rule, self.state))
 
     def record_of(self, twin_id: str) -> Map:
         record: Map = get(self.state, f"twin/{twin_id}")
@@ -170,15 +200,26 @@ class WithRules(RuleOperations):
             name, number = version.split("@")
             withdrawn = get(self.state, f"rule/{name}")["withdrawn"]
             if int(number) > withdrawn and name.split("/")[0] in self.agreed["members"]:
-                raw = self.state[f"rule-version/{version}"]
-                tree = decode(raw)["tree"]
-                if version not in self.paid:
-                    self.paid.add(version)
-                    self.pay(len(raw) // 8 + 5 * sum(map(len, expressions_of(tree))) // 2)
-                rules.append(Rule(version, tree, twin_id))
+                rules.append(self.load_rule(version, twin_id))
         if any(lists):
             self.pay_for_policy(twin_id)
         return rules
+
+    def load_rule(self, version: str, twin_id: str) -> Rule:
+        raw = self.state[f"rule-version/{version}"]
+        tree = decode(raw)["tree"]
+        if version not in self.paid:
+            self.paid.add(version)
+            self.pay(len(raw) // 8 + 5 * sum(map(len, expressions_of(tree))) // 2)
+        return Rule(version, tree, twin_id)
+
+    @contextmanager
+    def looking_at(self, state: State) -> Iterator[None]:
+        draft, self.state = self.state, state
+        try:
+            yield
+        finally:
+            self.state = draft
 
     def pay_for_policy(self, twin_id: str) -> None:
         self.pay(100 * self.has_policy(twin_id))
@@ -215,7 +256,7 @@ class WithRules(RuleOperations):
         self.pay(5)
         return b""
 
-    def evaluate(self, flat: list[Any], reading: Reading) -> Any:
+    def evaluate(self, flat: list[Any], reading: dict[str, Any]) -> Any:
         """Returns a value, MISSING or FAILED."""
         run = evaluator.Run(reading, self.time_us, 10_000)
         try:
@@ -224,7 +265,7 @@ class WithRules(RuleOperations):
             need(evaluator.Span not in map(type, evaluator.parts(value)))
         except evaluator.ExhaustedError as error:
             self.pay(10_000)
-            raise RejectedError from error
+            raise OutOfStepsError from error
         except (evaluator.FailedError, RefusedError) as error:
             value = MISSING if type(error) is evaluator.MissingError else FAILED
         self.pay(run.steps)
@@ -286,40 +327,53 @@ class WithRules(RuleOperations):
             return None
         with suppress(RefusedError):
             for position in range(len(rule.tree["actions"])):
-                plan.effects.extend(self.effects_of(reading, position, plan))
+                plan.effects.extend(self.effects_of(rule, reading, position, plan))
             return plan
         return FAILED
 
     def time_of_cause(self, rule: Rule) -> int:
+        times = self.times_of_changes(rule, paths_of(rule.tree["expression"]))
+        return min(max(times, default=self.time_us), self.time_us)
+
+    def times_of_changes(self, rule: Rule, paths: set[str]) -> list[int]:
         times = []
-        for path in sorted(paths_of(rule.tree["expression"])):
+        for path in sorted(paths):
             raw = self.leaf(rule, self.state, path)
             if raw != self.leaf(rule, self.before, path):
                 record = decode(raw) if raw else {"latest_us": self.time_us}
                 origin = record.get("origin", {})
                 own = [record.get("latest_us"), origin.get("observed_at"), origin.get("block_time")]
                 times.append(int(next(time for time in own if time is not None)))
-        return int(min(max(times, default=self.time_us), self.time_us))
+        return times
 
     def seed(self, rule: Rule, head: bytes) -> bytes:
         paths = sorted(set[str]().union(*map(paths_of, expressions_of(rule.tree))))
         leaves = [self.leaf(rule, self.state, path) for path in paths]
         return domain("rule-seed", encode([rule.version, self.body.salt, head, *leaves]))
 
-    def effects_of(self, reading: Reading, position: int, plan: Plan) -> list[Operation]:
-        def computed(flat: list[Any]) -> Map:
+    def effects_of(self, rule: Rule, reading: Map, position: int, plan: Plan) -> list[Operation]:
+        action, twin_id = rule.tree["actions"][position], rule.twin_id
+        if action["relationship"] and action["kind"] != "create":
+            twin_id = self.target(rule, action["relationship"])
+        values = [message for _, message in self.computed(action, reading)]
+        return self.effects_on(twin_id, rule, position, plan, values)
+
+    def computed(self, action: Map, reading: Map) -> Iterator[tuple[Any, Map]]:
+        """Yields each value of an action, with the fields of its `Value`."""
+        for flat in filter(None, [action["value"], *[flat for _, flat in action["assignments"]]]):
             value = self.evaluate(flat, reading)
             need(value not in (MISSING, FAILED))
-            return self.message(value)
+            yield value, self.message(value)
 
-        rule, time = reading.rule, plan.time_us
-        action, fields = rule.tree["actions"][position], Map(twin_id=rule.twin_id)
+    def effects_on(
+        self, twin_id: str, rule: Rule, position: int, plan: Plan, values: list[Map]
+    ) -> list[Operation]:
+        action, time, fields = rule.tree["actions"][position], plan.time_us, Map(twin_id=twin_id)
         kind, name, relationship = action["kind"], action["name"], action["relationship"]
-        if relationship and kind != "create":
-            fields["twin_id"] = self.target(rule, relationship)
         if action["value"]:
-            fields["value"] = computed(action["value"])
-        changes = [change_of(path, set=computed(flat)) for path, flat in action["assignments"]]
+            fields["value"] = values[0]
+        paths = [path for path, _ in action["assignments"]]
+        changes = [change_of(path, set=value) for path, value in zip(paths, values, strict=False)]
         if kind == "create":
             new = f"{rule.tree['name']}-{salted(plan.seed, position, 'twin')[:6].hex()}"
             made = {"twin_id": new, "model": name, "changes": changes}
@@ -343,29 +397,28 @@ class WithRules(RuleOperations):
         self.pay(50)
         targets = self.below(f"relationship/{rule.twin_id}/{name}/")
         need(len(targets) == 1 and self.may_read(rule, f"relationship/{name}/{targets[0]}"))
-        origin = get(self.state, f"relationship/{rule.twin_id}/{name}/{targets[0]}")["origin"]
+        self.need_reach(rule, name, targets[0])
+        return targets[0]
+
+    def need_reach(self, rule: Rule, name: str, target: str) -> None:
+        """Refuses unless the relationship's origin and the owners let the rule act there."""
+        origin = get(self.state, f"relationship/{rule.twin_id}/{name}/{target}")["origin"]
         maker = origin["authors"][0].split("/")[0]
         need(maker in (self.record_of(rule.twin_id)["owner"], rule.author.member))
-        owners = rule.author.member, self.record_of(targets[0])["owner"]
+        owners = rule.author.member, self.record_of(target)["owner"]
         need(self.record_of(rule.twin_id)["owner"] in owners)
-        return targets[0]
 
     def message(self, value: Any, depth: int = 0) -> Map:
         """Counts a computed value, and returns the fields of its `Value`."""
         size = len(encode(value)) - 5 if type(value) in (str, bytes) else 0
         self.pay(20 + size // 8)
         need(type(value) not in (list, dict) or depth < self.limits["max_value_depth"])
-        if type(value) is list:
-            return {"list_value": {"items": [self.message(item, depth + 1) for item in value]}}
-        if type(value) is dict:
-            entries = []
-            for key in sorted(value, key=str.encode):
-                self.message(key)
-                entries.append({"key": key, "value": self.message(value[key], depth + 1)})
-            return {"map_value": {"entries": entries}}
-        if value is None:
-            return {"null_value": True}
-        return {f"{FIELDS.get(type(value), 'timestamp')}_value": value}
+        for item in value if type(value) is list else ():
+            self.message(item, depth + 1)
+        for key in sorted(value, key=str.encode) if type(value) is dict else ():
+            self.message(key)
+            self.message(value[key], depth + 1)
+        return to_message(value)
 
     def fail(self, rule: Rule) -> None:
         self.pay(200)
@@ -379,16 +432,20 @@ class WithRules(RuleOperations):
             for operation in plan.effects:
                 self.apply(rule, plan.seed, operation)
             if rule.tree["kind"] == "when":
-                for twin_id in self.changed(self.events[position:]):
-                    own = self.record_of(twin_id)["owner"] == self.record_of(rule.twin_id)["owner"]
-                    (self.follow_up if own else self.follow_up_apart)(twin_id, state)
+                self.follow_up_all(rule, self.changed(self.events[position:]), state)
         except RefusedError:
             self.state, self.events = state, self.events[:position]
             return False
-        if rule.tree["dead_time_us"]:
+        if rule.tree["dead_time_us"] and "second" not in rule.tree:
             salt = salted(plan.seed, position, "fired")
             self.put(rule.fired_key, {"salt": salt, "time_us": plan.time_us})
         return True
+
+    def follow_up_all(self, rule: Rule, twin_ids: list[str], before: State) -> None:
+        for twin_id in twin_ids:
+            own = self.record_of(twin_id)["owner"] == self.record_of(rule.twin_id)["owner"]
+            with nullcontext() if own or rule.related_id else self.apart(self.most_work // 16):
+                self.follow_up(twin_id, before)
 
     def follow_up(self, twin_id: str, before: State) -> None:
         """Derives for a twin that a firing changed; refuses if it broke a requirement."""
@@ -396,11 +453,13 @@ class WithRules(RuleOperations):
             if rule.tree["kind"] == "require" and not self.is_true(rule, self.state):
                 need(f"twin/{twin_id}" in before and not self.is_true(rule, before))
 
-    def follow_up_apart(self, twin_id: str, before: State) -> None:
+    @contextmanager
+    def apart(self, limit: int) -> Iterator[None]:
+        """Counts work up to a limit of its own, beyond which only the firing is refused."""
         work, most = self.rule_work, self.most_work
-        self.rule_work, self.most_work = 0, most // 16
+        self.rule_work, self.most_work = 0, limit
         try:
-            self.follow_up(twin_id, before)
+            yield
         except RejectedError as error:
             raise RefusedError from error
         finally:

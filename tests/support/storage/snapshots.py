@@ -9,6 +9,7 @@ from tests.support.execution import chain as memory
 from tests.support.execution.twin_traffic import MIXED_LIMITS
 from twinledger.consensus import EntryKind, Index
 from twinledger.execution.results import Execution
+from twinledger.ledger.limits import Limits
 from twinledger.maintenance.backup_folder import BackupFolder
 from twinledger.maintenance.live_backup import BackupReceiver
 from twinledger.node.snapshots.backup import BackupSender
@@ -104,8 +105,8 @@ def taken(chain: Chain, out: Path) -> int:
 class Logged(memory.Chain):
     """A chain in memory that remembers its payloads and headers."""
 
-    def __init__(self) -> None:
-        super().__init__(MIXED_LIMITS)
+    def __init__(self, limits: Limits = MIXED_LIMITS) -> None:
+        super().__init__(limits)
         self.entries: list[tuple[EntryKind, bytes]] = []
         self.blocks: list[Execution] = []
 

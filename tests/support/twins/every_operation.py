@@ -1,6 +1,7 @@
 """An example of every kind of operation."""
 
 from tests.support.execution.chain import UTILITY
+from tests.support.execution.ruling import definition
 from tests.support.ledger.wire import batch, migrate, record
 from tests.support.twins.build import array, enum, model, prop
 from twinledger.client import Role, Samples, Section, Timestamp, operations
@@ -42,6 +43,22 @@ SINCE_PROTOCOL_2 = [
     operations.put_content("pump-7", "reported/price", bytes(32), [_DELEGATES]),
     operations.share_content("pump-7", "file/a.pdf", add=[_DELEGATES]),
     operations.share_content("pump-7", "file/a.pdf", remove=[_DELEGATES]),
+    operations.close_alarm("pump-7", "motor/stalled", 3, "bearing replaced"),
+    operations.trigger_rule("utility/open", "pump-7"),
+    operations.end_rule("maker/warranty", "pump-7"),
+    operations.transfer_twin("pump-7", "maker", rules=["maker/warranty@1"]),
+    operations.add_rule(
+        definition(
+            "follows the twin ends only with maker require cycles >= before.cycles",
+            scope='model "dtmi:maker:Pump;1" and subtypes',
+        )
+    ),
+    operations.add_rule(
+        definition(
+            "when silent(flow) && level > related(feeds).level for 1h"
+            " then set stale = true on each includes"
+        )
+    ),
 ]
 """Each operation, field, role and permission that protocol 2 adds, in each place it can stand."""
 

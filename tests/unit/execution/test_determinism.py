@@ -104,6 +104,7 @@ def test_blocks_have_the_same_results_in_both_forms_under_any_hash_seed_and_loca
     assert (digests[0], results[0][1]) == (digests[1], results[1][1])
     of_twins = list(takewhile(lambda kind: kind is not EventKind.IDENTITY_ADMITTED, EventKind))
     others = {"PROPOSAL_PASSED", "SAMPLES_CORRECTED", "FLEET_RULES_CHANGED", "APPROVAL_EXECUTED"}
+    others |= {"RULE_TRIGGERED", "ALARM_CLOSED"}
     assert not {*of_twins, *others} - set(digests[0].split())
     assert forms[0].startswith("interpreted")
     require_compiled(forms[1])

@@ -55,6 +55,7 @@ from twinledger.client.operations import (
     bring_node,
     correct_samples,
     disable_rule,
+    end_rule,
     erase_content,
     propose,
     put_content,
@@ -62,6 +63,7 @@ from twinledger.client.operations import (
     replace_node,
     send_command,
     submit_evidence,
+    trigger_rule,
     update_node,
     update_twin,
     vote,
@@ -399,6 +401,14 @@ def flooding(chain: Chain) -> bytes:
     return under_protocol_2(large, after=[large] * 34)(chain)
 
 
+def under_terms(terms: str, operation: Operation, *by: Signer):
+    def build(chain: Chain) -> bytes:
+        adopt(upgraded(chain), f"{terms} require true", scope='twin "pump"')
+        return chain.sign(operation, by=[UTILITY, *by])
+
+    return build
+
+
 LATE = update_twin("pump", set={"x": 2}, observed_at=1, unless_late=True)
 PROTOCOL_2: dict[Code, Callable[[Chain], bytes]] = {
     Code.VALUE_IS_LATE: under_protocol_2(LATE),
@@ -414,6 +424,10 @@ PROTOCOL_2: dict[Code, Callable[[Chain], bytes]] = {
     Code.APPROVAL_EXPIRED: answering(lambda chain, it: chain.append(time_us=it.expires_at_us + 1)),
     Code.APPROVAL_OUTDATED: answering(lambda chain, _: chain.submit(*RETIRING)),
     Code.NOT_AN_APPROVER: answering(lambda *_: None, by=UTILITY),
+    Code.RULE_NOT_DUE: under_terms("edition 2", trigger_rule("utility/rule", "pump")),
+    Code.RULE_NOT_FOLLOWING: under_terms("follows the twin", end_rule("utility/rule", "pump")),
+    Code.RULES_NOT_AGREED: under_terms("follows the twin", transfer("pump", "maker"), MAKER),
+    Code.PARTY_MISSING: under_terms("ends only with maker", disable_rule("utility/rule")),
 }
 AROUND: dict[Code, Callable[[Chain], bytes]] = {
     Code.PROTOCOL_TOO_OLD: lambda chain: chain.sign(LATE),

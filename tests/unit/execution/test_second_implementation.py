@@ -70,6 +70,8 @@ NEW_REFUSALS: Final = (
     *("APPROVAL_OUTDATED", "NOT_AN_APPROVER"),
 )
 """Those of protocol 2, but for TOO_MANY_APPROVALS, which has a test of its own."""
+OF_RULES: Final = {"ALARM_CLOSED", "RULE_TRIGGERED", "RULE_ENDED"}
+"""The second edition of rules has traffic of its own."""
 
 
 def test_numbers_that_a_genesis_file_leaves_out_have_their_defaults():
@@ -137,7 +139,7 @@ def test_both_agree_on_every_event_and_refusal_of_protocol_2(seeds: range):
             print(f"seed {seed}, {limits.max_block_work} work")
             counted += run_protocol_2(copied(first), seed)
     events = dropwhile(lambda kind: kind is not EventKind.SAMPLES_RECOUNTED, EventKind)
-    assert {*events, *NEW_REFUSALS, "BLOCK_FULL", "RULE_FIRED"} - set(counted) == set()
+    assert {*events, *NEW_REFUSALS, "BLOCK_FULL", "RULE_FIRED"} - set(counted) == OF_RULES
 
 
 @pytest.mark.parametrize(("size", "most"), [(1, 256), (32_000, 32)], ids=["number", "bytes"])
