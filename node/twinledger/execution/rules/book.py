@@ -24,7 +24,9 @@ _BYTES_PER_WORK: Final = 8
 _NODE_WORK: Final = 5
 _RULE_CHANGES: Final = frozenset(
     {
+        EventKind.MODEL_REGISTERED,
         EventKind.RULE_ACCEPTED,
+        EventKind.RULE_ENDED,
         EventKind.RULE_DISABLED,
         EventKind.TWIN_MIGRATED,
         EventKind.TWIN_TRANSFERRED,

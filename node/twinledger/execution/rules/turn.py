@@ -18,7 +18,7 @@ from twinledger.twins.change import Detail, chained_salt
 from twinledger.twins.reading import find_twin
 from twinledger.twins.records import SeriesSpan
 from twinledger.twins.rules import binding, records
-from twinledger.twins.rules.deciding import Budget, Read, holds
+from twinledger.twins.rules.deciding import Budget, Read, as_failure
 from twinledger.twins.rules.definitions import Second
 from twinledger.twins.rules.evaluating import MISSING, EvaluationError
 from twinledger.twins.rules.expressions import BEFORE
@@ -200,7 +200,7 @@ class Turn:
         moments = Moments(self._inputs.read, self._earlier.read, self._budget)
         if second.series_paths and self._bound.details:
             moments.add(second, self._bound.arrivals(self._state))
-        watcher = Watcher(self._rule.definition, second, self, now_us, self._budget)
+        watcher = self._watcher()
         watcher.watch(moments)
         error, watch = watcher.error, self._watch
         # Else anybody could fill a history with failures, by triggering a rule again and again.
@@ -214,12 +214,14 @@ class Turn:
 
     def end_run_unless_true(self) -> None:
         """Ends the run of a timed rule after an effect. It begins none, so rules cannot loop."""
-        watch, condition = self.load_watch(), self._rule.definition.expression
-        if watch.run is not None:
-            read = at_rest(self._inputs.read, self._budget)
-            if not holds(condition, read, self._context.time_us, self._budget):
-                watch.run = None
+        watch = self.load_watch()
+        if watch.run and not self._watcher().holds(at_rest(self._inputs.read, self._budget)):
+            watch.run = None
         self._store()
+
+    def _watcher(self) -> Watcher:
+        now_us = self._context.time_us
+        return Watcher(self._rule.definition, self._second, self, now_us, self._budget)
 
     def load_watch(self) -> Watch:
         """Returns the rule's memory of the twin, without the runs of another acceptance."""
@@ -277,10 +279,8 @@ class Turn:
         self._budget.charge(FIRING_WORK)
         firing = Firing(self._rule, self._bound, self._cause(time_us), self._seed())
         firing.error = self._own.attempt(firing.plan, read, self._inputs)
-        is_long = firing.error is not None and firing.error.code is Code.RULE_TOO_COSTLY
-        if is_long and not self._bound.is_written and self._budget.used < self._budget.limit:
-            # Else an owner could keep every trigger out with one large value.
-            firing.error = LedgerError(Code.RULE_ERROR, "a value takes too many steps")
+        if firing.error is not None and firing.error.code is Code.RULE_TOO_COSTLY:
+            firing.error = rule_error(as_failure(firing.error, self._budget))
         raise_if_final(firing.error)
         self.firings.append(firing)
 

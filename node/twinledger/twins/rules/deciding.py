@@ -52,17 +52,19 @@ Read: TypeAlias = Callable[[str], object]
 class Budget:
     """The work that a transaction may cause through the state, in the unit of `execution.work`."""
 
-    __slots__ = ("limit", "used")
+    __slots__ = ("is_spent", "limit", "used")
 
     def __init__(self, limit: int) -> None:
         self.limit: Final = limit
         self.used = 0
+        self.is_spent = False
 
     def charge(self, work: int) -> None:
         """Counts work, or raises RULE_TOO_COSTLY."""
         self.used += work
         if self.used > self.limit:
             self.used = self.limit  # the refused work is not done
+            self.is_spent = True
             detail = f"the rules of one transaction may cause work of {self.limit:,}"
             raise LedgerError(Code.RULE_TOO_COSTLY, detail)
 
@@ -147,6 +149,17 @@ def holds(condition: Node, read: Read, now_us: int, budget: Budget) -> bool:
         return is_true(condition, read, now_us, budget)
     except EvaluationError:
         return False
+
+
+def as_failure(error: LedgerError, budget: Budget) -> EvaluationError:
+    """Returns the failure of a second-edition `when` with too many steps; raises any other error.
+
+    Such a rule also reads earlier and related values, which the writer may be unable to repair. And
+    an owner could keep every trigger out with one large value.
+    """
+    if error.code is not Code.RULE_TOO_COSTLY or budget.is_spent:
+        raise error
+    return EvaluationError(error.detail)
 
 
 def time_of_cause(changed_at_us: Iterable[int], block_time_us: int) -> int:

@@ -14,8 +14,9 @@ from __future__ import annotations
 
 from typing import Final, Protocol, final
 
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.limits import HOUR_US
-from twinledger.twins.rules.deciding import Budget, Read, holds, is_true
+from twinledger.twins.rules.deciding import Budget, Read, as_failure, holds, is_true
 from twinledger.twins.rules.definitions import Definition, Second
 from twinledger.twins.rules.evaluating import EvaluationError
 from twinledger.twins.rules.expressions import Node
@@ -120,7 +121,7 @@ class Watcher:
             self._run = self._memory().run
         if second.is_restless and (past := self._subject.past()) is not None:
             # What became due must not depend on whether a trigger came before this write.
-            self._take(holds(self._condition, past, self._now_us, self._budget), self._now_us, past)
+            self._take(self.holds(past), self._now_us, past)
             if second.silent:
                 self._fire_if_due(past, True)
         moments.begin_late()
@@ -136,6 +137,13 @@ class Watcher:
             moments.is_resting = True
             self._fire_if_due(moments.read, False)
             self._memory().run = self._run
+
+    def holds(self, read: Read) -> bool:
+        """Returns whether the condition is true. A failure is not noted."""
+        error = self.error
+        truth = self._is_true(read)
+        self.error = error
+        return truth
 
     def _watch_fresh(self, moments: Moments) -> None:
         read, second = moments.read, self._second
@@ -272,13 +280,15 @@ class Watcher:
         try:
             return is_true(self._condition, read, self._now_us, self._budget)
         except EvaluationError as error:
-            if self.error is None:
-                self.error = error
-            return False
+            self.error = self.error or error
+        except LedgerError as refusal:
+            failure = as_failure(refusal, self._budget)
+            self.error = self.error or failure
+        return False
 
     def _holds_at_rest(self, moments: Moments) -> bool:
         moments.is_resting = True
-        truth = holds(self._condition, moments.read, self._now_us, self._budget)
+        truth = self.holds(moments.read)
         moments.is_resting = False
         return truth
 
@@ -286,7 +296,7 @@ class Watcher:
         held = self._held
         if held is None:
             past = self._subject.past()
-            held = past is not None and holds(self._condition, past, self._now_us, self._budget)
+            held = past is not None and self.holds(past)
             self._held = held
         return held
 

@@ -19,6 +19,7 @@ from twinledger.twins.rules.binding import binding_rules, following_rules
 PLANT = signer("plant/admin")
 POSITIVE = "require !has(x) || x > 0"
 PACK = "dtmi:utility:Pack"
+NOT_DUE = op.trigger_rule("utility/none", "pump")
 VERSION = ["maker/a@1"]
 
 
@@ -193,3 +194,23 @@ def test_an_alarm_is_closed_by_one_who_may_raise_it_and_never_in_advance():
         "ALARM_CLOSED pump, version 4"
     ]
     assert Chain().outcome(op.close_alarm("pump", "leak", 1)) == "PROTOCOL_TOO_OLD"
+
+
+def test_a_rejected_end_of_a_rule_frees_no_twin_for_the_rest_of_its_block():
+    chain = three("follows the twin")
+    sold(chain)
+    undone = [op.end_rule("maker/a", "pump"), update("pump", set_("y", 1)), NOT_DUE]
+    sent = [chain.sign(*each, by=[PLANT]) for each in (undone, [update("pump", set_("x", -1))])]
+    assert [each.outcome for each in chain.append(*sent)] == ["RULE_NOT_DUE", "RULE_VIOLATED"]
+
+
+def test_a_rejected_model_frees_no_subtype_of_its_name_for_the_rest_of_its_block(packs):
+    adopt(packs, POSITIVE, scope=f'model "{PACK};1" and subtypes')
+    sub = "dtmi:utility:Sub;1"
+    undone = [op.register_model(model(sub)), create("pump", model=sub), NOT_DUE]
+    bad = [
+        op.register_model(model(sub, extends=[f"{PACK};1"])),
+        create("b", set_("x", -1), model=sub),
+    ]
+    results = packs.append(packs.sign(*undone), packs.sign(*bad))
+    assert [each.outcome for each in results] == ["RULE_NOT_DUE", "RULE_VIOLATED"]

@@ -227,3 +227,11 @@ def test_the_owner_cannot_keep_a_trigger_out_by_making_its_firing_costly():
     result = at(chain, 2, TRIGGER, trigger_rule("utility/b", "pump"))
     assert fired(result)[:2] == [f"utility/{each}@1 pump RULE_ERROR" for each in "ab"]
     assert raised(result) == [("rule-failed", None, "utility/a@1")]
+
+
+def test_a_twin_for_which_a_condition_takes_too_many_steps_can_be_repaired():
+    chain = ruled("when now > timestamp(0) && items.all(a, items.all(b, a == b)) then raise hit")
+    assert fired(chain.submit(update("pump", set_("items", [1] * 200)))) == [
+        "utility/a@1 pump RULE_ERROR"
+    ]
+    assert raised(chain.submit(update("pump", set_("items", [1])))) == [("hit", None, None)]
