@@ -47,8 +47,8 @@ RuleSource: TypeAlias = str | Path
 _FILE_BYTES_MAX: Final = 1 << 20
 _VERSION: Final = re.compile(r"[1-9][0-9]{0,8}")
 _STAYS_FIRST: Final = (
-    "It stays of edition 1, which sees only the last sample of a batch. For a version that sees"
-    ' every sample, write "edition 2" after its scope.'
+    "It stays of edition 1. For the newer behaviour, in which a require or a when sees every"
+    ' sample, write "edition 2" after its model or twin.'
 )
 
 

@@ -26,14 +26,14 @@ from twinledger.rule_text.problems import InvalidRule, Problem, cite, suggestion
 from twinledger.rule_text.traps import Traps
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.rules.definitions import overlap
-from twinledger.twins.rules.printing import print_path
+from twinledger.twins.rules.printing import print_path, print_rule
 from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.model_pb2 import Model
 from twinledger.v1.rule_pb2 import Assignment, RuleAction, RuleDefinition
 
 _NO_MODELS: Final[Mapping[str, Model]] = MappingProxyType({})
 _VERSIONS_MAX: Final = 32
-_CHOSEN: Final = "The text names no edition, so the rule is of edition 2: every sample counts."
+_CHOSEN: Final = "The text names no edition, so the rule is of edition 2."
 
 _Reporting: TypeAlias = Callable[[object], AbstractContextManager[None]]
 
@@ -63,6 +63,11 @@ class Checked:
     notes: tuple[str, ...] = ()
     names_edition: bool = False
     guesses: tuple[Problem, ...] = ()
+
+    @property
+    def text(self) -> str:
+        """The rule as the ledger would show it, and with ``edition 1`` if the text says so."""
+        return print_rule(self.definition, with_edition=self.names_edition)
 
     def require_valid(self) -> None:
         """Raises InvalidRule if there are problems."""

@@ -117,8 +117,8 @@ def _inputs(definition: RuleDefinition) -> Iterator[str]:
         yield "Where there is no previous value, the present one stands for it."
     for name in sorted({relationship_of(each) for each in reads} - {""}):
         yield (
-            f"Its {print_relationship(name)} is the target of the twin's only relationship of that"
-            " name. The rule's member and the member that related it must be allowed to read it."
+            f"It reads the target of the twin's only relationship {print_relationship(name)}, if"
+            " that is allowed to the rule's member and to the member that related them."
         )
     if definition.HasField("require") and any(map(relationship_of, tested)):
         yield "A change of a related twin is not checked."
@@ -189,7 +189,8 @@ class _Words:
         if message.read.startswith(BEFORE):
             return f"the previous {'sample' if is_series else 'value'} of {text}"
         if name:
-            return f"{'the latest sample of ' * is_series}{text} of its {print_relationship(name)}"
+            sample = "the latest sample of " * is_series
+            return f"{sample}{text} of the twin related by {print_relationship(name)}"
         return f"{self._sample} of {text}" if is_series else text
 
     def assignments(self, assignments: Iterable[Assignment]) -> str:

@@ -81,6 +81,7 @@ def test_under_protocol_2_a_text_without_an_edition_gets_the_second(world: World
     assert (again["id"], again["added"]) == ("utility/new@1", False)
     first = world.ledger.rules.check(text.replace(" when", " edition 1 when"))
     assert (first.definition.HasField("second"), first.notes) == (False, ())
+    assert world.ledger.rules.check(first.text).definition == first.definition
 
 
 def test_adding_the_text_of_a_version_of_the_first_edition_changes_nothing(world: World):

@@ -211,7 +211,7 @@ EXPLAINED = {
         "the twin's owner can end it alone",
     ),
     "ends only with maker require pressure <= related(feeds).max_pressure": (
-        "the sample of pressure is at most reported.max_pressure of its feeds.",
+        "the sample of pressure is at most reported.max_pressure of the twin related by feeds.",
         "A change of a related twin is not checked.",
         "through a migration, but not to a new owner",
     ),

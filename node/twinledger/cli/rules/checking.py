@@ -21,7 +21,6 @@ from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.wording.phrases import plural
 from twinledger.rule_text import Checked, InvalidRule, Problem, check_rule, models_named, outline
-from twinledger.twins.rules.printing import print_rule
 
 file_argument = click.argument("file", type=FILE)
 
@@ -90,7 +89,7 @@ def _print_checked(checked: Checked, file: Path) -> None:
         print_json(checked_json(checked))
         return
     sentences = [*checked.notes, *checked.explanation]
-    click.echo("\n".join([print_rule(checked.definition).rstrip(), "", *sentences, ""]))
+    click.echo("\n".join([checked.text, "", *sentences, ""]))
     if checked.types:
         print_table(("VALUE", "TYPE"), checked.types)
         click.echo()
@@ -102,7 +101,7 @@ def _print_checked(checked: Checked, file: Path) -> None:
 def checked_json(checked: Checked) -> dict[str, Any]:
     """Returns the JSON object of a rule that has passed its check."""
     return {
-        "text": print_rule(checked.definition),
+        "text": checked.text,
         "definition": checked.definition,
         "explanation": checked.explanation,
         "notes": checked.notes,

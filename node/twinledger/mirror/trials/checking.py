@@ -25,7 +25,6 @@ from twinledger.rule_text import (
 )
 from twinledger.twins.models import read_model
 from twinledger.twins.models.records import CHECKED_PREFIX
-from twinledger.twins.rules.printing import print_rule
 from twinledger.twins.rules.records import version_name
 from twinledger.v1.model_pb2 import Model
 from twinledger.v1.rule_pb2 import RuleDefinition
@@ -43,7 +42,7 @@ def check(view: View, text: str) -> RuleCheck:
         return RuleCheck(False, "", (), (), _listed(error.problems), ())
     return RuleCheck(
         valid=not result.problems,
-        text="" if result.problems else print_rule(result.definition),
+        text="" if result.problems else result.text,
         explanation=tuple(result.explanation),
         types=tuple(TypedPart(part, str(kind)) for part, kind in result.types),
         problems=_listed(result.problems),
