@@ -163,7 +163,7 @@ def test_two_mirrors_recall_10000_parts_each_once_although_one_is_killed(tmp_pat
     with running_devnet(tmp_path / "D", preview=True) as net, ExitStack() as stack:
         layout = net.layout
         User().type(
-            "consortium", "propose", "limits", "max_relationships=10000", "--devnet", layout.path
+            "consortium", "propose", "rules", "max_relationships=10000", "--devnet", layout.path
         )
         rule = definition("when recalled then set defective = true on each includes")
         submit(layout, op.create_twin("lot", model=MODEL), *adopted(rule))
