@@ -166,11 +166,12 @@ def test_two_mirrors_recall_10000_parts_each_once_although_one_is_killed(tmp_pat
             "consortium", "propose", "rules", "max_relationships=10000", "--devnet", layout.path
         )
         rule = definition("when recalled then set defective = true on each includes")
-        submit(layout, op.create_twin("lot", model=MODEL), *adopted(rule))
+        submit(layout, op.create_twin("lot", model=MODEL))
         for start in range(0, len(parts), 500):
             batch = parts[start : start + 500]
             links = [op.relate("lot", "includes", each) for each in batch]
-            height = submit(layout, *map(op.create_twin, batch), *links).height
+            submit(layout, *map(op.create_twin, batch), *links)
+        height = submit(layout, *adopted(rule)).height
         mirrors = [stack.enter_context(MirrorRun(layout, tmp_path / name)) for name in "ab"]
         for each in mirrors:
             each.wait_for(height)

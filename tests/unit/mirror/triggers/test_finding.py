@@ -1,5 +1,6 @@
 """A mirror triggers all that is due and nothing else. The chain is in memory, and so is time."""
 
+import random
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
@@ -7,8 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.execution.chain import MAKER, UTILITY, Chain, Judged
+from tests.support.execution.chain import MAKER, UTILITY, Chain, Judged, judged
 from tests.support.execution.ruling import MODEL, adopted, definition
+from tests.support.lengths import seeds
 from tests.support.mirror.mirrored import Mirrored
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import Timestamp
@@ -353,3 +355,50 @@ def test_after_a_cut_of_the_chain_the_schedule_is_built_again(plant: Plant) -> N
     plant.mirrored.writer.replace_state(plant.finder.height, plant.chain.state.scan(b""))
     plant.run_until(100)
     assert plant.fired == [(61, "utility/rule@1", "pump")]
+
+
+MIXED = {
+    "quiet": "when silent(telemetry.t) && on for 70s then set on = false",
+    "warm": "when telemetry.t > 5 for 45s then set on = true",
+    "over": "when telemetry.t > related(feeds).telemetry.t then raise over",
+    "both": "when silent(telemetry.t) && related(feeds).on for 50s then raise both",
+    "late": "edition 2 when on && now > due then set on = false on each feeds",
+}
+
+
+def any_operation(chance: random.Random, now_us: int) -> op.Operation:
+    twin, other = chance.sample("abc", 2)
+    rule = f"utility/{chance.choice([*MIXED])}"
+    sample = (Timestamp(now_us - chance.choice([0, 0, 30]) * SECOND_US), chance.randrange(10))
+    return chance.choice(
+        [
+            *[op.record(twin, {"t": [sample]})] * 4,
+            op.update_twin(twin, set={"on": chance.choice([True, True, False, "fails"])}),
+            op.update_twin(twin, set={"due": Timestamp(now_us + chance.randrange(99) * SECOND_US)}),
+            *(op.relate(twin, "feeds", other), op.unrelate(twin, "feeds", other)),
+            *(op.accept_rule(rule, 1), op.accept_rule(rule, 1), op.disable_rule(rule)),
+        ]
+    )
+
+
+@pytest.mark.parametrize("seed", seeds(0, 6))
+def test_after_any_writes_the_ledger_has_nothing_due_that_the_mirror_does_not_know(
+    plant: Plant, seed: int
+) -> None:
+    chance, chain = random.Random(seed), plant.chain
+    plant.create(*"abc", on=True)
+    plant.write(op.relate("a", "feeds", "b"), op.relate("b", "feeds", "c"))
+    for name, body in MIXED.items():
+        plant.adopt(body, name)
+    for _ in range(50):
+        lifetime_us = plant.now_us - chain.now_us + SECOND_US
+        write = chain.sign(any_operation(chance, plant.now_us), expires_in_us=lifetime_us)
+        plant.mirrored.append(write, time_us=plant.now_us)
+        plant.run_until(plant.second + chance.randrange(1, 40) + 0.5)
+        known = {(each.outlook.rule, each.twin_id) for each in plant.finder.schedule.due}
+        others = {(f"utility/{name}", twin) for name in MIXED for twin in "abc"} - known
+        triggers = [op.trigger_rule(*each) for each in sorted(others)]
+        signed = chain.sign(*triggers, expires_in_us=plant.now_us - chain.now_us + SECOND_US)
+        (result,) = judged(chain.execute(chain.payload(signed, time_us=plant.now_us)))
+        assert result.outcome == "RULE_NOT_DUE", (plant.second, result.firings)
+    assert set(plant.outcomes()) == {"COMMITTED"}
