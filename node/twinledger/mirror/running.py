@@ -39,7 +39,7 @@ def whole_application(
 ) -> FastAPI:
     """Returns the web application with every part."""
     app = guard.guarded_application(mirror, settings)
-    metrics.mount(app, mirror, lambda: triggers and triggers.report)
+    metrics.mount(app, mirror, lambda: triggers.report if triggers else None)
 
     @app.api_route("/readyz", methods=["GET", "HEAD"], include_in_schema=False)
     async def ready() -> PlainTextResponse:
@@ -123,7 +123,7 @@ async def _keep_reporting(
     has_warned = False
     while True:
         try:
-            status.report(follower.progress, triggers and triggers.report)
+            status.report(follower.progress, triggers.report if triggers else None)
         except LedgerError as error:
             if not has_warned:
                 _logger.warning("cannot report the mirror's status: %s", error.summary)

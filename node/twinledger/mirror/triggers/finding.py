@@ -69,7 +69,7 @@ class _Sweep:
     owner: str
     model: str | None
     after: str = ""
-    is_repeated: bool = False
+    runs_again: bool = False
 
 
 class Finder:
@@ -225,7 +225,7 @@ class Finder:
 
     def _sweep(self, owner: str, model: str | None) -> None:
         if (running := self._sweeps.get((owner, model))) is not None:
-            running.is_repeated = running.is_repeated or running.after != ""
+            running.runs_again = running.runs_again or running.after != ""
         else:
             sweep = self._sweeps[owner, model] = _Sweep(owner, model)
             self._queue.add(Lane(owner, sweep), sweep)
@@ -242,8 +242,8 @@ class Finder:
             self._queue.add(lane, twin_id)
         if len(twin_ids) == _SWEEP_PAGE:
             sweep.after = twin_ids[-1]
-        elif sweep.is_repeated:
-            sweep.after, sweep.is_repeated = "", False
+        elif sweep.runs_again:
+            sweep.after, sweep.runs_again = "", False
         else:
             del self._sweeps[sweep.owner, sweep.model]
             return

@@ -126,7 +126,7 @@ class Schedule:
         )
         if outlooks and (is_busy or self._has_room(outlooks, now_us)):
             for outlook in outlooks:
-                entry = earlier.pop(outlook.rule, None) or Entry(twin_id, outlook)
+                entry = earlier.pop(outlook.rule, Entry(twin_id, outlook))
                 self._update(entry, outlook, height, now_us)
                 entries.append(entry)
             self._twins[twin_id] = tuple(entries)

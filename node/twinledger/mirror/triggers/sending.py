@@ -165,9 +165,14 @@ class Triggers:
         oldest, now_us = next(iter(schedule.due), None), self._now_us()
         since_us = (oldest and oldest.outlook.at_us) or now_us
         return TriggerReport(
-            *(len(schedule), finder.unchecked, len(schedule.due)),
-            max(0, now_us - since_us) / SECOND_US,
-            *(self._sent, self._in_vain, self._failures, problem),
+            watched=len(schedule),
+            unchecked=finder.unchecked,
+            due=len(schedule.due),
+            overdue_seconds=max(0, now_us - since_us) / SECOND_US,
+            sent=self._sent,
+            in_vain=self._in_vain,
+            failures=self._failures,
+            problem=problem,
         )
 
 
