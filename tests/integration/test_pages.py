@@ -38,6 +38,7 @@ GUIDES = [
         "cli.md",
         "commands.md",
         "connectors/mqtt.md",
+        "contracts.md",
         "export.md",
         "graphs.md",
         "import.md",
