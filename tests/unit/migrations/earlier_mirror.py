@@ -13,7 +13,7 @@ from sqlalchemy.schema import CreateTable
 
 from tests.support.mirror.story import execute
 from twinledger.mirror.database import schema
-from twinledger.mirror.database.migrations import v7
+from twinledger.mirror.database.migrations import v7, v8_corrections
 from twinledger.mirror.database.views import VIEWS, view_definition
 
 
@@ -21,6 +21,28 @@ def ask(url: str, query: str) -> list[Any]:
     connect: Any = sqlite3.connect if url.startswith("sqlite") else psycopg.connect
     with closing(connect(url.removeprefix("sqlite:///"))) as connection:
         return list(connection.execute(query))
+
+
+def undo_version_9(is_sqlite: bool) -> list[str]:
+    """Returns the statements that undo `v9`."""
+    views = ("v_corrected_firings", "v_affected_twins")
+    return [
+        *(f"DROP VIEW {name}" for name in ("v_alarms", *reversed(views))),
+        "DROP INDEX firings_without_parts",
+        *_without_additions(9),
+        *(
+            f"CREATE {view_definition(name, v8_corrections._VIEWS[name], sqlite=is_sqlite)}"
+            for name in views
+        ),
+    ]
+
+
+def _without_additions(version: int) -> list[str]:
+    columns = [each for each, since in schema.NULL_BEFORE.items() if since == version]
+    return [
+        *(f"DROP TABLE {it.name}" for it, since in schema.ADDED_IN.items() if since == version),
+        *(f"ALTER TABLE {each.table.name} DROP COLUMN {each.name}" for each in columns),
+    ]
 
 
 def undo_version_8(is_sqlite: bool) -> list[str]:
@@ -35,14 +57,17 @@ def undo_version_8(is_sqlite: bool) -> list[str]:
     return [
         *(f"DROP VIEW v_{name}" for name in ("affected_twins", "corrected_firings", "corrections")),
         *(f"DROP VIEW {name}" for name in (*reversed(views), "v_approvals")),
-        *(f"DROP TABLE {table.name}" for table, since in schema.ADDED_IN.items() if since == 8),
-        *(f"ALTER TABLE {each.table.name} DROP COLUMN {each.name}" for each in schema.NULL_BEFORE),
+        *_without_additions(8),
         *(f"CREATE {view_definition(*view, sqlite=is_sqlite)}" for view in views.items()),
     ]
 
 
 def downgrade(url: str, version: int) -> None:
     is_sqlite = url.startswith("sqlite")
+    for statement in (*undo_version_9(is_sqlite), "UPDATE mirror SET schema_version = 8"):
+        execute(url, statement)
+    if version == 8:
+        return
     for statement in (*undo_version_8(is_sqlite), "UPDATE mirror SET schema_version = 7"):
         execute(url, statement)
     if version == 7:

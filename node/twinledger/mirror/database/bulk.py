@@ -49,8 +49,10 @@ def upsert(connection: Connection, table: Table, rows: Sequence[Values]) -> None
 
 
 def add_counts(connection: Connection, table: Table, rows: Sequence[Values]) -> None:
-    """Adds to the column `count` of rows, which are created if they are missing."""
+    """Adds to the column `count` of rows and sets their others. Missing rows are created."""
+    others = (it.name for it in table.columns if not it.primary_key and it.name != "count")
     adding = f"DO UPDATE SET count = {table.name}.count + excluded.count"
+    adding += "".join(f', "{name}" = excluded."{name}"' for name in others)
     statement = f"{_insertion(table)} ON CONFLICT ({_names(table.primary_key)}) {adding}"
     _execute_many(connection, statement, rows)
 

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from itertools import chain, groupby
 from typing import Any, Final
 
-from sqlalchemy import Connection, Row, Select, Table, func, literal, null, select, text
+from sqlalchemy import Connection, Row, Select, Table, false, func, literal, null, select, text
 
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.header import BlockHeader
@@ -23,6 +23,7 @@ from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.receipt import EventKind, Refusal, receipts_match
 from twinledger.ledger.trees.merkle import EMPTY_ROOT, tree_hash
 from twinledger.mirror.database import corrected_samples, schema, subtrees
+from twinledger.mirror.database.alarm_tables import CLOSED_ALARMS, COUNTED_ALARMS
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
 from twinledger.mirror.database.connecting import Database, is_sqlite, streamed
 from twinledger.mirror.database.deriving.changes import ChangeRows
@@ -51,7 +52,9 @@ _REASONS: Final = {
 """The tables that hold refusals, each with the column of a refusal's position."""
 _CHECKED_APART: Final = (
     *(schema.changes, schema.series_ids, schema.sample_rows, schema.replaced_samples),
+    *(schema.alarms, schema.alarm_counts),
 )
+_AS_RAISED: Final = select(*[*schema.alarms.c][:-2], false(), null())
 _RECORDED_SAMPLES: Final = select(
     schema.series_ids.c.twin_id, schema.series_ids.c.series, *[*corrected_samples.AS_RECORDED.c][1:]
 ).where(schema.series_ids.c.series_id == corrected_samples.AS_RECORDED.c.series_id)
@@ -102,6 +105,8 @@ def check(database: Database) -> Report:
             _check_series_ids(connection, findings)
         if _has(connection, schema.replaced_samples):
             _check_replaced_keys(connection, findings)
+        if _has(connection, schema.alarms):
+            _check_alarms(connection, findings)
         if state_is_sound:  # or its faults would be blamed on history
             _check_last_changes(connection, position, findings)
             _check_digests(connection, position, findings)
@@ -210,6 +215,8 @@ class _History:
                 _note_stored(self._connection, table, self._findings)
         recorded = _RECORDED_SAMPLES if _has(self._connection, schema.corrections) else None
         _note_stored(self._connection, schema.samples, self._findings, recorded)
+        if _has(self._connection, schema.alarms):
+            _note_stored(self._connection, schema.alarms, self._findings, _AS_RAISED)
         self._note_stored_changes()
         self._findings.compare("the stored blocks")
         expected = {"history_from": self._history_from, **self._counts}
@@ -269,6 +276,9 @@ class _History:
         note(schema.samples, rows.samples, stored=False)
         note(schema.firings, rows.firings, stored=False)
         note(schema.approval_attempts, rows.approval_attempts, stored=False)
+        if _has(self._connection, schema.alarms):
+            note(schema.alarms, rows.alarms, stored=False)
+            note(schema.alarm_closings, rows.alarm_closings, stored=False)
         changes = map(_with_value_apart, self._changes.rows.values())
         self._findings.note_rows_with_values(schema.changes, changes, stored=False)
         self._counts["transaction_count"] += len(rows.transactions)
@@ -344,6 +354,21 @@ def _check_corrected_samples(connection: Connection, findings: Findings) -> None
     _note_stored(connection, rows, findings, select(rows).where(is_corrected))
     _note_stored(connection, replaced, findings)
     findings.compare("the corrections")
+
+
+def _check_alarms(connection: Connection, findings: Findings) -> None:
+    """Compares which alarms are closed with the closings, and their counts with the alarms."""
+    alarm = schema.alarms.c
+    closed = select(alarm.twin_id, alarm.version, alarm.closed, alarm.closed_version)
+    closed = closed.where(alarm.closed | alarm.closed_version.is_not(None))
+    for table, expected, stored, source in (
+        (schema.alarms, CLOSED_ALARMS, closed, "the closings"),
+        (schema.alarm_counts, COUNTED_ALARMS, None, "the alarms"),
+    ):
+        for rows in streamed(connection, expected):
+            findings.note_rows(table, map(tuple, rows), stored=False)
+        _note_stored(connection, table, findings, stored)
+        findings.compare(source)
 
 
 def _check_last_changes(connection: Connection, position: Position, findings: Findings) -> None:

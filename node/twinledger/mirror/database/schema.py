@@ -5,7 +5,7 @@ There are three groups:
 * `records` is the agreed state byte for byte, from which the state root can be recomputed.
 * State tables are derived from records alone, and always show the mirror's height.
 * History tables are derived from blocks. They only grow, except when a recovery cuts blocks off,
-  or a correction changes the value in a row of `sample_rows`.
+  a correction changes the value in a row of `sample_rows`, or an alarm is closed.
 
 Times are microseconds since 1970, because the ledger's times exceed every database's calendar.
 Hashes and ids are lowercase hex. Code that derives a row gives a tuple in the order of the columns.
@@ -276,8 +276,40 @@ rule_versions: Final = _table(
     _required("text", Text),
     Column("offered_to", Text),  # names between spaces; null if every member may accept it
     *_origin(),
+    # NULL in the first edition.
+    Column("follows", Boolean),
+    Column("parties", _NAME),
+    Column("duration_us", BigInteger),  # only of a `when`
 )
-rule_inputs: Final = _table("rule_inputs", _key("rule"), _key("version", BigInteger), _key("path"))
+rule_inputs: Final = _table(
+    "rule_inputs",
+    _key("rule"),
+    _key("version", BigInteger),
+    _key("path"),  # the twin's own, related/NAME/PATH, or relationship/NAME for `on each`
+    Column("relationship", _NAME),  # the NAME of those two
+)
+followed_rules: Final = _table(
+    "followed_rules",
+    _key("twin_id"),
+    _key("rule"),
+    _required("version", BigInteger),
+    Index("followed_rules_by_rule", "rule", "version", "twin_id"),
+)
+rule_runs: Final = _table(
+    "rule_runs",
+    _key("twin_id"),
+    _key("rule"),
+    _required("since_us", BigInteger),
+    _required("until_us", BigInteger),
+    Column("acted_us", BigInteger),
+)
+fan_outs: Final = _table(
+    "fan_outs",
+    _key("twin_id"),
+    _key("rule"),
+    *(_required(name, BigInteger) for name in ("version", "time_us", "total", "done", "failed")),
+    _required("finished", Boolean),
+)
 rule_acceptances: Final = _table(
     "rule_acceptances", _key("rule"), _key("member"), _required("version", BigInteger), *_origin()
 )
@@ -499,8 +531,46 @@ firings: Final = _table(
     # Why it failed: the node's word, which no hash covers.
     Column("code", _NAME),
     Column("detail", Text),
+    Column("related_id", _NAME),  # if it is one part of an action on each related twin
     Index("firings_by_rule", "rule", "height", "transaction_index", "position"),
     Index("firings_by_twin", "twin_id", "height", "transaction_index", "position"),
+)
+_IS_NO_PART: Final = firings.c.related_id.is_(None)
+Index(
+    "firings_without_parts",
+    *(firings.c[name] for name in ("twin_id", "rule", "height", "transaction_index", "position")),
+    sqlite_where=_IS_NO_PART,
+    postgresql_where=_IS_NO_PART,
+)
+alarms: Final = _table(  # one row for each raised event
+    "alarms",
+    _key("twin_id"),
+    _key("version", BigInteger),
+    _required("name"),
+    _required("rule"),  # empty if no rule raised it
+    *_value(),
+    *_origin(),
+    _required("closed", Boolean),
+    Column("closed_version", BigInteger),
+    Index("alarms_by_group", "twin_id", "name", "closed", "rule", "version"),
+    Index("alarms_by_height", "closed", "height", "twin_id", "version"),
+)
+alarm_closings: Final = _table(
+    "alarm_closings",
+    _key("twin_id"),
+    _key("version", BigInteger),
+    _required("name"),
+    _required("through_version", BigInteger),
+    _required("reason", Text),
+    *_origin(),
+)
+alarm_counts: Final = _table(
+    "alarm_counts",
+    *(_key("twin_id"), _key("name"), _key("closed", Boolean), _key("rule")),
+    _required("count", BigInteger),
+    _required("version", BigInteger),  # of the newest
+    _required("height", BigInteger),
+    Index("alarm_counts_by_height", "closed", "height", "twin_id", "version"),
 )
 approval_attempts: Final = _table(
     "approval_attempts",
@@ -528,21 +598,26 @@ STATE_TABLES: Final = (
     *(removed_members, nodes, identities, proposals, votes, twin_counts),
     *(twin_rules, rule_versions, rule_inputs, rule_acceptances, contents, content_holders),
     *(sign_offs, fleet_rules, model_families, approvals, approval_seats, approval_twins),
-    corrections,
+    *(corrections, followed_rules, rule_runs, fan_outs),
 )
 HISTORY_TABLES: Final = (
     *(blocks, transactions, updates, changes),
     *(series_ids, sample_rows, replaced_samples, firings, subtrees),
-    approval_attempts,
+    *(approval_attempts, alarms, alarm_closings, alarm_counts),
 )
 ADDED_IN: Final = {
     **dict.fromkeys((series_ids, sample_rows, typed_values), 7),
     **dict.fromkeys((sign_offs, fleet_rules, model_families), 8),
     **dict.fromkeys((approvals, approval_seats, approval_twins, approval_attempts), 8),
     **dict.fromkeys((corrections, replaced_samples), 8),
+    **dict.fromkeys((alarms, alarm_closings, alarm_counts, followed_rules, rule_runs, fan_outs), 9),
 }
 """The first version of each table that a database of release 1.0.0 lacks."""
-NULL_BEFORE: Final = {relationships.c.properties: 8, updates.c.approval: 8, totals.c.corrections: 8}
+NULL_BEFORE: Final = {
+    **dict.fromkeys((relationships.c.properties, updates.c.approval, totals.c.corrections), 8),
+    **dict.fromkeys((firings.c.related_id, rule_inputs.c.relationship), 9),
+    **{rule_versions.c[name]: 9 for name in ("follows", "parties", "duration_us")},
+}
 """The first version of each later column that is NULL, or else 0, in all rows of protocol 1."""
 
 

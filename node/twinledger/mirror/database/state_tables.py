@@ -30,10 +30,10 @@ def apply_writes(connection: Connection, writes: Writes, changed_twins: Collecti
             stored[schema.records].append((key, raw))
         for projection, leading in projections_of(key):
             table = projection.table
-            if raw is None or len(leading) < len(table.primary_key):
+            rows = [] if raw is None else projection.rows(leading, raw)
+            if not rows or len(leading) < len(table.primary_key):
                 removed[table].append(leading)
-            if raw is not None:
-                stored[table] += [leading + rest for rest in projection.rows(leading, raw)]
+            stored[table] += [leading + rest for rest in rows]
     for table, keys in removed.items():
         bulk.delete(connection, table, keys)
     for table, rows in stored.items():

@@ -19,6 +19,26 @@ _RETIRED: Final = "(SELECT retired FROM twins WHERE twins.twin_id = {})"
 _CORRECTED: Final = """(SELECT max(corrected_version) FROM replaced_samples r, series_ids i
         WHERE i.twin_id = s.twin_id AND i.series = s.series AND r.series_id = i.series_id
         AND r.time_us = s.time_us AND r.version = s.version AND r.position = s.position)"""
+_FLAGGED: Final = """f.height, f.transaction_index, f.position, f.rule, f.version,
+        f.twin_id, f.failed, f.effects, c.series, TIME(c.time_us) AS time, c.time_us, c.old_number,
+        c.old_json, c.withdrawn, c.number, c.json, c.reason, c.version AS corrected_version,
+        c.position AS corrected_position, c.height AS corrected_height
+        FROM replaced_samples r JOIN series_ids i ON i.series_id = r.series_id
+        JOIN corrections c ON c.twin_id = i.twin_id AND c.version = r.corrected_version
+            AND c.position = r.corrected_position AND c.series = i.series AND c.time_us = r.time_us
+        JOIN updates u ON u.twin_id = i.twin_id AND u.version = r.since_version"""
+_OF_SERIES: Final = (
+    "substr(p.path || '/', 1, length(i.series) + 11) = 'telemetry/' || i.series || '/'"
+)
+_IS_OWN: Final = """{0}.related_id IS NULL AND NOT EXISTS (
+            SELECT 1 FROM updates e JOIN alarms a ON a.twin_id = e.twin_id AND a.version = e.version
+            WHERE e.height = {0}.height AND e.transaction_index = {0}.transaction_index
+            AND e.operation_index = {0}.position + 1 AND a.text = a.authors
+            AND a.name IN ('rule-failed', 'rule-migrated', 'rule-unrelated'))"""
+"""Whether a firing is neither one part of an action on each related twin, nor a rule's notice."""
+_AFFECTED: Final = """u.twin_id, u.version, u.kind, f.height, f.transaction_index, f.position,
+        f.rule, f.twin_id AS source_id, f.series, f.time, f.old_json, f.withdrawn, f.json, f.reason
+        FROM v_corrected_firings f"""
 
 VIEWS: Final = {
     "samples": """twin_id, series, time_us, version, position, type,
@@ -50,32 +70,62 @@ VIEWS: Final = {
     "v_corrections": f"""twin_id, series, TIME(time_us) AS time, time_us, old_number, old_json,
         withdrawn, number, json, reason, version, {_SOURCE},
         {_RETIRED.format("corrections.twin_id")} AS twin_retired FROM corrections""",
-    "v_corrected_firings": """f.height, f.transaction_index, f.position, f.rule, f.version,
-        f.twin_id, f.failed, f.effects, c.series, TIME(c.time_us) AS time, c.time_us, c.old_number,
-        c.old_json, c.withdrawn, c.number, c.json, c.reason, c.version AS corrected_version,
-        c.position AS corrected_position, c.height AS corrected_height
-        FROM replaced_samples r JOIN series_ids i ON i.series_id = r.series_id
-        JOIN corrections c ON c.twin_id = i.twin_id AND c.version = r.corrected_version
-            AND c.position = r.corrected_position AND c.series = i.series AND c.time_us = r.time_us
-        JOIN updates u ON u.twin_id = i.twin_id AND u.version = r.since_version
+    # First the samples of the firing's own transaction, then the earlier ones of a duration.
+    "v_corrected_firings": f"""{_FLAGGED}
         JOIN firings f ON f.twin_id = u.twin_id AND f.height = u.height
             AND f.transaction_index = u.transaction_index AND f.position > u.operation_index
-        WHERE (c.height, c.transaction_index) > (f.height, f.transaction_index) AND EXISTS (
+        WHERE (c.height, c.transaction_index) > (f.height, f.transaction_index)
+        AND {_IS_OWN.format("f")} AND EXISTS (
             SELECT 1 FROM firings d JOIN rule_inputs p ON p.rule = d.rule AND p.version = d.version
             WHERE d.height = f.height AND d.transaction_index = f.transaction_index
-            AND d.position <= f.position AND d.twin_id = f.twin_id AND
-            substr(p.path || '/', 1, length(i.series) + 11) = 'telemetry/' || i.series || '/'
-            AND (d.position = f.position OR EXISTS (
+            AND d.position <= f.position AND d.twin_id = f.twin_id AND {_OF_SERIES}
+            AND (d.position = f.position AND NOT EXISTS (
+                SELECT 1 FROM rule_versions k, updates e
+                WHERE k.rule = f.rule AND k.version = f.version AND k.duration_us IS NOT NULL
+                AND e.height = f.height AND e.transaction_index = f.transaction_index
+                AND e.operation_index = f.position + 1 AND e.observed_at_us < c.time_us
+            ) OR d.position < f.position AND EXISTS (
                 SELECT 1 FROM rule_versions k, updates e, rule_inputs q, changes x
                 WHERE k.rule = d.rule AND k.version = d.version AND k.kind = 'derive'
                 AND e.height = d.height AND e.transaction_index = d.transaction_index
                 AND e.operation_index = d.position + 1 AND q.rule = f.rule AND q.version = f.version
-                AND x.twin_id = e.twin_id AND x.key = q.path AND x.version = e.version)))""",
-    "v_affected_twins": """u.twin_id, u.version, u.kind, f.height, f.transaction_index, f.position,
-        f.rule, f.twin_id AS source_id, f.series, f.time, f.old_json, f.withdrawn, f.json, f.reason
-        FROM v_corrected_firings f JOIN updates u ON u.height = f.height
+                AND x.twin_id = e.twin_id AND x.key = q.path AND x.version = e.version)))
+        UNION ALL SELECT {_FLAGGED}
+        JOIN rule_versions k ON k.duration_us > 0
+        JOIN firings f ON f.twin_id = u.twin_id AND f.rule = k.rule AND f.version = k.version
+            AND f.height BETWEEN u.height AND c.height
+        WHERE (f.height, f.transaction_index) > (u.height, u.transaction_index)
+        AND (c.height, c.transaction_index) > (f.height, f.transaction_index)
+        AND {_IS_OWN.format("f")} AND EXISTS (
+            SELECT 1 FROM rule_inputs p, updates e
+            WHERE p.rule = f.rule AND p.version = f.version AND {_OF_SERIES}
+            AND e.height = f.height AND e.transaction_index = f.transaction_index
+            AND e.operation_index BETWEEN f.position + 1 AND f.position + 2 AND NOT f.failed
+            AND (e.operation_index = f.position + 1 OR f.effects = 0)
+            AND coalesce(e.observed_at_us, e.block_time_us) - c.time_us
+                BETWEEN 0 AND k.duration_us)""",
+    # First a firing's own effects, then its parts up to the rule's next firing for that twin.
+    "v_affected_twins": f"""{_AFFECTED} JOIN updates u ON u.height = f.height
             AND u.transaction_index = f.transaction_index
-            AND u.operation_index BETWEEN f.position + 1 AND f.position + f.effects""",
+            AND u.operation_index BETWEEN f.position + 1 AND f.position + f.effects
+        UNION ALL SELECT {_AFFECTED}
+        JOIN firings t ON t.twin_id = f.twin_id AND t.rule = f.rule AND t.height >= f.height
+            AND (t.height, t.transaction_index, t.position)
+                > (f.height, f.transaction_index, f.position)
+        JOIN updates u ON u.height = t.height AND u.transaction_index = t.transaction_index
+            AND u.operation_index BETWEEN t.position + 1 AND t.position + t.effects
+        WHERE NOT f.failed AND t.related_id IS NOT NULL AND NOT EXISTS (
+            SELECT 1 FROM firings n WHERE n.twin_id = f.twin_id AND n.rule = f.rule AND NOT n.failed
+            AND n.height BETWEEN f.height AND t.height AND {_IS_OWN.format("n")}
+            AND (n.height, n.transaction_index, n.position)
+                BETWEEN (f.height, f.transaction_index, f.position + 1)
+                AND (t.height, t.transaction_index, t.position))""",
+    "v_alarms": """a.twin_id, model, owner, a.version, a.name, rule,
+        TIME(coalesce(a.observed_at_us, a.block_time_us)) AS time, type, number, text, json,
+        a.authors, a.height, closed, c.authors AS closed_by, TIME(c.block_time_us) AS closed_at,
+        reason, retired AS twin_retired
+        FROM alarms a JOIN twins t ON t.twin_id = a.twin_id
+        LEFT JOIN alarm_closings c ON c.twin_id = a.twin_id AND c.version = a.closed_version""",
     "v_changes": f"""twin_id, key, version, TIME(time_us) AS time, time_us, removed, type, number,
         text, json, {_SOURCE}, {_RETIRED.format("changes.twin_id")} AS twin_retired
         FROM changes""",

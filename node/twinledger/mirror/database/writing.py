@@ -18,6 +18,7 @@ from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.database import bulk, schema, state_tables, subtrees
+from twinledger.mirror.database.alarm_tables import reopen_alarms, store_alarms
 from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.connecting import WAL_BYTES_MAX, Database
 from twinledger.mirror.database.corrected_samples import apply_corrections, undo_corrections
@@ -318,6 +319,7 @@ def _store(connection: Connection, position: Position, blocks: Sequence[Certifie
     store_samples(connection, history.samples)
     bulk.insert(connection, schema.firings, history.firings)
     bulk.insert(connection, schema.approval_attempts, history.approval_attempts)
+    store_alarms(connection, history.alarms, history.alarm_closings)
     bulk.insert(connection, schema.changes, list(changes.rows.values()))
     has_state = position.height is not None or position.newest is None
     has_state = has_state and all(block.writes is not None for block in blocks)
@@ -351,6 +353,7 @@ def _cut(connection: Connection, height: int) -> None:
     for table in schema.HISTORY_TABLES:
         connection.execute(delete(table).where(table.c.height > height))
     connection.execute(delete(schema.changes).where(schema.changes.c.copied_at_height > height))
+    reopen_alarms(connection)
     state_tables.empty_state(connection)
     blocks = schema.blocks.c
     pruned = connection.scalar(select(func.max(blocks.height)).where(blocks.transactions.is_(None)))

@@ -81,13 +81,25 @@ TAMPERED = {
     "models": ("UPDATE models SET name = 'Vat'", "dtmi:utility:Tank;1"),
     "twin_rules": ("INSERT INTO twin_rules VALUES ('a/b', 1, 0)", "a/b"),
     "rule_versions": (
-        f"INSERT INTO rule_versions VALUES ('a/b', 1, 'when', 'twin/x', '', NULL, {ORIGIN})",
+        f"INSERT INTO rule_versions VALUES ('a/b', 1, '', '', '', NULL, {ORIGIN}, NULL, '', 0)",
         "a/b 1",
     ),
-    "rule_inputs": ("INSERT INTO rule_inputs VALUES ('a/b', 1, 'reported/x')", "a/b 1 reported/x"),
+    "rule_inputs": ("INSERT INTO rule_inputs VALUES ('a/b', 1, 'x', NULL)", "a/b 1 x"),
+    "followed_rules": ("INSERT INTO followed_rules VALUES ('pump', 'a/b', 1)", "pump a/b"),
+    "rule_runs": ("INSERT INTO rule_runs VALUES ('pump', 'a/b', 1, 2, NULL)", "pump a/b"),
+    "fan_outs": ("INSERT INTO fan_outs VALUES ('pump', 'a/b', 1, 0, 2, 1, 0, FALSE)", "pump a/b"),
+    "alarms": (
+        f"INSERT INTO alarms VALUES ('a', 9, 'b', '', '', 0, '', '', {ORIGIN}, FALSE, NULL)",
+        "a 9",
+    ),
+    "alarm_closings": (f"INSERT INTO alarm_closings VALUES ('a', 9, 'b', 8, '', {ORIGIN})", "a 9"),
+    "alarm_counts": (
+        "INSERT INTO alarm_counts VALUES ('a', 'b', TRUE, 'c', 1, 1, 1)",
+        "a b True c",
+    ),
     "rule_acceptances": (f"INSERT INTO rule_acceptances VALUES ('a/b', 'c', 1, {ORIGIN})", "a/b c"),
     "firings": (
-        "INSERT INTO firings VALUES (7, 0, 1, 'a/b', 1, 'pump', FALSE, 0, 0, NULL, NULL)",
+        "INSERT INTO firings VALUES (7, 0, 1, 'a/b', 1, 'pump', FALSE, 0, 0, NULL, NULL, NULL)",
         "7 0 1",
     ),
     "members": ("UPDATE members SET admins = 'maker/thief'", "maker"),

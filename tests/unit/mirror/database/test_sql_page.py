@@ -15,8 +15,8 @@ from twinledger.mirror.database.views import VIEWS
 
 PAGE = (Path(__file__).parents[4] / "docs" / "sql.md").read_text()
 SECTIONS = dict(re.findall(r"^##+ (.*?)\n(.*?)(?=^##|\Z)", PAGE, re.MULTILINE | re.DOTALL))
-OF_PROTOCOL_2 = {"v_approvals", "v_corrections", "v_corrected_firings", "v_affected_twins"}
-"""The views that are empty after the story, which runs under protocol 1."""
+EMPTY = {"v_approvals", "v_corrections", "v_corrected_firings", "v_affected_twins", "v_alarms"}
+"""The views that are empty after the story, which runs under protocol 1 and raises no event."""
 
 
 def examples(section, language):
@@ -47,7 +47,7 @@ def test_every_view_has_the_columns_on_the_page_and_every_question_an_answer(fil
     with filled.reading(None) as connection:
         for view, names in views.items():
             result = connection.exec_driver_sql(f"SELECT * FROM {view}")
-            has_rows = view not in OF_PROTOCOL_2
+            has_rows = view not in EMPTY
             assert (list(result.keys()), bool(result.all())) == (names, has_rows), view
     answers = [rows(filled, query) for query in examples("Example queries", "sql")]
     assert all(answers)

@@ -1,4 +1,4 @@
-"""Derives the rows of `blocks`, `transactions`, `updates`, `samples` and `firings`. It is pure."""
+"""Derives the rows of the history tables, except `changes`, from blocks. It is pure."""
 
 from collections import defaultdict
 from dataclasses import dataclass, field
@@ -6,16 +6,19 @@ from typing import Any, NamedTuple
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import WIDEST_LIMITS
+from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.receipt import EventKind, Receipt, Refusal, firings, stored_detail
 from twinledger.ledger.trees.merkle import EMPTY_ROOT
+from twinledger.ledger.values import from_wire
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
 from twinledger.mirror.database.deriving import approval_rows
 from twinledger.mirror.database.schema import Values
-from twinledger.mirror.database.values import sample_columns
+from twinledger.mirror.database.values import NO_VALUE, columns, sample_columns, storable
 from twinledger.twins.effects import applied_operations
 from twinledger.twins.operations.registry import observed_at_us, read_operation
 from twinledger.twins.operations.telemetry import Record
 from twinledger.twins.rules.records import split_version_name
+from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
 
 
@@ -45,6 +48,8 @@ class HistoryRows:
     samples: list[Values] = field(default_factory=list)
     firings: list[Values] = field(default_factory=list)
     approval_attempts: list[Values] = field(default_factory=list)
+    alarms: list[Values] = field(default_factory=list)
+    alarm_closings: list[Values] = field(default_factory=list)
 
     def add(self, block: CertifiedBlock) -> list[Update] | None:
         """Adds a block's rows. Returns its updates, or None if its body was pruned.
@@ -115,6 +120,11 @@ class HistoryRows:
             updates.append(Update(*key, operation, (time_us, authors, observed_us, *source[1:])))
             if type(operation) is Record:
                 self._add_samples(operation, event.version, height)
+            elif event.kind is EventKind.EVENT_RAISED:
+                self.alarms.append(_alarm(key, message, authors, source[1:]))
+            elif event.kind is EventKind.ALARM_CLOSED:
+                closing = (operation.name, operation.through_version, storable(operation.reason))
+                self.alarm_closings.append((*key, *closing, authors, observed_us, *source[1:]))
         return updates
 
     def _add_firings(
@@ -125,6 +135,7 @@ class HistoryRows:
                 *(*transaction, each.position, *split_version_name(each.rule), each.twin_id),
                 *(each.failed, len(each.events), time_us),
                 *(stored_detail(each.code) or None, stored_detail(each.detail) or None),
+                each.related_id or None,
             )
             for each in firings(receipt.events, refusals)
         ]
@@ -138,6 +149,27 @@ class HistoryRows:
                 for position, (time_us, value) in enumerate(samples, first)
             ]
             first += len(batch.times_us)
+
+
+def alarms_in(signed: bytes, encoded_receipt: bytes, position: Values) -> list[Values]:
+    """Returns a committed transaction's rows of `alarms`, given its time, height and index."""
+    receipt = Receipt.decode(encoded_receipt)
+    body = TransactionBody.FromString(SignedTransaction.FromString(signed).body)
+    signers = [author.identity for author in body.authors]
+    source = (*position, receipt.transaction_id.hex())
+    return [
+        _alarm((event.subject, event.version), message, " ".join(by), source)
+        for _, event, message, by, _ in applied_operations(receipt, body.operations, signers)
+        if event.kind is EventKind.EVENT_RAISED
+    ]
+
+
+def _alarm(key: Values, message: Operation, authors: str, source: Values) -> Values:
+    """Returns the row of an open alarm."""
+    event = message.raise_event
+    value = columns(from_wire(event.value, WIDEST_LIMITS)) if event.HasField("value") else NO_VALUE
+    rule = split_version_name(authors)[0] if is_rule_version(authors) else ""
+    return (*key, event.name, rule, *value, authors, observed_at_us(message), *source, False, None)
 
 
 def _refusal_columns(refusal: Refusal | None) -> Values:

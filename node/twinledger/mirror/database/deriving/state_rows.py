@@ -23,6 +23,7 @@ from twinledger.mirror.database.deriving import approval_rows
 from twinledger.mirror.database.deriving.typed_values import typed_rows
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.values import NO_VALUE, columns, json_text, origin_columns, storable
+from twinledger.twins.access_rules import RELATIONSHIPS as RELATIONSHIP_PATHS
 from twinledger.twins.access_rules import AnyRule, Permission
 from twinledger.twins.approvals import APPROVALS
 from twinledger.twins.content.records import CONTENTS, Content
@@ -37,7 +38,10 @@ from twinledger.twins.records import (
     relationship_origin,
     relationship_properties,
 )
+from twinledger.twins.rules import binding, progress
 from twinledger.twins.rules import records as rule_records
+from twinledger.twins.rules.definitions import Definition, RuleKind
+from twinledger.twins.rules.expressions import RELATED, own_paths, related_path
 from twinledger.twins.rules.printing import print_rule
 from twinledger.twins.series.corrections import CORRECTIONS, Correction, split_hour_record_key
 from twinledger.twins.series.totals import TOTALS, PeriodRecord, TotalsKey
@@ -211,11 +215,39 @@ def _rule_version(_key: Values, raw: bytes) -> list[Values]:
     rule = record.definition
     text = storable(print_rule(rule.to_message()))
     offered_to = None if record.offered_to is None else " ".join(record.offered_to)
-    return [(rule.kind.value, rule.scope, text, offered_to, *origin_columns(record.origin))]
+    terms: Values = (None, None, None)
+    if second := rule.second:
+        duration_us = second.duration_us if rule.kind is RuleKind.WHEN else None
+        terms = (second.terms.follows, " ".join(second.terms.parties), duration_us)
+    return [(rule.kind.value, rule.scope, text, offered_to, *origin_columns(record.origin), *terms)]
+
+
+def own_inputs(rule: Definition) -> tuple[str, ...]:
+    """Returns the twin's own paths whose values or silence a rule reads, ascending."""
+    return own_paths([*rule.paths, *(rule.second.silent if rule.second else ())])
 
 
 def _rule_inputs(_key: Values, raw: bytes) -> list[Values]:
-    return [(path,) for path in rule_records.VersionRecord.decode(raw).definition.paths]
+    rule = rule_records.VersionRecord.decode(raw).definition
+    rows: list[Values] = [(path, None) for path in own_inputs(rule)]
+    rows += [(path, related_path(path)[0]) for path in rule.paths if path.startswith(RELATED)]
+    if action := rule.fan_out:
+        rows.append((f"{RELATIONSHIP_PATHS}/{action.relationship}", action.relationship))
+    return rows
+
+
+def _followed(_key: Values, raw: bytes) -> list[Values]:
+    return [*map(rule_records.split_version_name, binding.Followed.decode(raw).rules)]
+
+
+def _run(_key: Values, raw: bytes) -> list[Values]:
+    run = progress.Watch.decode(raw).run
+    return [] if run is None else [(run.since_us, run.until_us, run.acted_us or None)]
+
+
+def _fan_out(_key: Values, raw: bytes) -> list[Values]:
+    each = progress.FanOut.decode(raw)
+    return [(each.version, each.time_us, each.total, each.done, each.failed, each.finished)]
 
 
 def _acceptance_key(name: str) -> Values:
@@ -313,6 +345,9 @@ PROJECTIONS: Final = {
         Projection(schema.rule_inputs, rule_records.split_version_name, _rule_inputs),
     ),
     rule_records.ACCEPTANCES: (Projection(schema.rule_acceptances, _acceptance_key, _acceptance),),
+    binding.FOLLOWED: (Projection(schema.followed_rules, _whole, _followed),),
+    progress.WATCHES: (Projection(schema.rule_runs, _parts(2), _run),),
+    progress.FAN_OUTS: (Projection(schema.fan_outs, _parts(2), _fan_out),),
     CONSORTIUM_KEY: (
         Projection(schema.members, lambda _: (), _members),
         Projection(schema.nodes, lambda _: (), _nodes),

@@ -10,26 +10,29 @@ from typing import Final
 from sqlalchemy import Connection
 
 from twinledger.files.migration import Format, Migration, Progress
-from twinledger.mirror.database.migrations import v7, v8
+from twinledger.mirror.database.migrations import v7, v8, v9
 
-_PREVIOUS: Final = 7
+_PREVIOUS: Final = 8
 
 
-def _to_version_8(connection: Connection, progress: Progress) -> None:
-    if connection.exec_driver_sql("SELECT schema_version FROM mirror").scalar_one() < _PREVIOUS:
+def _to_version_9(connection: Connection, progress: Progress) -> None:
+    version = connection.exec_driver_sql("SELECT schema_version FROM mirror").scalar_one()
+    if version < _PREVIOUS - 1:
         v7.migrate(connection, progress)
-    v8.migrate(connection)
+    if version < _PREVIOUS:
+        v8.migrate(connection)
+    v9.migrate(connection, progress)
 
 
-_TO_VERSION_8: Final = Migration("series get ids, and the tables know protocol 2", _to_version_8)
-FORMAT: Final = Format[Connection](oldest=5, migrations=(_TO_VERSION_8,) * 3)
+_TO_VERSION_9: Final = Migration("series get ids, and the tables know protocol 2", _to_version_9)
+FORMAT: Final = Format[Connection](oldest=5, migrations=(_TO_VERSION_9,) * 4)
 """Add a migration with every change of `schema` or `views`."""
 
 
 def migrated_as(version: int) -> int:
     """Returns the version from which `FORMAT` migrates a database.
 
-    No release has version 6 or 7. So 5 goes to 8 in one transaction, and release 1.0.0 still opens
-    a database whose migration has failed.
+    No release has version 6, 7 or 8. So 5 goes to 9 in one transaction, and release 1.0.0 still
+    opens a database whose migration has failed.
     """
     return max(version, _PREVIOUS)
