@@ -43,6 +43,9 @@ COMMANDS = {
     "rule": LazyCommand(
         f"{_HERE}.rules.group", "rule", "client", "Agree on rules that act by themselves.", _USING
     ),
+    "alarm": LazyCommand(
+        f"{_HERE}.alarms", "alarm", "client", "List raised events, and close them.", _USING
+    ),
     "prediction": LazyCommand(
         f"{_HERE}.mirror.predictions",
         "prediction",

@@ -89,6 +89,7 @@ from twinledger.client.sending.transactions import SignedTransaction as SignedTr
 from twinledger.client.sending.window import TransactionResult as TransactionResult
 from twinledger.client.wire import PropertyValue as PropertyValue
 from twinledger.client.wire import Value as Value
+from twinledger.client.writing.alarms import ClosedAlarms as ClosedAlarms
 from twinledger.consortium.identities import IdentityRecord as IdentityRecord
 from twinledger.consortium.members import Consortium as Consortium
 from twinledger.consortium.members import Member as Member

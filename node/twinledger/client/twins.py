@@ -34,6 +34,8 @@ from twinledger.client.sending.batcher import Batcher
 from twinledger.client.sending.recording import Recorder
 from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import Value, microseconds
+from twinledger.client.writing import alarms
+from twinledger.client.writing.alarms import ClosedAlarms
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
@@ -463,6 +465,28 @@ class Twins:
         """Adds an event to a twin's history, where watches see it, as a rule's `raise` does."""
         operation = operations.raise_event(twin_id, name, value)
         return await self._sender.commit(operation, timeout_seconds)
+
+    async def close_alarm(
+        self,
+        twin_id: TwinName,
+        name: PathName,
+        *,
+        through_version: Count | None = None,
+        reason: str = "",
+        timeout_seconds: Seconds | None = None,
+    ) -> ClosedAlarms:
+        """Closes a twin's events of one name, each of which is an open alarm until then.
+
+        `through_version` is that of the newest one that you have seen; later ones stay open.
+        Without it, all are closed, with a warning. It needs protocol 2, and write at event/NAME.
+
+        Raises:
+            LedgerError: NO_OPEN_ALARM if the twin's history shows that there is none.
+        """
+        request = (twin_id, name, through_version, reason)
+        return await alarms.close(
+            self._session, self._sender, self._reads, request, timeout_seconds
+        )
 
     async def get(
         self,

@@ -67,6 +67,7 @@ from twinledger.client.sending.transactions import SignedTransaction, Transactio
 from twinledger.client.sending.window import TransactionResult
 from twinledger.client.twins import Twins
 from twinledger.client.wire import PropertyValue, Value
+from twinledger.client.writing.alarms import ClosedAlarms
 from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.credentials.identity import Identity
@@ -528,6 +529,29 @@ class SyncTwins:
         """
         return self._thread.run(
             self._async.raise_event(twin_id, name, value, timeout_seconds=timeout_seconds)
+        )
+
+    def close_alarm(
+        self,
+        twin_id: TwinName,
+        name: PathName,
+        *,
+        through_version: Count | None = None,
+        reason: str = "",
+        timeout_seconds: Seconds | None = None,
+    ) -> ClosedAlarms:
+        """Closes a twin's events of one name, each of which is an open alarm until then.
+
+        See `Twins.close_alarm`.
+        """
+        return self._thread.run(
+            self._async.close_alarm(
+                twin_id,
+                name,
+                through_version=through_version,
+                reason=reason,
+                timeout_seconds=timeout_seconds,
+            )
         )
 
     def get(

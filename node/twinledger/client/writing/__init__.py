@@ -7,4 +7,5 @@ right to read. It stands above ``sending``, which calls it through a protocol.
 
 Read in this order: ``writer`` (the steps of one write), ``doubts``, ``times``, ``time_checks`` and
 ``labels`` (warnings before it), ``objects`` and ``enums`` (amendments after a rejection).
+``alarms`` stands alone: it counts what a closing closes.
 """

@@ -362,6 +362,7 @@ class Code(StrEnum):
     # Mirrors: proofs and the live stream.
     PROOF_DIFFERS = "PROOF_DIFFERS"
     UPDATE_NOT_FOUND = "UPDATE_NOT_FOUND"
+    NO_OPEN_ALARM = "NO_OPEN_ALARM"
     CURSOR_CUT_OFF = "CURSOR_CUT_OFF"
 
     # Mirrors: logins and requests.

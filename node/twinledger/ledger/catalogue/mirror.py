@@ -14,6 +14,7 @@ from twinledger.ledger.catalogue.entry import (
     UNKNOWN_CALLER,
     Entry,
 )
+from twinledger.ledger.catalogue.steps import Step
 
 MIRROR: dict[Code, Entry] = {
     # The database.
@@ -152,6 +153,11 @@ MIRROR: dict[Code, Entry] = {
     Code.UPDATE_NOT_FOUND: Entry(
         "The twin has no update of that version",
         "Look the version up in the twin's history.",
+        MISSING,
+    ),
+    Code.NO_OPEN_ALARM: Entry(
+        "The twin has no such open alarm",
+        f"Nothing was written. It may be closed already; {Step.LIST_ALARMS} shows the open ones.",
         MISSING,
     ),
     Code.CURSOR_CUT_OFF: Entry(

@@ -58,6 +58,9 @@ class Step(Enum):
     TRIGGER_RULE = "rule trigger RULE --twin TWIN --profile PROFILE"
     ASK_TO_TRANSFER = "access transfer TWIN NEW_OWNER --ask --reason REASON --profile PROFILE"
 
+    LIST_ALARMS = "alarm list --profile PROFILE"
+    CLOSE_ALARM = "alarm close TWIN EVENT --through VERSION --profile PROFILE"
+
     LIST_APPROVALS = "approval list --profile PROFILE"
     SHOW_APPROVAL = "approval show NUMBER --profile PROFILE"
     APPROVE = "approval approve NUMBER --hash HASH --profile PROFILE"

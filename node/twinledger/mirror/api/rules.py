@@ -1,16 +1,21 @@
-"""Routes for rules that act on twins. They are added, accepted and disabled by transactions."""
+"""Routes for rules that act on twins, and for alarms. Only transactions change either."""
 
 from typing import Annotated, Final
 
-from fastapi import APIRouter, Path, Query, Request, Response
+from fastapi import APIRouter, Depends, Path, Query, Request, Response
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_twin_id
+from twinledger.ledger.escapes import escape_path, escape_twin_id
+from twinledger.mirror import bindings
+from twinledger.mirror.alarms import queries as alarms
+from twinledger.mirror.alarms.answers import Alarm, AlarmGroup
+from twinledger.mirror.alarms.queries import AlarmFilter
 from twinledger.mirror.api.dependencies import (
     After,
     Asker,
     Limit,
     Since,
+    TwinId,
     Until,
     escaping,
     read_body,
@@ -40,6 +45,11 @@ _Twin = Annotated[
     str | None,
     escaping(escape_twin_id, "twin", Query(None, description="Only this twin."), str | None),
 ]
+_EventName = Annotated[
+    str | None,
+    escaping(escape_path, "name", Query(None, description="Only events of this name."), str | None),
+]
+_Rule = Annotated[str | None, Query(description="Only this rule, as `member/name`.")]
 
 
 @router.get("/rules", **describe(Page[RuleSummary]))
@@ -61,11 +71,12 @@ async def get_rule(
 @router.get("/firings", **describe(Page[ExplainedFiring]))
 async def list_firings(
     asker: Asker,
-    rule: Annotated[str | None, Query(description="Only this rule, as `member/name`.")] = None,
+    rule: _Rule = None,
     twin: _Twin = None,
     corrected: Annotated[
         bool, Query(description="Only those whose cause wrote a sample that was corrected later.")
     ] = False,
+    failed: Annotated[bool, Query(description="Only failures, also on a related twin.")] = False,
     limit: Limit = 20,
     after: After = None,
 ) -> Response:
@@ -74,8 +85,62 @@ async def list_firings(
     You get those for which you may read every part of the twin that the rule reads.
     """
     page = await asker.ask(
-        rules.firings, rule=rule, twin_id=twin, corrected=corrected, limit=limit, after=after
+        rules.firings,
+        rule=rule,
+        twin_id=twin,
+        corrected=corrected,
+        failed=failed,
+        limit=limit,
+        after=after,
     )
+    return await page_answer(asker.request, page)
+
+
+@router.get("/twins/{twin}/rules", **describe(list[bindings.BindingRule]))
+async def list_rules_of_twin(asker: Asker, twin: TwinId) -> Response:
+    """Returns the rules that bind a twin now, what they wait for, and how far they have come."""
+    return await json_answer(await asker.ask(bindings.of_twin, twin))
+
+
+async def _alarm_filter(
+    closed: Annotated[bool, Query(description="The closed ones, and not the open ones.")] = False,
+    twin_id: _Twin = None,
+    name: _EventName = None,
+    rule: _Rule = None,
+    model: Annotated[
+        str | None, Query(description="Only twins of this model, its subtypes and later versions.")
+    ] = None,
+    owner: Annotated[str | None, Query(description="Only twins of this member.")] = None,
+) -> AlarmFilter:
+    return AlarmFilter.of(
+        closed=closed, twin_id=twin_id, name=name, rule=rule, model=model, owner=owner
+    )
+
+
+_Alarms = Annotated[AlarmFilter, Depends(_alarm_filter)]
+
+
+@router.get("/alarms", **describe(Page[Alarm]))
+async def list_alarms(
+    asker: Asker, where: _Alarms, limit: Limit = 100, after: After = None
+) -> Response:
+    """Returns the raised events that nobody has closed, those of the newest block first.
+
+    You get those whose path `event/NAME` you may read. To close some, post a `close_alarm`.
+    """
+    page = await asker.ask(alarms.page, where, limit=limit, after=after)
+    return await page_answer(asker.request, page)
+
+
+@router.get("/alarm-groups", **describe(Page[AlarmGroup]))
+async def list_alarm_groups(
+    asker: Asker, where: _Alarms, limit: Limit = 100, after: After = None
+) -> Response:
+    """Returns the number of alarms of each twin and name, with the newest of them.
+
+    The group with the newest alarm is first, so one that gets a new alarm leaves the later pages.
+    """
+    page = await asker.ask(alarms.groups, where, limit=limit, after=after)
     return await page_answer(asker.request, page)
 
 

@@ -86,12 +86,14 @@ class RuleChanges:
         known: False if the twin does not exist, or is hidden and nobody who sees it asks you.
         ending: The versions of rules that would no longer bind it.
         starting: Those that would begin to.
+        following: Those that come with the twin to its new owner, as the transfer lists them.
     """
 
     twin_id: str
     known: bool
     ending: tuple[str, ...] = ()
     starting: tuple[str, ...] = ()
+    following: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

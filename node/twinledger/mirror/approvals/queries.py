@@ -213,10 +213,12 @@ def _rule_changes(
     view: View, record: ApprovalRecord, operations: tuple[Operation, ...]
 ) -> Iterator[RuleChanges]:
     moved = {each.migrate_twin.twin_id or each.transfer_twin.twin_id for each in operations}
+    listed = {each.transfer_twin.twin_id: tuple(each.transfer_twin.rules) for each in operations}
     for twin_id in sorted(moved - {""}):
+        following = listed.get(twin_id, ())
         twin = find_twin(view.state, TwinId(twin_id))
         if twin is None or not view.visibility.shows_rules_of(twin, record):
-            yield RuleChanges(twin_id, known=False)
+            yield RuleChanges(twin_id, known=False, following=following)
             continue
         ending, starting = changed_bindings(view.state, twin, operations)
-        yield RuleChanges(twin_id, True, tuple(ending), tuple(starting))
+        yield RuleChanges(twin_id, True, tuple(ending), tuple(starting), following)

@@ -48,6 +48,7 @@ SECTIONS: Final = (
     Section("Graph", "/graph", "account_tree"),
     Section("Models", "/models", "menu_book", on_phones=False),
     Section("Rules", "/rules", "bolt"),
+    Section("Alarms", "/alarms", "notifications"),
     Section("Approvals", "/approvals", "task_alt", on_phones=False),
     Section("Blocks", "/blocks", "view_agenda"),
     Section("Members", "/members", "groups"),

@@ -24,6 +24,7 @@ from twinledger.mirror.explorer.pages import (
     twins,
 )
 from twinledger.mirror.explorer.pages import map as map_page
+from twinledger.mirror.explorer.pages.acting import alarms
 from twinledger.mirror.explorer.visit import Visit
 
 _RESPONSE_S: Final = 60.0
@@ -51,6 +52,7 @@ PAGES: Final = (
     Page("/models/{model}", "Models", models.show_model),
     Page("/rules", "Rules", rules.show_rules),
     Page("/rules/{member}/{rule}", "Rules", rules.show_rule),
+    Page("/alarms", "Alarms", alarms.show),
     Page("/approvals", "Approvals", approvals.show_approvals),
     Page("/approvals/{approval}", "Approvals", approvals.show_approval),
     Page("/blocks", "Blocks", chain.show_blocks),

@@ -1,7 +1,7 @@
 """Blocks and transactions, with the same rights as at a node.
 
 Every identity may read headers. A block's transactions are for admins and auditors; others get a
-transaction only if an identity of their member signed it.
+transaction only if an identity of their member signed it, and it triggered no rule.
 """
 
 from collections.abc import Collection
@@ -200,7 +200,12 @@ def transaction(view: View, transaction_id: bytes) -> Transaction:
     )
     if row is None or not (view.visibility.whole or _signed_by_own_member(view, row.authors)):
         raise LedgerError(Code.TRANSACTION_NOT_FOUND, transaction_id.hex())
-    return _transaction(view, row, block(view, row.height).time_us)
+    transaction = _transaction(view, row, block(view, row.height).time_us)
+    # One trigger transaction names the twins of many members, and an effect gives its id away.
+    is_trigger = any(each.kind is EventKind.RULE_TRIGGERED for each in transaction.events)
+    if is_trigger and not view.visibility.whole:
+        raise LedgerError(Code.TRANSACTION_NOT_FOUND, transaction_id.hex())
+    return transaction
 
 
 def _signed_by_own_member(view: View, authors: str) -> bool:

@@ -1,57 +1,39 @@
-"""The rules that act on twins: their versions, who accepted them, and when and why they fired.
+"""The rules that act on twins: their versions, whom they bind, and when and why they fired.
 
 Rules and acceptances are public, and always those of the newest height. A firing says something
 about the values that its rule read, so it is only for those who may read all of them.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
-from functools import cache
-from itertools import groupby
-from operator import attrgetter
-from typing import Any, Final, cast
+from typing import Any, Final
 
 from sqlalchemy import BigInteger, Row, Select, literal, or_, select, tuple_
 
-from twinledger.client.records.twins import TwinUpdate
 from twinledger.ledger import names
-from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.json_form import record_to_json, value_to_json
-from twinledger.ledger.names import TwinId
+from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading import history
-from twinledger.mirror.reading.answers import SERIES_PREFIX, Page
+from twinledger.mirror.reading.answers import Page
+from twinledger.mirror.reading.causes import disclosure, explaining
+from twinledger.mirror.reading.causes.answers import ExplainedFiring, RuleInput
+from twinledger.mirror.reading.causes.explaining import definitions, is_when
 from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.series import corrected_causes
-from twinledger.mirror.reading.series.corrected_causes import CorrectedCause
-from twinledger.mirror.reading.series.past_values import (
-    UNKNOWN,
-    PastValue,
-    keys_holding,
-    read_path,
-    time_of_change,
-    value_at,
-)
 from twinledger.mirror.reading.sql import rights, sample_values
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.wording.operations import describe
 from twinledger.twins.rules import records
+from twinledger.twins.rules.binding import binding_rules, is_in_force
 from twinledger.twins.rules.definitions import (
-    Definition,
-    RuleKind,
-    model_scope,
+    FAMILY,
     rule_name,
-    twin_scope,
 )
-from twinledger.twins.rules.evaluating import MISSING
-from twinledger.twins.rules.printing import print_expression
-from twinledger.v1 import twin_service_pb2 as pb
+
+__all__ = ["ExplainedFiring", "RuleInput", "definitions", "is_when"]  # defined in `causes`
 
 PAGE_MAX: Final = 100
 VERSIONS_LISTED: Final = 100
-INPUTS_EXPLAINED: Final = 32
-"""The inputs of a firing that are looked up, so that no rule can make the list slow for all."""
 
 _HEADS: Final = schema.twin_rules.c
 _VERSIONS: Final = schema.rule_versions.c
@@ -70,11 +52,15 @@ class RuleVersion:
         model: The model whose twins it can bind; None if it is for one twin.
         twin_id: The one twin that it can bind; None if it is for a model.
         text: The rule, printed from the stored syntax tree.
-        state: `active` if a member has accepted it, `added` if none has, or `disabled` if it was
-            disabled everywhere or its member was removed.
+        state: `active` if a member has accepted it or it `has_followed`, else `added`; `disabled`
+            if it was disabled everywhere, or its member or all its parties were removed.
         offered_to: The other members that may accept it; None if it creates no twins, so all may.
         accepted_by: The members whose twins it binds, by name.
         authors: The identities that added it.
+        subtypes: Whether it is also for the subtypes and later versions of `model`.
+        follows: Whether it goes on binding a twin that gets a new owner.
+        parties: The members that must agree to its end.
+        has_followed: Whether it binds a twin that you may see because it came with that twin.
     """
 
     id: str
@@ -90,11 +76,16 @@ class RuleVersion:
     height: int
     block_time_us: int
     transaction_id: bytes
+    edition: int = 1
+    subtypes: bool = False
+    follows: bool = False
+    parties: tuple[str, ...] = ()
+    has_followed: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class RuleSummary:
-    """A rule with its newest version and the older ones that members have accepted.
+    """A rule with its newest version and the older ones that bind twins.
 
     Attributes:
         name: Its full name, such as `acme/service`.
@@ -105,87 +96,6 @@ class RuleSummary:
     name: str
     member: str
     versions: tuple[RuleVersion, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class RuleInput:
-    """A part of a twin that a rule reads, before and after the transaction that made it fire.
-
-    Attributes:
-        key: The path that the rule reads. A series stands for its latest sample.
-        had_value: Whether there was a value before. If not, `before` is None.
-        has_value: Whether there was one afterwards. If not, `after` is None.
-        known: False if the value is too large, in a pruned block, or one of too many inputs.
-    """
-
-    key: str
-    before: CanonicalValue = None
-    after: CanonicalValue = None
-    had_value: bool = False
-    has_value: bool = False
-    known: bool = True
-
-    @classmethod
-    def of(cls, key: str, before: object, after: object) -> "RuleInput":
-        """Returns the input with two values, each of which may be MISSING or UNKNOWN."""
-        if before is UNKNOWN or after is UNKNOWN:
-            return cls(key, known=False)
-        old, new = (cast("CanonicalValue", None if x is MISSING else x) for x in (before, after))
-        return cls(key, old, new, before is not MISSING, after is not MISSING)
-
-    def to_json(self) -> Any:
-        """Returns its JSON form, in which the values keep their types."""
-        return record_to_json(
-            self, before=value_to_json(self.before), after=value_to_json(self.after)
-        )
-
-
-@dataclass(frozen=True, slots=True)
-class FiringEffect:
-    """An update that a rule made, and the words that follow the rule's name in a sentence."""
-
-    update: TwinUpdate
-    sentence: str
-
-
-@dataclass(frozen=True, slots=True)
-class ExplainedFiring:
-    """One time that a rule acted on a twin, or failed to.
-
-    Attributes:
-        rule: The rule's full name.
-        failed: Whether it failed, and so had no effect.
-        time_us: The time of the cause: the latest own time among the inputs that changed.
-        transaction_id: The transaction that caused it.
-        authors: That transaction's authors; none if the reader may read nothing that they did to
-            the twin.
-        effects: The updates that it made, as far as the reader may read them.
-        code: The node's reason for a failure, which no proof covers; else None.
-        detail: The particulars of a failure, only for those who read everything; else empty.
-        condition: The rule's condition, or the expression that it derives, as text.
-        inputs: The parts of the twin that `condition` reads, by key.
-        corrections: How many of the samples that the cause wrote to those parts were corrected
-            later. The effects stay.
-        corrected: The first of those corrections, the latest sample first.
-    """
-
-    rule: str
-    version: int
-    twin_id: str
-    failed: bool
-    time_us: int
-    block_time_us: int
-    height: int
-    transaction_index: int
-    transaction_id: bytes
-    authors: tuple[str, ...]
-    effects: tuple[FiringEffect, ...]
-    code: str | None
-    detail: str
-    condition: str
-    inputs: tuple[RuleInput, ...]
-    corrections: int = 0
-    corrected: tuple[CorrectedCause, ...] = ()
 
 
 def page(view: View, *, limit: int = 100, after: str | None = None) -> Page[RuleSummary]:
@@ -208,20 +118,26 @@ def get(view: View, name: str) -> RuleSummary:
 
 
 def binding(view: View, twin_id: str) -> tuple[RuleVersion, ...]:
-    """Returns the versions that bind a twin now: those for its model, then its own, by name."""
+    """Returns the versions that bind a twin now, in the order in which they run."""
     twin = view.twin(twin_id)
-    scopes = () if twin.retired else (model_scope(twin.model), twin_scope(twin_id))
-    accepted = [
-        records.split_version_name(name)
-        for scope in scopes
-        for name in records.load_binding(view.state, twin.owner, scope)
-    ]
     return tuple(
-        version
-        for rule, number in accepted
-        for version in _summary(view, _head(view, rule), 0).versions
-        if version.version == number and version.state == "active"
+        version(view, it) for it in ([] if twin.retired else binding_rules(view.state, twin))
     )
+
+
+def version(view: View, name: str) -> RuleVersion:
+    """Returns a version such as `acme/service@2`, or raises INVALID_RULE or UNKNOWN_RULE."""
+    if names.is_rule_version(name):
+        rule, number = records.split_version_name(name)
+        for each in _summary(view, _head(view, rule), 0, min(number, INT_MAX)).versions:
+            if each.version == number:
+                return each
+    raise LedgerError(Code.UNKNOWN_RULE, excerpt(name))
+
+
+def require_rule(view: View, name: str) -> None:
+    """Raises INVALID_RULE or UNKNOWN_RULE unless a rule has this full name."""
+    _head(view, name)
 
 
 def _head(view: View, name: str) -> Row[Any]:
@@ -231,56 +147,57 @@ def _head(view: View, name: str) -> Row[Any]:
     return head
 
 
-def _summary(view: View, head: Row[Any], newest: int) -> RuleSummary:
-    """Returns a rule with so many of its newest versions, and those that members have accepted."""
+def _summary(view: View, head: Row[Any], newest: int, wanted: int = 0) -> RuleSummary:
+    """Returns a rule with so many of its newest versions, a wanted one, and those that bind."""
     member, removed = head.rule.partition("/")[0], select(schema.removed_members.c.name)
     acceptances = view.rows(
         select(_ACCEPTANCES.member, _ACCEPTANCES.version)
         .where(_ACCEPTANCES.rule == head.rule, _ACCEPTANCES.member.not_in(removed))
         .order_by(_ACCEPTANCES.member)
     )
-    withdrawn = head.latest if view.row(removed.filter_by(name=member)) else head.withdrawn
+    pinned = schema.followed_rules.c
+    followed = select(pinned.twin_id).where(
+        *(pinned.rule == _VERSIONS.rule, pinned.version == _VERSIONS.version),
+        rights.sees(view, pinned.twin_id),
+    )
     chosen = or_(
         _VERSIONS.version > head.latest - newest,
-        _VERSIONS.version.in_([each.version for each in acceptances]),
+        _VERSIONS.version.in_([wanted, *(each.version for each in acceptances)]),
+        followed.exists(),
     )
-    query = select(schema.rule_versions).where(_VERSIONS.rule == head.rule, chosen)
-    versions = [
-        _version(row, None if row.version <= withdrawn else acceptances)
-        for row in view.rows(query.order_by(_VERSIONS.version.desc()))
-    ]
+    query = select(schema.rule_versions, followed.exists().label("has_followed"))
+    query = query.where(_VERSIONS.rule == head.rule, chosen).order_by(_VERSIONS.version.desc())
+    versions = [_version(view, row, acceptances) for row in view.rows(query)]
     return RuleSummary(head.rule, member, tuple(versions))
 
 
-def _version(row: Row[Any], acceptances: Sequence[Row[Any]] | None) -> RuleVersion:
-    """Returns a row of `rule_versions`; `acceptances` is None if it is disabled."""
-    members = tuple(each.member for each in acceptances or () if each.version == row.version)
+def _version(view: View, row: Row[Any], acceptances: Sequence[Row[Any]]) -> RuleVersion:
+    name = records.version_name(row.rule, row.version)
+    members: tuple[str, ...] = ()
+    state = "disabled"
+    if is_in_force(view.state, name):
+        members = tuple(each.member for each in acceptances if each.version == row.version)
+        state = "active" if members or row.has_followed else "added"
     sort, _, subject = row.scope.partition("/")
     return RuleVersion(
-        id=records.version_name(row.rule, row.version),
+        id=name,
         version=row.version,
         kind=row.kind,
         model=None if sort == "twin" else subject,
         twin_id=subject if sort == "twin" else None,
         text=row.text,
-        state="disabled" if acceptances is None else "active" if members else "added",
+        state=state,
         offered_to=None if row.offered_to is None else tuple(row.offered_to.split()),
         accepted_by=members,
         authors=tuple(row.authors.split()),
         height=row.height,
         block_time_us=row.block_time_us,
         transaction_id=bytes.fromhex(row.transaction_id),
-    )
-
-
-def definitions(view: View) -> Callable[[str], Definition]:
-    """Returns a function from a version's name to its definition, which decodes each only once."""
-    return cache(
-        lambda name: (
-            records.VersionRecord.decode(
-                view.state.get(records.version_key(name)) or b""
-            ).definition
-        )
+        edition=1 if row.follows is None else 2,
+        subtypes=row.scope.startswith(FAMILY),
+        follows=bool(row.follows),
+        parties=tuple((row.parties or "").split()),
+        has_followed=state == "active" and bool(row.has_followed),
     )
 
 
@@ -291,6 +208,9 @@ def firings(
     twin_id: str | None = None,
     transaction_id: bytes | None = None,
     corrected: bool = False,
+    failed: bool = False,
+    only_own: bool = False,
+    related_id: str | None = None,
     limit: int = 20,
     after: str | None = None,
 ) -> Page[ExplainedFiring]:
@@ -302,6 +222,9 @@ def firings(
         twin_id: If given, only those that this twin caused.
         transaction_id: If given, only those that this transaction caused.
         corrected: Whether to list only those whose cause wrote a sample that was corrected later.
+        failed: Whether to list only failures.
+        only_own: Whether to leave out notices, and the parts of actions on each related twin.
+        related_id: If given, of those parts only the one for this twin.
         limit: The size of the page.
         after: The previous page's `next`.
 
@@ -309,13 +232,21 @@ def firings(
         LedgerError: INVALID_RULE, UNKNOWN_RULE, TWIN_NOT_FOUND, BAD_CURSOR or BAD_REQUEST.
     """
     check_limit(limit, PAGE_MAX)
-    question = ("firings", rule, twin_id, transaction_id, *["corrected"] * corrected)
+    options = {"corrected": corrected, "failed": failed, "own": only_own, related_id: related_id}
+    question = ("firings", rule, twin_id, transaction_id, *filter(options.get, options))
     paging = Paging.resume(view, after, question, int, int, int)
     query = _readable_firings(paging.view)
     if corrected:
         query = query.where(tuple_(*_POSITION).in_(corrected_causes.positions(paging.view)))
     if rule is not None:
-        query = query.where(_FIRINGS.rule == _head(view, rule).rule)
+        require_rule(view, rule)
+        query = query.where(_FIRINGS.rule == rule)
+    if failed:
+        query = query.where(_FIRINGS.failed)
+    if only_own:
+        query = query.where(disclosure.IS_OWN)
+    if related_id is not None:
+        query = query.where(or_(_FIRINGS.related_id.is_(None), _FIRINGS.related_id == related_id))
     if twin_id is not None:
         query = query.where(_FIRINGS.twin_id == view.twin(twin_id).twin_id)
     if transaction_id is not None:
@@ -327,7 +258,7 @@ def firings(
         start = tuple_(*(literal(each, BigInteger) for each in paging.position))
         query = query.where(_FIRINGS.height <= paging.position[0], tuple_(*_POSITION) < start)
     rows = view.rows(query.order_by(*(each.desc() for each in _POSITION)).limit(limit + 1))
-    explained = [*_explained(paging.view, rows[:limit])]
+    explained = [*explaining.explained(paging.view, rows[:limit])]
     _, last = split(rows, len(explained) or 1, lambda row: row[: len(_POSITION)])
     return paging.page(explained, last)
 
@@ -347,7 +278,7 @@ def corrected_creation(view: View, twin_id: str) -> ExplainedFiring | None:
         _FIRINGS.position < created.operation_index,
         _FIRINGS.position + _FIRINGS.effects >= created.operation_index,
     )
-    for firing in _explained(view, view.rows(query)):
+    for firing in explaining.explained(view, view.rows(query)):
         made = {(each.update.twin_id, each.update.version) for each in firing.effects}
         if firing.corrections and (twin_id, 1) in made:
             return firing
@@ -355,102 +286,6 @@ def corrected_creation(view: View, twin_id: str) -> ExplainedFiring | None:
 
 
 def _readable_firings(view: View) -> Select[Any]:
-    query = select(schema.firings).where(_FIRINGS.height <= view.height)
-    if view.visibility.whole:
-        return query
-    inputs = schema.rule_inputs.c
-    hidden = select(inputs.path).where(
-        inputs.rule == _FIRINGS.rule,
-        inputs.version == _FIRINGS.version,
-        ~rights.reads(view, _FIRINGS.twin_id, inputs.path),
+    return select(schema.firings).where(
+        _FIRINGS.height <= view.height, disclosure.is_readable(view)
     )
-    return query.where(rights.sees(view, _FIRINGS.twin_id), ~hidden.exists())
-
-
-def _explained(view: View, rows: Sequence[Row[Any]]) -> Iterator[ExplainedFiring]:
-    """Yields rows of `firings` with their causes, until those exceed `history.BYTES_MAX`."""
-    definition_of, read_bytes = definitions(view), 0
-    for position, of_cause in groupby(rows, attrgetter("height", "transaction_index")):
-        if read_bytes > history.BYTES_MAX:
-            return
-        updates, size = history.updates_in(view, *position)
-        read_bytes += size
-        yield from (_explain(view, row, updates, definition_of) for row in of_cause)
-
-
-def _explain(
-    view: View,
-    row: Row[Any],
-    updates: Sequence[pb.TwinUpdate],
-    definition_of: Callable[[str], Definition],
-) -> ExplainedFiring:
-    definition = definition_of(records.version_name(row.rule, row.version))
-    rights.confirm(view, row.twin_id, definition.paths)
-    earlier = [u for u in updates if u.twin_id == row.twin_id and u.operation_index < row.position]
-    if definition.kind is RuleKind.WHEN:  # conditions do not see the effects of other `when`s
-        acted = (i for i, u in enumerate(earlier) if is_when(u.origin.authors[0], definition_of))
-        earlier = earlier[: next(acted, None)]
-    paths = sorted(definition.expression.paths)
-    inputs, time_us = _inputs(view, paths[:INPUTS_EXPLAINED], earlier)
-    signed = (u for u in earlier if not names.is_rule_version(u.origin.authors[0]))
-    readable_cause = next(history.disclosed(view, signed), None)
-    effects = (u for u in updates if 0 < u.operation_index - row.position <= row.effects)
-    corrected, corrections = corrected_causes.of_firing(view, row, earlier[-1].version)
-    return ExplainedFiring(
-        rule=row.rule,
-        version=row.version,
-        twin_id=row.twin_id,
-        failed=row.failed,
-        time_us=time_us,
-        block_time_us=row.block_time_us,
-        height=row.height,
-        transaction_index=row.transaction_index,
-        transaction_id=updates[0].origin.transaction_id,
-        authors=() if readable_cause is None else tuple(readable_cause.origin.authors),
-        effects=tuple(
-            FiringEffect(TwinUpdate.from_message(each), describe(each.operation, done=True))
-            for each in history.disclosed(view, effects)
-        ),
-        code=row.code,
-        detail=(row.detail or "") if view.visibility.whole else "",
-        condition=print_expression(definition.expression.to_message()),
-        inputs=(*inputs, *(RuleInput(path, known=False) for path in paths[INPUTS_EXPLAINED:])),
-        corrections=corrections,
-        corrected=corrected,
-    )
-
-
-def is_when(author: str, definition_of: Callable[[str], Definition]) -> bool:
-    """Returns whether the author of an update is a rule of the kind `when`."""
-    return names.is_rule_version(author) and definition_of(author).kind is RuleKind.WHEN
-
-
-def _inputs(
-    view: View, paths: Sequence[str], updates: Sequence[pb.TwinUpdate]
-) -> tuple[tuple[RuleInput, ...], int]:
-    """Returns some paths before and after a twin's updates in one transaction, and their time."""
-    twin_id, block_time_us = TwinId(updates[0].twin_id), updates[0].origin.block_time_us
-    first, last = updates[0].version, updates[-1].version
-
-    @cache
-    def past(version: int, key: str) -> PastValue:
-        if not view.visibility.reads(twin_id, key):
-            return PastValue(MISSING)  # like all that is hidden
-        return value_at(view, twin_id, key, version, block_time_us)
-
-    def before(key: str) -> object:
-        return past(first - 1, key).value
-
-    def after(key: str) -> object:
-        return past(last, key).value
-
-    # A late sample writes its series too, although it does not become the latest.
-    recorded = {SERIES_PREFIX + b.series for u in updates for b in u.operation.record.batches}
-    recorded |= {SERIES_PREFIX + u.operation.correct_samples.series for u in updates}
-    written = {
-        key: past(last, key).time_us
-        for key in keys_holding(paths)
-        if past(last, key).version >= first or key in recorded
-    }
-    inputs = (RuleInput.of(p, read_path(p, before), read_path(p, after)) for p in paths)
-    return tuple(inputs), time_of_change(paths, before, after, written, block_time_us)

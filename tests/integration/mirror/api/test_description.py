@@ -71,11 +71,13 @@ def addresses(rig: Rig) -> dict[str, list[str]]:
     rig.wait_for(forecast.height)
     rig.write(
         op.relate("pump-7", "cools", "pump-7.flow", properties={"since": Timestamp(1)}),
+        *(op.raise_event("pump-7", name, b"x") for name in ("leak", "noise")),
         op.put_fleet_rule("dtmi:utility:Valve;1", op.rule("everyone", [Permission.CORRECT])),
         op.ask_approval([op.transfer_twin("tank-1", "nobody")], ["member:utility"], "sold"),
     )
     approve = op.approve(1, bytes.fromhex(rig.get("/approvals/1")["hash"]))
     deferred = rig.write(approve, by=rig.admit("d-clerk", Role.OPERATOR))
+    rig.write(op.close_alarm("pump-7", "leak", rig.get("/twins/pump-7")["version"], "sealed"))
     block, twin = f"/blocks/{written.height}", "/twins/pump-7"
     return {
         "get_status": ["/status"],
@@ -107,6 +109,9 @@ def addresses(rig: Rig) -> dict[str, list[str]]:
         "list_rules": ["/rules"],
         "get_rule": ["/rules/utility/low-flow"],
         "list_firings": ["/firings?twin=pump-7"],
+        "list_rules_of_twin": [f"{twin}/rules"],
+        "list_alarms": ["/alarms", "/alarms?closed=true"],
+        "list_alarm_groups": ["/alarm-groups?twin=pump-7"],
         "check_rule": ["/rules/check"],
         "try_rule": ["/rules/try?since=2025-01-01"],
         "list_predictors": [f"{twin}/predictors"],

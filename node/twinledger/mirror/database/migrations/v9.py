@@ -26,7 +26,8 @@ _ORIGIN: Final = """authors {name} NOT NULL, observed_at_us BIGINT, block_time_u
 _TABLES: Final = {
     "alarms": f"""twin_id {{name}} NOT NULL, version BIGINT NOT NULL, name {{name}} NOT NULL,
         rule {{name}} NOT NULL, type {{name}}, number {{double}}, text {{name}}, json TEXT,
-        {_ORIGIN}, closed BOOLEAN NOT NULL, closed_version BIGINT, PRIMARY KEY (twin_id, version)""",
+        {_ORIGIN}, closed BOOLEAN NOT NULL, closed_version BIGINT,
+        PRIMARY KEY (twin_id, version)""",
     "alarm_closings": f"""twin_id {{name}} NOT NULL, version BIGINT NOT NULL,
         name {{name}} NOT NULL, through_version BIGINT NOT NULL, reason TEXT NOT NULL, {_ORIGIN},
         PRIMARY KEY (twin_id, version)""",
@@ -186,7 +187,7 @@ def _alarms(connection: Connection, event: Row[Any]) -> list[Values]:
     """Returns the rows of all events in the transaction of one."""
     position = {"height": event.height, "index": event.transaction_index}
     try:
-        signed, receipt = connection.execute(text(_TRANSACTION), position).first() or ()
+        ((signed, receipt),) = connection.execute(text(_TRANSACTION), position).all()
         return alarms_in(signed, receipt, (event.block_time_us, *position.values()))
     except (LedgerError, DecodeError, ValueError, TypeError):  # the repair needs its migration
         _logger.warning("block %d is damaged: repair it (docs/operations/mirror.md)", event.height)

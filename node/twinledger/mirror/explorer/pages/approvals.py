@@ -1,9 +1,11 @@
 """The list of approvals, the page of one, and those on a twin's page. Nobody answers here."""
 
 import json
-from typing import Final
+from collections import defaultdict
+from typing import Final, NamedTuple
 
 from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.json_form import operation_json
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.approvals import queries
@@ -18,11 +20,14 @@ from twinledger.mirror.approvals.answers import (
 from twinledger.mirror.explorer import claims, elements, frame, verifying, words
 from twinledger.mirror.explorer.elements import Tag, Tone
 from twinledger.mirror.explorer.pages import sentences
+from twinledger.mirror.explorer.pages.rules import explanation_of, text_and_sentences
 from twinledger.mirror.explorer.visit import Region, Visit
+from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import Page
+from twinledger.mirror.reading.rules import RuleVersion
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.operations import subject_phrase
-from twinledger.proofs.wording.phrases import plural
+from twinledger.proofs.wording.phrases import listing, plural
 from twinledger.twins.records import Origin
 
 _POLICY_STAYS: Final = "Its access rules and sign-offs stay, so others may keep rights to it."
@@ -133,15 +138,57 @@ def twin_card(twin_id: str, page: Page[ApprovalSummary]) -> None:
 async def show_approval(visit: Visit) -> None:
     """Fills the page of one approval, and keeps it up to date."""
     number = visit.number("approval") or 0
-    approval = await visit.ask(queries.get, number)
+    answer = await visit.ask(_with_rules, number)
     region = Region(
-        "the approval", lambda: visit.ask(queries.get, number), lambda each: _page(visit, each)
+        "the approval", lambda: visit.ask(_with_rules, number), lambda each: _page(visit, *each)
     )
-    region.draw(approval)
+    region.draw(answer)
     visit.follow(region.keep_up)
 
 
-def _page(visit: Visit, approval: ApprovalDetail) -> None:
+class _Following(NamedTuple):
+    """A rule that a transfer lists, with its twins. `version` is None if it is not shown."""
+
+    name: str
+    twin_ids: list[str]
+    version: RuleVersion | None = None
+    explanation: tuple[str, ...] = ()
+
+
+def _with_rules(view: View, number: int) -> tuple[ApprovalDetail, list[_Following]]:
+    approval, twin_ids = queries.get(view, number), defaultdict[str, list[str]](list)
+    for changes in approval.rule_changes:
+        for name in changes.following:
+            twin_ids[name].append(changes.twin_id)
+    following = [_Following(*each) for each in twin_ids.items()]
+    for position, each in enumerate(following[:_PAGE]):
+        with suppress_codes(Code.UNKNOWN_RULE):  # the asker may list any name
+            version = rules.version(view, each.name)
+            following[position] = _Following(*each[:2], version, explanation_of(version))
+    return approval, following
+
+
+def _following(listed: list[_Following]) -> None:
+    if not listed:
+        return
+    with elements.card("Rules that come with the twin", "they will bind its new owner"):
+        for each in listed[:_PAGE]:
+            with elements.line(classes="entry"), elements.line(classes="grows stack close"):
+                with elements.line():
+                    elements.rule_link(each.name, "name")
+                    elements.text(f" comes with {listing(each.twin_ids[:_ON_A_TWIN])}")
+                    if (rest := len(each.twin_ids) - _ON_A_TWIN) > 0:
+                        elements.text(f", and {rest:,} more")
+                if each.version is None:
+                    elements.line("The ledger has no such rule.", "attention")
+                else:
+                    text_and_sentences(each.version, each.explanation)
+        if len(listed) > _PAGE:
+            more = plural(len(listed) - _PAGE, "more rule")
+            elements.line(f"The REST interface lists {more}.", "entry attention")
+
+
+def _page(visit: Visit, approval: ApprovalDetail, following: list[_Following]) -> None:
     asked = approval.asked
     subtitle = (
         f"Asked for by {words.authors(asked.authors)} on {words.moment(asked.block_time_us)}."
@@ -158,6 +205,7 @@ def _page(visit: Visit, approval: ApprovalDetail) -> None:
             with elements.card("Reason", "in the asker's words"):
                 elements.line(approval.reason, "exact")
             _operations(visit, approval)
+            _following(following)
             _rules(approval.rule_changes)
             if approval.status is Standing.OPEN:
                 _how_to_answer(approval)
@@ -216,8 +264,8 @@ def _rules_of_twin(changes: RuleChanges) -> None:
     if not changes.known:
         elements.line(f"Unknown for {changes.twin_id}: you may not read it, or it is new.")
         return
-    for verb, rules in (("no longer bind", changes.ending), ("begin to bind", changes.starting)):
-        for rule in rules:
+    for verb, names in (("no longer bind", changes.ending), ("begin to bind", changes.starting)):
+        for rule in names:
             with elements.line():
                 elements.rule_link(rule, "name")
                 elements.text(f" would {verb} ")

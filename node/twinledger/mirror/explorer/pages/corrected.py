@@ -58,7 +58,8 @@ def of_firing(firing: ExplainedFiring, model: Vocabulary) -> None:
     """Adds the corrections of a firing's cause, first those of readings that the rule read."""
     ranked = sorted(firing.corrected, key=lambda each: not each.was_read)
     for each in ranked[:LISTED_MAX]:
-        unread = "" if each.was_read else " (the rule read a later reading)"
+        other = "a later" if firing.edition == 1 else "another"
+        unread = "" if each.was_read else f" (the rule read {other} reading)"
         elements.line(sentence(each.correction, model) + unread)
     if firing.corrections > LISTED_MAX:
         elements.line(f"and {firing.corrections - LISTED_MAX:,} more")

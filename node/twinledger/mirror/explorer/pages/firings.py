@@ -1,4 +1,4 @@
-"""Firings of rules as lists that say why each happened, and the cards of rules on a twin's page."""
+"""Firings of rules as lists that say why each happened."""
 
 from collections.abc import Mapping
 from typing import Final, NamedTuple
@@ -6,22 +6,24 @@ from typing import Final, NamedTuple
 from twinledger.client.records.twins import ChangedProperty
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.untrusted import shortened
+from twinledger.mirror.alarms.answers import NOTICES
 from twinledger.mirror.explorer import elements, listings, vocabulary, words
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import corrected, sentences
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.explorer.vocabulary import Vocabulary
 from twinledger.mirror.reading import details, history, rules
-from twinledger.mirror.reading.answers import HistoryEntry
-from twinledger.mirror.reading.rules import ExplainedFiring, FiringEffect, RuleInput, RuleVersion
+from twinledger.mirror.reading.causes.answers import FiringEffect
+from twinledger.mirror.reading.rules import ExplainedFiring, RuleInput, RuleVersion
 from twinledger.mirror.reading.view import View
 from twinledger.twins.records import Action
+from twinledger.twins.rules.expressions import RELATED, related_path
 
 _CONDITION_MAX: Final = 240
 _SENTENCE_MAX: Final = 240
+_UNKNOWN: Final = "is too large or pruned, or the mirror cannot tell which sample was read"
 _INPUTS_MAX: Final = 6
 _EFFECTS_MAX: Final = 6
-_EVENTS_MAX: Final = 5
 
 
 class Listed(NamedTuple):
@@ -61,8 +63,12 @@ def entry(explained: Listed, *, with_cause: bool = True) -> None:
         with elements.line(classes="grows"):
             with elements.line():
                 elements.rule_link(f"{firing.rule}@{firing.version}", "name")
-                elements.text(" failed for " if firing.failed else " fired for ")
+                verb = "gave notice" if firing.notice else "failed" if firing.failed else "fired"
+                elements.text(f" {verb} for ")
                 elements.twin_link(firing.twin_id, retired=firing.twin_id in explained.retired)
+                if firing.related_id:
+                    elements.text(", on the related twin ")
+                    elements.twin_link(firing.related_id)
                 if firing.corrections:
                     elements.text(" ")
                     elements.badge("a reading was corrected later", "attention")
@@ -82,34 +88,47 @@ def _row(label: str) -> Tag:
 
 
 def _reasons(firing: ExplainedFiring, model: Vocabulary) -> None:
-    if firing.condition:
+    if firing.notice:
+        _row("Why").write(NOTICES[firing.notice].format(f"{firing.rule}@{firing.version}"))
+    elif firing.condition:
         with _row("Formula"):
             listings.inline(shortened(firing.condition, _CONDITION_MAX))
     if firing.inputs:
         with _row("Read"):
             for each in firing.inputs[:_INPUTS_MAX]:
-                _input(each, model)
+                _input(each, model, firing.edition)
             _rest(len(firing.inputs) - _INPUTS_MAX)
 
 
-def _input(read: RuleInput, model: Vocabulary) -> None:
+def _input(read: RuleInput, model: Vocabulary, edition: int) -> None:
     def written(content: CanonicalValue, *, present: bool) -> str:
         # Not rounded: 39.999 must not read as 40 beside `< 40`.
-        return model.exact(read.key, content) if present else "no value"
+        if not present:
+            return "no value"
+        return words.exact(content) if is_related else model.exact(read.key, content)
 
+    is_related = read.key.startswith(RELATED)
     before = written(read.before, present=read.had_value)
     after = written(read.after, present=read.has_value)
     with elements.line():
-        elements.term(model.name(read.key), words.key(read.key))
+        if is_related:
+            name, path = related_path(read.key)
+            elements.text(f"{words.key(path)} of the twin at “{model.relationship(name)}”")
+        else:
+            elements.term(model.name(read.key), words.key(read.key))
         elements.text(" ")
         if not read.known:
-            elements.text("is hidden from you, too large or pruned", "quiet")
+            elements.text(
+                "is hidden from you, too large or pruned" if edition == 1 else _UNKNOWN, "quiet"
+            )
             return
         if not (read.had_value or read.has_value):
             elements.text("had no value", "quiet")
             return
         unchanged = (read.had_value, read.before) == (read.has_value, read.after)
-        elements.text("stayed at " if unchanged else f"went from {before} to ")
+        # The ledger does not know the neighbours of a late sample, so none may be claimed.
+        same = "stayed at " if edition == 1 else "was "
+        elements.text(same if unchanged else f"went from {before} to ")
         elements.text(after, "value")
 
 
@@ -126,7 +145,9 @@ def _outcome(explained: Listed) -> None:
         for each in firing.effects[:_EFFECTS_MAX]:
             _effect(each, explained)
         _rest(len(firing.effects) - _EFFECTS_MAX)
-        if not firing.effects:
+        if firing.fans_out:
+            elements.line("began to act on each related twin; this twin's page has the progress")
+        elif not firing.effects:
             elements.line("nothing that you may read", "quiet")
 
 
@@ -167,49 +188,20 @@ def _rest(count: int) -> None:
 
 
 def _cause(firing: ExplainedFiring, *, linked: bool) -> None:
+    cause = "a trigger" if firing.triggered else "a transaction"
     with _row("Cause"):
         if linked:
-            elements.link("a transaction", f"/transactions/{firing.transaction_id.hex()}")
+            elements.link(cause, f"/transactions/{firing.transaction_id.hex()}")
         else:
-            elements.text("a transaction")
+            elements.text(cause)
         elements.text(f" by {words.authors(firing.authors)}, in " if firing.authors else " in ")
         elements.block_link(firing.height)
 
 
-class OfTwin(NamedTuple):
-    """The rules that bind a twin now, each with its last firing there, and the twin's events."""
-
-    bound_by: list[tuple[RuleVersion, ExplainedFiring | None]]
-    events: list[HistoryEntry]
-
-
 def last(view: View, rule: str, twin_id: str | None = None) -> ExplainedFiring | None:
     """Returns a rule's newest firing or failure, for any twin or for one."""
-    return next(iter(rules.firings(view, rule=rule, twin_id=twin_id, limit=1).items), None)
-
-
-def of_twin(view: View, twin_id: str, until_us: int | None) -> OfTwin:
-    """Returns a twin's rules, and its newest events up to a time."""
-    versions = rules.binding(view, twin_id)
-    return OfTwin(
-        [(each, last(view, each.id.partition("@")[0], twin_id)) for each in versions],
-        history.raised(view, twin_id, until_us=until_us, limit=_EVENTS_MAX),
-    )
-
-
-def twin_cards(visit: Visit, twin_id: str, answer: OfTwin) -> None:
-    """Adds the rules that bind a twin and the events that were raised on it, if there are any."""
-    if answer.bound_by:
-        with elements.card("Rules", "that bind it now"):
-            for version, firing in answer.bound_by:
-                with elements.line(classes="entry"), elements.line():
-                    elements.rule_link(version.id, "name", twin=twin_id)
-                    with elements.note():
-                        latest(visit, version, firing)
-    if answer.events:
-        with elements.card("Events", "the newest"):
-            for event in answer.events:
-                sentences.event(visit, event)
+    page = rules.firings(view, rule=rule, twin_id=twin_id, only_own=True, limit=1)
+    return next(iter(page.items), None)
 
 
 def latest(visit: Visit, version: RuleVersion, firing: ExplainedFiring | None) -> None:

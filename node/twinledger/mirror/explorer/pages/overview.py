@@ -7,10 +7,12 @@ from zoneinfo import ZoneInfo
 from twinledger.consortium.members import Consortium
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
+from twinledger.mirror.alarms.queries import open_count
 from twinledger.mirror.approvals import queries as approvals
 from twinledger.mirror.explorer import elements, frame, updates, viewer_zone, words
 from twinledger.mirror.explorer.charts import TimeChart
 from twinledger.mirror.explorer.pages import compare, members, sentences
+from twinledger.mirror.explorer.pages.acting import alarms
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.reading import consortium, facets, history, overview
@@ -45,6 +47,7 @@ class _Summary(NamedTuple):
     models: int
     readings_today: int | None
     awaits_approval: bool
+    open_alarms: tuple[int, bool]
 
 
 def _summary(view: View, progress: Progress, zone: ZoneInfo) -> _Summary:
@@ -55,7 +58,7 @@ def _summary(view: View, progress: Progress, zone: ZoneInfo) -> _Summary:
     agreed, waiting = consortium.current(view), False
     with suppress_codes(Code.QUESTION_TOO_SLOW):  # a flood of approvals must not slow this page
         waiting = bool(approvals.page(view, waiting=True, limit=1, work_max=_APPROVALS_WORK).items)
-    return _Summary(figures, agreed, kinds, today, waiting)
+    return _Summary(figures, agreed, kinds, today, waiting, open_count(view))
 
 
 def _recent(view: View) -> list[updates.Update]:
@@ -98,6 +101,7 @@ def _figures(visit: Visit, summary: _Summary) -> None:
     for alarm in summary.overview.alarms:
         if alarm.kind not in ("mirror_waiting", "mirror_behind"):  # the frame says those
             elements.alarm(alarm.text, alarm.advice)
+    alarms.overview_link(summary.open_alarms)
     with elements.line(classes="tiles"):
         with elements.link("", "/twins", "card"):
             kinds = f" of {plural(summary.models, 'kind')}" if summary.models else ""

@@ -1,6 +1,6 @@
 """The list of rules, and the page of one: what it does, whom it binds, and why it fired."""
 
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
@@ -27,10 +27,12 @@ from twinledger.mirror.reading.series.plots import Plot
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording import phrases
 from twinledger.rule_text import check_rule
+from twinledger.twins.rules.expressions import RELATED
 from twinledger.twins.rules.printing import offer_text
 
 _PAGE: Final = 25
 _FIRINGS_PAGE: Final = 10
+_CHOICES: Final = ("twin", "cause", "failed", "reached", "after")
 _SENTENCE_MAX: Final = 1_000
 _EXAMPLE: Final = """\
 rule service
@@ -119,13 +121,16 @@ def _in_force(rule: RuleSummary) -> RuleVersion:
 
 def _standing(version: RuleVersion) -> str:
     if version.state == "disabled":
-        return "disabled everywhere"
-    return phrases.listing(version.accepted_by) if version.accepted_by else "nobody"
+        return "ended everywhere" if version.parties else "disabled everywhere"
+    if version.accepted_by:
+        return phrases.listing(version.accepted_by)
+    return "nobody, but it binds the twins that it followed" if version.has_followed else "nobody"
 
 
 def _scope(version: RuleVersion, subjects: _Subjects) -> None:
     if version.model is not None:
         elements.model_link(f"every {subjects.kinds[version.model]}", version.model)
+        elements.text(", with subtypes and later versions" * version.subtypes)
     elif version.twin_id:
         elements.twin_link(version.twin_id, retired=version.twin_id in subjects.retired)
     else:
@@ -141,10 +146,23 @@ def _opening(
     if number is not None and not chosen:
         raise LedgerError(Code.UNKNOWN_RULE, f"version {number} of {excerpt(name)} is not listed")
     version = chosen[0] if chosen else _in_force(rule)
+    return rule, version, explanation_of(version)
+
+
+def explanation_of(version: RuleVersion) -> tuple[str, ...]:
+    """Returns the sentences that say what a version does."""
     try:
-        return rule, version, tuple(check_rule(version.text).explanation)
+        return tuple(check_rule(version.text).explanation)
     except LedgerError:  # a node accepts some trees that the checker does not
-        return rule, version, ()
+        return ()
+
+
+def text_and_sentences(version: RuleVersion, explanation: tuple[str, ...]) -> None:
+    """Adds a version's text, and below it the sentences of `explanation_of`."""
+    listings.block(version.text)
+    with Tag("ul"):
+        for sentence in explanation:
+            Tag("li", text=shortened(sentence, _SENTENCE_MAX))
 
 
 async def show_rule(visit: Visit) -> None:
@@ -152,23 +170,24 @@ async def show_rule(visit: Visit) -> None:
     name = "{member}/{rule}".format_map(visit.request.path_params)
     rule, version, explanation = await visit.ask(_opening, name, visit.number("version"))
     rights = f"It reads and writes with the rights of an operator of {rule.member}."
+    if version.edition > 1:
+        rights = (
+            "It may read and raise what it names on the twins that it binds. For the rest it has"
+            f" the rights of an operator of {rule.member}."
+        )
     with frame.heading(rule.name, rights, above=frame.section("Rules")).badges:
         elements.badge(f"version {version.version:,}")
         if version.state != "active":
             disabled = version.state == "disabled"
-            elements.badge("disabled everywhere" if disabled else "binds nobody", "attention")
-    twin_id, after = visit.twin() or None, visit.parameter("after") or None
-    cause_id = transaction_id_of(visit.parameter("cause")) or None
+            elements.badge(_standing(version) if disabled else "binds nobody", "attention")
+    after, wanted = visit.parameter("after") or None, _wanted(visit)
     with frame.columns() as (wide, narrow):
         with wide:
             with elements.card("What it does"), elements.line(classes="stack close"):
-                listings.block(version.text)
-                with Tag("ul"):
-                    for sentence in explanation:
-                        Tag("li", text=shortened(sentence, _SENTENCE_MAX))
+                text_and_sentences(version, explanation)
             region = Region(
                 "its firings",
-                lambda: visit.ask(_activity, name, twin_id, cause_id, after),
+                lambda: visit.ask(_activity, name, wanted, after),
                 lambda each: _firings(visit, version, each),
             )
         with narrow:
@@ -177,6 +196,19 @@ async def show_rule(visit: Visit) -> None:
     await region.reload()
     if after is None:
         visit.follow(region.keep_up)
+
+
+def _wanted(visit: Visit) -> dict[str, Any]:
+    """Returns the arguments of `rules.firings`. Parts are listed only if they are asked for."""
+    cause_id = transaction_id_of(visit.parameter("cause")) or None
+    failed = visit.parameter("failed") == "true"
+    return {
+        "twin_id": visit.twin() or None,
+        "transaction_id": cause_id,
+        "failed": failed,
+        "only_own": not (cause_id or failed),
+        "related_id": visit.twin("reached") or None,
+    }
 
 
 def _about(version: RuleVersion, subjects: _Subjects) -> None:
@@ -190,6 +222,13 @@ def _about(version: RuleVersion, subjects: _Subjects) -> None:
                 "added by": words.authors(version.authors),
             }
         )
+        if version.edition > 1:
+            elements.facts(
+                {
+                    "at a transfer": "follows the twin" if version.follows else "does not follow",
+                    "its end needs": phrases.listing(["the twin's owner", *version.parties]),
+                }
+            )
         with elements.fact("added on"):
             elements.link(words.moment(version.block_time_us), f"/blocks/{version.height}")
 
@@ -219,18 +258,16 @@ class _Activity(NamedTuple):
     plot: Plot | None
 
 
-def _activity(
-    view: View, name: str, twin_id: str | None, cause_id: bytes | None, after: str | None
-) -> _Activity:
-    page = rules.firings(
-        view, rule=name, twin_id=twin_id, transaction_id=cause_id, limit=_FIRINGS_PAGE, after=after
-    )
+def _activity(view: View, name: str, wanted: dict[str, Any], after: str | None) -> _Activity:
+    page = rules.firings(view, rule=name, limit=_FIRINGS_PAGE, after=after, **wanted)
     return _Activity(firings.described(view, page.items), page.next, _plot(view, page.items))
 
 
 def _plot(view: View, listed: tuple[ExplainedFiring, ...]) -> Plot | None:
     """Returns a changed number of the newest firing, around the listed firings for that twin."""
-    inputs = listed[0].inputs if listed else ()
+    inputs = (
+        [each for each in listed[0].inputs if not each.key.startswith(RELATED)] if listed else []
+    )
     keys = [
         each.key for each in inputs if words.is_number(each.after) and each.before != each.after
     ]
@@ -259,15 +296,16 @@ def _firings(visit: Visit, version: RuleVersion, activity: _Activity) -> None:
             TimeChart(f"{title} over time").draw(drawing, marks_us=marks_us)
             elements.note(drawings.caption(plot, model))
     twin_id, cause = visit.twin(), visit.parameter("cause")
-    heading = f"Firings{f' for {twin_id}' if twin_id else ''}{' after one cause' if cause else ''}"
+    kind = "Failures" if visit.parameter("failed") == "true" else "Firings"
+    heading = f"{kind}{f' for {twin_id}' if twin_id else ''}{' after one cause' if cause else ''}"
     with elements.card(heading, f"times in {viewer_zone.name()}"):
         if not activity.explained:
             elements.empty(*_silence(version))
         for each in activity.explained:
             firings.entry(each)
-        if twin_id or cause:
+        if twin_id or cause or kind == "Failures":
             with elements.line(classes="entry note"):
-                elements.link("Show all firings", visit.address(twin=None, cause=None, after=None))
+                elements.link("Show all firings", visit.address(**dict.fromkeys(_CHOICES)))
     sentences.more(visit, activity.cursor, "Older", "Newest")
 
 

@@ -171,7 +171,8 @@ def _source(listed: Update, *, credited: bool) -> None:
         if _by_rule(listed.entry):
             elements.text(", ")
             cause = origin.transaction_id.hex()
-            elements.link("why?", elements.rule_address(origin.authors[0], cause=cause))
+            address = elements.rule_address(origin.authors[0], cause=cause, reached=change.twin_id)
+            elements.link("why?", address)
     if listed.follows:
         elements.badge(f"recorded after {listed.follows}", "attention")
     if listed.corrected.total:

@@ -23,12 +23,12 @@ from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import (
     approvals,
     corrected,
-    firings,
     sentences,
     twin_cards,
     twin_contents,
     twin_predictions,
 )
+from twinledger.mirror.explorer.pages.acting import alarms, binding
 from twinledger.mirror.explorer.pages.twin_charts import ValueChart
 from twinledger.mirror.explorer.slider import TimeSlider
 from twinledger.mirror.explorer.visit import Region, Visit
@@ -105,6 +105,8 @@ async def show(visit: Visit) -> None:
     await page.move()
     await page.predictions.reload()
     visit.follow(page.predictions.keep_up)  # they change with other twins, and ignore the slider
+    await page.alarms.reload()
+    visit.follow(page.alarms.keep_up)
     await page.approvals.reload()
     visit.follow(page.approvals.keep_up)
     visit.follow(page.keep_up)
@@ -143,6 +145,11 @@ class _TwinPage:
         self._main_key = charted[0].key if charted else ""
         with frame.columns() as (wide, narrow):
             with wide:
+                self.alarms = Region(
+                    "open alarms",
+                    lambda: visit.ask(alarms.of_twin, self._id),
+                    partial(alarms.twin_card, visit, self._id),
+                )
                 self.approvals = Region(
                     "open approvals",
                     lambda: visit.ask(approvals.open_on, self._id),
@@ -200,7 +207,7 @@ class _TwinPage:
         if self._twin and self._twin.version != before[0]:
             for chart in self._charts:
                 await chart.show(self._twin, None)
-            await self._rules.keep_up()
+        await self._rules.keep_up()  # a trigger advances a rule without an update of the twin
         if self._twin and _marks_of_change(self._twin) != before:
             if self._older is None:
                 await self._history.keep_up()
@@ -261,11 +268,11 @@ class _TwinPage:
         self._older = cursor
         await self._history.reload()
 
-    async def _load_rules(self) -> firings.OfTwin:
-        return await self._visit.ask(firings.of_twin, self._id, self._slider.at_us)
+    async def _load_rules(self) -> binding.OfTwin:
+        return await self._visit.ask(binding.of_twin, self._id, self._slider.at_us)
 
-    def _draw_rules(self, answer: firings.OfTwin) -> None:
-        firings.twin_cards(self._visit, self._id, answer)
+    def _draw_rules(self, answer: binding.OfTwin) -> None:
+        binding.twin_cards(self._visit, self._id, answer)
 
     async def _load_around(self) -> twin_cards.Surroundings | None:
         if self._twin is None:

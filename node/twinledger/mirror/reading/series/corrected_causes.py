@@ -33,7 +33,8 @@ class CorrectedCause:
     It may read it through a property that a `derive` computed from it in the same transaction.
 
     Attributes:
-        was_read: Whether the rule read a sample of this time. It reads only the latest of a series.
+        was_read: Whether the rule read a sample of this time. In the first edition it reads only
+            the latest of a series.
     """
 
     correction: CorrectedSample

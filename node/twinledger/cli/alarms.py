@@ -1,0 +1,84 @@
+"""`twinledger alarm`: closes the alarms that events open. ``mirror.alarms`` lists them."""
+
+from functools import partial
+from typing import Final
+
+import click
+
+from twinledger.cli.shell.arguments import escaping, unless_assignment
+from twinledger.cli.shell.completion import twin_argument
+from twinledger.cli.shell.connection import Connection, writing_options
+from twinledger.cli.shell.examples import exampled_command
+from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
+from twinledger.cli.shell.output import print_json, print_sentence, wants_json, warnings_json
+from twinledger.client import ClosedAlarms
+from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.escapes import escape_path
+from twinledger.ledger.json_form import to_json
+from twinledger.proofs.wording.phrases import plural
+
+COMMANDS: Final = {
+    "list": LazyCommand(
+        "twinledger.cli.mirror.alarms", "list_alarms", "mirror", "List the open or closed alarms."
+    ),
+    "close": LazyCommand(__name__, "close", "client", "Close a twin's alarms of one name."),
+}
+
+
+@click.group(
+    cls=LazyGroup,
+    lazy_commands=COMMANDS,
+    example="""
+twinledger alarm list --devnet D
+twinledger alarm close pump-7 overheated --through 12 --reason "fan replaced" --devnet D
+""",
+)
+def alarm() -> None:
+    """Lists and closes alarms.
+
+    Every event that a rule or a device raises is an open alarm until somebody closes it. Closing
+    needs protocol 2.
+    """
+
+
+@exampled_command(
+    example="""
+twinledger alarm close pump-7 overheated --through 12 --reason "fan replaced" --devnet D
+"""
+)
+@twin_argument
+@click.argument("name", callback=escaping(partial(unless_assignment, escape_path)))
+@click.option(
+    "--through",
+    type=click.IntRange(1, INT_MAX),
+    metavar="VERSION",
+    help="The version of the newest alarm that you have seen, as `alarm list` shows it. Later ones"
+    " stay open. Without it, all are closed.",
+)
+@click.option("--reason", default="", metavar="TEXT", help="Why, for the twin's history.")
+@writing_options
+def close(
+    twin_id: str, name: str, through: int | None, reason: str, connection: Connection
+) -> None:
+    """Closes a twin's alarms of one name. It needs the right to write event/NAME."""
+    closed = connection.run_up_to_date(
+        lambda ledger: ledger.twins.close_alarm(
+            twin_id, name, through_version=through, reason=reason
+        )
+    )
+    if wants_json():
+        print_json(to_json(closed) | warnings_json([]))
+    else:
+        print_sentence(_outcome(closed))
+
+
+def _outcome(closed: ClosedAlarms) -> str:
+    subject = f"{closed.name} of {closed.twin_id}, through version {closed.through_version}."
+    text = f"Closed {plural(closed.count, 'alarm')} {subject}"
+    if not closed.is_exact:
+        known = f"at least {closed.count:,}" if closed.count else "not known"
+        text = f"Closed the alarms {subject} Their number is {known}:"
+        text += " the history is too long, or partly hidden or pruned."
+    if closed.still_open:
+        text += f" {plural(closed.still_open, 'later one stays', 'later ones stay')} open."
+    return text

@@ -1,0 +1,131 @@
+"""Closes alarms, and counts them from the end of the twin's history: no state lists them."""
+
+from contextlib import aclosing
+from dataclasses import dataclass, field
+from typing import Final
+
+from twinledger.client import operations
+from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import warn
+from twinledger.client.reading import twin_requests
+from twinledger.client.reading.best_effort import best_effort
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.twins import TwinUpdate
+from twinledger.client.sending.sender import Sender
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.proofs.wording.phrases import moment
+
+EXAMINED_MAX = 5_000
+"""The updates that are read to count alarms."""
+_UPDATES_AT_ONCE: Final = 100
+
+
+@dataclass(frozen=True, slots=True)
+class ClosedAlarms:
+    """The result of `Twins.close_alarm`.
+
+    Attributes:
+        through_version: The alarms up to this version of the twin are closed.
+        count: Those that were open until now; at least so many, unless `is_exact`.
+        is_exact: False if updates that matter were withheld, pruned or too many to read.
+        still_open: The later alarms of this name that were seen.
+    """
+
+    twin_id: str
+    name: str
+    through_version: int
+    count: int
+    is_exact: bool
+    still_open: int
+    receipt: TransactionReceipt
+
+
+@dataclass(slots=True)
+class _Survey:
+    """The alarms of one twin and name in its newest updates.
+
+    Attributes:
+        unread: The versions up to this one were not read; None before the first read.
+        closed: The version through which the closings that were read reach.
+        withheld: The newest version that this identity may not read, or 0.
+        times_us: The time of each alarm, by its version.
+    """
+
+    reads: Reads
+    twin_id: str
+    name: str
+    unread: int | None = None
+    closed: int = 0
+    withheld: int = 0
+    times_us: dict[int, int] = field(default_factory=dict)
+
+    async def read_back(self, version: int) -> None:
+        """Reads from a version backwards, until no earlier alarm can be open."""
+        self.unread = version
+        while self.unread > max(self.closed, version - EXAMINED_MAX):
+            after = max(self.closed, self.unread - _UPDATES_AT_ONCE)
+            await self.read(after, self.unread)
+            self.unread = after
+
+    async def read(self, after: int, last: int) -> None:
+        """Notes the updates of some versions, all or none."""
+        page: list[TwinUpdate] = []
+        async with aclosing(self.reads.history(twin_requests.history(self.twin_id, after))) as each:
+            async for update in each:
+                page.append(update)
+                if update.version >= last:
+                    break
+        for update in page:
+            closing = update.operation.close_alarm
+            if update.kind is None:
+                self.withheld = max(self.withheld, update.version)
+            elif update.operation.raise_event.name == self.name:
+                self.times_us[update.version] = update.origin.effective_time_us
+            elif closing.name == self.name:
+                self.closed = max(self.closed, closing.through_version)
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether every open alarm and every closing that matters was read."""
+        return self.unread is not None and max(self.unread, self.withheld) <= self.closed
+
+    def open_versions(self) -> list[int]:
+        """Returns the alarms that are certainly open: no withheld update can have closed them."""
+        return sorted(each for each in self.times_us if each > max(self.closed, self.withheld))
+
+
+async def close(
+    session: Session,
+    sender: Sender,
+    reads: Reads,
+    request: tuple[str, str, int | None, str],
+    timeout_seconds: float | None,
+) -> ClosedAlarms:
+    """Does the work of `Twins.close_alarm`, given its twin, name, version and reason."""
+    twin_id, name, given, reason = request
+    survey, version = _Survey(reads, twin_id, name), 0
+    if given is None:
+        version = (await reads.twin(twin_id, timeout_seconds)).version
+    async with best_effort(session, timeout_seconds):
+        version = version or (await reads.twin(twin_id, timeout_seconds)).version
+        await survey.read_back(version)
+    through = version if given is None else given
+    is_known = survey.is_complete and through <= version
+    if is_known and not any(each <= through for each in survey.open_versions()):
+        detail = f"{name} of {twin_id}" + ("" if given is None else f" up to version {given}")
+        raise LedgerError(Code.NO_OPEN_ALARM, detail)
+    operation = operations.close_alarm(twin_id, name, through, reason)
+    receipt = await sender.commit(operation, timeout_seconds)
+    is_exact, previous = False, receipt.events[0].version - 1
+    async with best_effort(session, timeout_seconds):
+        if version and previous > version:  # somebody else may have closed them meanwhile
+            await survey.read(version, min(previous, version + EXAMINED_MAX))
+        is_exact = survey.is_complete and previous <= version + EXAMINED_MAX
+    closed = [each for each in survey.open_versions() if each <= through]
+    if given is None:
+        text = "no version was named, so this also closed any alarm that you have not seen."
+        newest = f" The newest is dated {moment(survey.times_us[closed[-1]])}." if closed else ""
+        warn([text + newest])
+    later = len(survey.open_versions()) - len(closed)
+    return ClosedAlarms(twin_id, name, through, len(closed), is_exact, later, receipt)

@@ -1,0 +1,4 @@
+"""Raised events as alarms, which are open until somebody closes them with their own key.
+
+Read `answers`, then `queries`.
+"""

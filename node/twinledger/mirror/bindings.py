@@ -1,0 +1,177 @@
+"""The rules that bind one twin now, with what each is waiting for and how far it has come."""
+
+from dataclasses import dataclass
+from typing import Final
+
+from sqlalchemy import BigInteger, literal, select, tuple_
+
+from twinledger.ledger.names import TwinId
+from twinledger.mirror.database import schema
+from twinledger.mirror.reading import rules
+from twinledger.mirror.reading.causes import disclosure
+from twinledger.mirror.reading.rules import RuleVersion
+from twinledger.mirror.reading.view import View
+from twinledger.twins.records import TwinRecord
+from twinledger.twins.rules import binding, progress, records
+from twinledger.twins.rules.deciding import leaf_keys
+from twinledger.twins.rules.definitions import Second
+from twinledger.twins.rules.watching import due_us
+
+REFUSALS_LISTED: Final = 100
+
+_FIRINGS: Final = schema.firings.c
+
+
+@dataclass(frozen=True, slots=True)
+class PendingFiring:
+    """A condition that is true, but has not lasted for the rule's duration yet.
+
+    Attributes:
+        since_us: Since when it is true; with `silent`, since when nothing was written either.
+        due_us: The block time from which a trigger fires the rule, if it stays true. That may have
+            passed. The rule's dead time can still hold the firing back.
+    """
+
+    since_us: int
+    due_us: int
+
+
+@dataclass(frozen=True, slots=True)
+class RefusedPart:
+    """A related twin on which an action was refused.
+
+    Attributes:
+        code: The node's reason, which no proof covers; None if it gave none.
+    """
+
+    twin_id: str
+    code: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class FanOutProgress:
+    """A rule's last action on each related twin.
+
+    Attributes:
+        time_us: The time of its cause.
+        total: The related twins at the firing. Later relationships can change the number reached.
+        done: The twins on which it has acted.
+        failed: Those for which it was refused. It does not try them again.
+        finished: Whether no twin is left.
+        refused: The first 100 of those that you may see; the failed firings have all.
+    """
+
+    time_us: int
+    total: int
+    done: int
+    failed: int
+    finished: bool
+    refused: tuple[RefusedPart, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class BindingRule:
+    """A version of a rule that binds a twin.
+
+    Attributes:
+        followed: Whether it came with the twin, and so binds it whatever its owner has accepted.
+        progress_hidden: Whether you may not learn `pending` or `fan_out`, which is then None. You
+            must be allowed to read all that the rule reads; for `fan_out`, the whole twin too.
+        pending: None unless it waits for time to pass.
+        fan_out: None unless this version has begun to act on each related twin.
+    """
+
+    rule: RuleVersion
+    followed: bool
+    progress_hidden: bool
+    pending: PendingFiring | None
+    fan_out: FanOutProgress | None
+
+
+def of_twin(view: View, twin_id: str) -> list[BindingRule]:
+    """Returns the rules that bind a twin, in the order in which they run; or TWIN_NOT_FOUND."""
+    twin, definition_of = view.twin(twin_id), rules.definitions(view)
+    followed, result = binding.load_followed(view.state, twin_id), []
+    for version in rules.binding(view, twin_id):
+        definition, is_followed = definition_of(version.id), version.id in followed
+        is_hidden, pending, fan_out = False, None, None
+        if (second := definition.second) and second.duration_us:
+            is_hidden = not _reads_inputs(view, twin_id, version)
+            if not is_hidden:
+                pending = _pending(view, twin, version.id, second, is_followed=is_followed)
+        if definition.fan_out:
+            if _reads_whole(view, twin.twin_id) and _reads_inputs(view, twin_id, version):
+                fan_out = _fan_out(view, twin_id, version)
+            else:
+                is_hidden = True
+        result.append(BindingRule(version, is_followed, is_hidden, pending, fan_out))
+    return result
+
+
+def _reads_whole(view: View, twin_id: TwinId) -> bool:
+    return view.visibility.whole or view.visibility.reads_all_of(twin_id)
+
+
+def _reads_inputs(view: View, twin_id: str, version: RuleVersion) -> bool:
+    if view.visibility.whole:
+        return True
+    rule, number = records.split_version_name(version.id)
+    subject = (literal(twin_id), literal(rule), literal(number, BigInteger))
+    height = literal(view.height + 1, BigInteger)
+    return bool(view.scalar(select(disclosure.reads_inputs(view, *subject, height))))
+
+
+def _pending(
+    view: View, twin: TwinRecord, version: str, second: Second, *, is_followed: bool
+) -> PendingFiring | None:
+    rule = records.split_version_name(version)[0]
+    raw = view.state.get(progress.watch_key(twin.twin_id, rule))
+    watch = progress.Watch() if raw is None else progress.Watch.decode(raw)
+    accepted = records.find_acceptance(view.state, rule, twin.owner)
+    position = 0 if accepted is None else accepted.origin.height << 20 | accepted.origin.index
+    if watch.acceptance != position and not is_followed:  # the ledger will begin to count anew
+        watch.forget_waiting()
+    if watch.run is None:
+        return None
+    written_us = max((_written_us(view, twin.twin_id, each) for each in second.silent), default=0)
+    time_us = due_us(second, watch.run, written_us)
+    return None if time_us is None else PendingFiring(max(watch.run.since_us, written_us), time_us)
+
+
+def _written_us(view: View, twin_id: str, path: str) -> int:
+    """Returns the time of the block that last wrote the property or series that holds a path."""
+    for key in leaf_keys(path):
+        section, _, name = key.partition("/")
+        query = select(schema.properties.c.block_time_us).filter_by(section=section, path=name)
+        if section == "telemetry":
+            query = select(schema.series.c.block_time_us).filter_by(name=name)
+        if (time_us := view.scalar(query.filter_by(twin_id=twin_id))) is not None:
+            return int(time_us)
+    return 0
+
+
+def _fan_out(view: View, twin_id: str, version: RuleVersion) -> FanOutProgress | None:
+    rule, number = records.split_version_name(version.id)
+    record = progress.find_fan_out(view.state, twin_id, rule)
+    if record is None or record.version != number:
+        return None
+    refused = tuple(_refused(view, twin_id, rule)) if record.failed else ()
+    counts = (record.total, record.done, record.failed)
+    return FanOutProgress(record.time_us, *counts, record.finished, refused)
+
+
+def _refused(view: View, twin_id: str, rule: str) -> list[RefusedPart]:
+    """Returns the readable refusals since the rule last fired."""
+    position = (_FIRINGS.height, _FIRINGS.transaction_index, _FIRINGS.position)
+    of_rule = (_FIRINGS.twin_id == twin_id, _FIRINGS.rule == rule)
+    own = select(*position).where(*of_rule, disclosure.IS_OWN, ~_FIRINGS.failed)
+    start = view.row(own.order_by(*(each.desc() for each in position)).limit(1)) or (0, 0, 0)
+    query = select(_FIRINGS.related_id, _FIRINGS.code).where(
+        *(*of_rule, _FIRINGS.failed, _FIRINGS.related_id.is_not(None)),
+        _FIRINGS.height >= start[0],
+        tuple_(*position) > tuple_(*(literal(each, BigInteger) for each in start)),
+        disclosure.is_readable(view),
+    )
+    return [
+        RefusedPart(*row) for row in view.rows(query.order_by(*position).limit(REFUSALS_LISTED))
+    ]

@@ -1,0 +1,270 @@
+"""Adds their causes and effects to rows of `firings`."""
+
+from bisect import bisect_right
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import cache
+from itertools import groupby, takewhile
+from operator import attrgetter
+from typing import Any, Final, NamedTuple
+
+from sqlalchemy import Row, select
+
+from twinledger.client.records.twins import TwinUpdate
+from twinledger.client.wire import from_message
+from twinledger.ledger import names
+from twinledger.ledger.names import TwinId
+from twinledger.mirror.database import schema
+from twinledger.mirror.database.deriving.state_rows import own_inputs
+from twinledger.mirror.reading import history
+from twinledger.mirror.reading.answers import SERIES_PREFIX
+from twinledger.mirror.reading.causes import disclosure, readings
+from twinledger.mirror.reading.causes.answers import ExplainedFiring, FiringEffect, RuleInput
+from twinledger.mirror.reading.series import corrected_causes
+from twinledger.mirror.reading.series.corrected_causes import CorrectedCause
+from twinledger.mirror.reading.series.past_values import (
+    UNKNOWN,
+    PastValue,
+    keys_holding,
+    read_path,
+    time_of_change,
+    value_at,
+)
+from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording.operations import describe
+from twinledger.twins.operations.registry import observed_at_us
+from twinledger.twins.rules import records
+from twinledger.twins.rules.definitions import (
+    Definition,
+    RuleKind,
+    Second,
+)
+from twinledger.twins.rules.evaluating import MISSING
+from twinledger.twins.rules.printing import print_condition, print_expression
+from twinledger.v1 import twin_service_pb2 as pb
+
+INPUTS_EXPLAINED: Final = 32
+"""The inputs of a firing that are looked up, so that no rule can make the list slow for all."""
+
+_FIRINGS: Final = schema.firings.c
+
+
+def explained(view: View, rows: Sequence[Row[Any]]) -> Iterator[ExplainedFiring]:
+    """Yields rows of `firings` with their causes, until those exceed `history.BYTES_MAX`."""
+    definition_of, read_bytes = definitions(view), 0
+    for position, of_cause in groupby(rows, attrgetter("height", "transaction_index")):
+        if read_bytes > history.BYTES_MAX:
+            return
+        updates, size = history.updates_in(view, *position)
+        read_bytes += size
+        yield from map(_Transaction(view, position, updates, definition_of).explain, of_cause)
+
+
+class _Why(NamedTuple):
+    """The time of a firing's cause, its inputs, and its twin's version when it read them."""
+
+    time_us: int
+    inputs: tuple[RuleInput, ...] = ()
+    version: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class _Transaction:
+    """A transaction after which rules fired, with all its updates."""
+
+    view: View
+    position: tuple[int, int]
+    updates: Sequence[pb.TwinUpdate]
+    definition_of: Callable[[str], Definition]
+
+    def explain(self, row: Row[Any]) -> ExplainedFiring:
+        """Returns one of its rows of `firings`."""
+        view, definition = self.view, self._definition(row)
+        rights.confirm(view, row.twin_id, own_inputs(definition))
+        if row.related_id:
+            rights.confirm(view, row.related_id)
+        earlier = [each for each in self._earlier(row) if each.twin_id == row.twin_id]
+        notice = self._notice(row)
+        is_own = not (row.related_id or notice)
+        why = self._why(row, earlier) if is_own else _Why(self._stated_us(row) or row.block_time_us)
+        corrected, corrections = (
+            corrected_causes.of_firing(view, row, why.version) if is_own else ((), 0)
+        )
+        if definition.second is not None and definition.kind is RuleKind.WHEN:
+            corrected = tuple(_marked(each, why, definition.second) for each in corrected)
+        transaction = self._row()
+        signed = (u for u in earlier if not names.is_rule_version(u.origin.authors[0]))
+        readable_cause = next(history.disclosed(view, signed), None)
+        authors = () if readable_cause is None else tuple(readable_cause.origin.authors)
+        return ExplainedFiring(
+            rule=row.rule,
+            version=row.version,
+            twin_id=row.twin_id,
+            failed=row.failed,
+            time_us=why.time_us,
+            block_time_us=row.block_time_us,
+            height=row.height,
+            transaction_index=row.transaction_index,
+            transaction_id=bytes.fromhex(transaction.transaction_id),
+            authors=authors or tuple(transaction.authors.split() * view.visibility.whole),
+            effects=tuple(
+                FiringEffect(TwinUpdate.from_message(each), describe(each.operation, done=True))
+                for each in history.disclosed(view, self._effects(row))
+            ),
+            code=row.code,
+            detail=(row.detail or "") if view.visibility.whole else "",
+            condition=_condition(definition),
+            inputs=why.inputs,
+            corrections=corrections,
+            corrected=corrected,
+            edition=1 if definition.second is None else 2,
+            triggered=not earlier and definition.second is not None and not notice,
+            related_id=row.related_id,
+            notice=notice,
+            fans_out=is_own and not row.failed and definition.fan_out is not None,
+        )
+
+    def _definition(self, row: Row[Any]) -> Definition:
+        return self.definition_of(records.version_name(row.rule, row.version))
+
+    def _row(self) -> Any:
+        table, (height, index) = schema.transactions.c, self.position
+        query = select(table.transaction_id, table.authors)
+        query = query.filter_by(height=height, transaction_index=index)
+        return self.view.once(("transaction", self.position), lambda: self.view.row(query))
+
+    def _effects(self, row: Row[Any]) -> Sequence[pb.TwinUpdate]:
+        first = bisect_right(self.updates, row.position, key=attrgetter("operation_index"))
+        return self.updates[first : first + row.effects]
+
+    def _earlier(self, row: Row[Any]) -> list[pb.TwinUpdate]:
+        """Returns the updates that a rule saw. Conditions do not see the effects of any `when`."""
+        earlier = takewhile(lambda each: each.operation_index < row.position, self.updates)
+        if self._definition(row).kind is RuleKind.WHEN:
+            earlier = takewhile(
+                lambda u: not is_when(u.origin.authors[0], self.definition_of), earlier
+            )
+        return list(earlier)
+
+    def _stated_us(self, row: Row[Any]) -> int | None:
+        """Returns the time of a firing's cause as its effects state it; None without effects."""
+        for effect in self._effects(row):
+            stated_us = observed_at_us(effect.operation)
+            return int(row.block_time_us) if stated_us is None else stated_us
+        return None
+
+    def _notice(self, row: Row[Any]) -> str | None:
+        for effect in self._effects(row) if self._definition(row).second else ():
+            event = effect.operation.raise_event
+            value = from_message(event.value) if event.HasField("value") else None
+            if event.name in disclosure.NOTICE_NAMES and value == effect.origin.authors[0]:
+                return event.name
+            break
+        return None
+
+    def _why(self, row: Row[Any], earlier: Sequence[pb.TwinUpdate]) -> _Why:
+        definition = self._definition(row)
+        if definition.second is None:
+            paths = sorted(definition.expression.paths)
+            inputs, time_us = _inputs(self.view, paths[:INPUTS_EXPLAINED], earlier)
+            rest = (RuleInput(path, known=False) for path in paths[INPUTS_EXPLAINED:])
+            return _Why(time_us, (*inputs, *rest), earlier[-1].version)
+        paths = readings.listed_paths(definition, definition.second)
+        is_alone = definition.kind is RuleKind.DERIVE  # each of its firings sees another state
+        key = ("readings", self.position, row.twin_id, row.rule, row.position * is_alone)
+        by_position = self.view.once(key, lambda: self._readings(row, paths, is_alone=is_alone))
+        reading = by_position[row.position]
+        values = {} if reading is None else reading.values
+        inputs = tuple(RuleInput.of(it, *values.get(it, (UNKNOWN, UNKNOWN))) for it in paths)
+        time_us = reading.time_us if reading else self._stated_us(row) or row.block_time_us
+        return _Why(time_us, inputs, self._scene(row).version(row.twin_id, is_past=False))
+
+    def _scene(self, row: Row[Any]) -> readings.Scene:
+        updates = self._earlier(row)
+        return readings.Scene(self.view, row.twin_id, self.position, row.block_time_us, updates)
+
+    def _readings(
+        self, row: Row[Any], paths: list[str], *, is_alone: bool
+    ) -> dict[int, readings.Reading | None]:
+        """Returns, by position, what a rule read at each of its firings for a row's twin."""
+        shared = ("height", "transaction_index", "twin_id", "rule")
+        query = select(schema.firings).filter_by(**{each: getattr(row, each) for each in shared})
+        rows = [row] if is_alone else self.view.rows(query.order_by(_FIRINGS.position))
+        own = [each for each in rows if not (each.related_id or self._notice(each))]
+        times_us = [self._stated_us(each) for each in own]
+        started = [position for position, each in enumerate(own) if not each.failed]
+        if started and times_us[started[-1]] is None:  # the parts state the last firing's time
+            stated = (self._stated_us(each) for each in rows if each.related_id and each.effects)
+            times_us[started[-1]] = next(stated, None)
+        wanted = paths[:INPUTS_EXPLAINED]
+        results = readings.readings(self._scene(row), self._definition(row), wanted, times_us)
+        return dict(zip((each.position for each in own), results, strict=True))
+
+
+def _condition(definition: Definition) -> str:
+    if definition.kind is RuleKind.WHEN:
+        return print_condition(definition.to_message().when)
+    return print_expression(definition.expression.to_message())
+
+
+def _marked(cause: CorrectedCause, why: _Why, second: Second) -> CorrectedCause:
+    """Marks a sample of the duration, or an earlier one with a value that the rule read."""
+    change = cause.correction
+    values = [
+        value
+        for each in why.inputs
+        if each.known and each.key == change.key
+        for value in ((each.after, each.before) if second.reads_before else (each.after,))
+    ]
+    is_within = 0 <= why.time_us - change.time_us <= second.duration_us
+    is_of_map = any(each.key.startswith(f"{change.key}/") for each in why.inputs)
+    was_read = is_within or change.old in values or (is_of_map and cause.was_read)
+    return CorrectedCause(change, was_read)
+
+
+def _inputs(
+    view: View, paths: Sequence[str], updates: Sequence[pb.TwinUpdate]
+) -> tuple[tuple[RuleInput, ...], int]:
+    """Returns some paths before and after a twin's updates in one transaction, and their time."""
+    twin_id, block_time_us = TwinId(updates[0].twin_id), updates[0].origin.block_time_us
+    first, last = updates[0].version, updates[-1].version
+
+    @cache
+    def past(version: int, key: str) -> PastValue:
+        if not view.visibility.reads(twin_id, key):
+            return PastValue(MISSING)  # like all that is hidden
+        return value_at(view, twin_id, key, version, block_time_us)
+
+    def before(key: str) -> object:
+        return past(first - 1, key).value
+
+    def after(key: str) -> object:
+        return past(last, key).value
+
+    # A late sample writes its series too, although it does not become the latest.
+    recorded = {SERIES_PREFIX + b.series for u in updates for b in u.operation.record.batches}
+    recorded |= {SERIES_PREFIX + u.operation.correct_samples.series for u in updates}
+    written = {
+        key: past(last, key).time_us
+        for key in keys_holding(paths)
+        if past(last, key).version >= first or key in recorded
+    }
+    inputs = (RuleInput.of(p, read_path(p, before), read_path(p, after)) for p in paths)
+    return tuple(inputs), time_of_change(paths, before, after, written, block_time_us)
+
+
+def definitions(view: View) -> Callable[[str], Definition]:
+    """Returns a function from a version's name to its definition, which decodes each only once."""
+    return cache(
+        lambda name: (
+            records.VersionRecord.decode(
+                view.state.get(records.version_key(name)) or b""
+            ).definition
+        )
+    )
+
+
+def is_when(author: str, definition_of: Callable[[str], Definition]) -> bool:
+    """Returns whether the author of an update is a rule of the kind `when`."""
+    return names.is_rule_version(author) and definition_of(author).kind is RuleKind.WHEN
