@@ -5,6 +5,6 @@ blocks that its node still has, and no query to it can slow consensus down (docs
 
 Read in this order: `database` (the tables), `following` (from the node into them), `reading` (from
 them to one identity), `graphs`, `proofs`, `trials` (of rules), `predictions`, `approvals`,
-`triggers`, `web` (who is asking), then `api`, `aas`, `explorer`, `tiles` and `metrics`. `running`
-puts them together.
+`alarms`, `bindings` (a twin's rules), `triggers`, `web` (who is asking), then `api`, `aas`,
+`explorer`, `tiles` and `metrics`. `running` puts them together.
 """

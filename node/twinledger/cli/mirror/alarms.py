@@ -16,7 +16,7 @@ from twinledger.cli.shell.rendering import value_text
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.escapes import escape_path, escape_twin_id
 from twinledger.mirror.alarms import queries
-from twinledger.mirror.alarms.answers import Alarm
+from twinledger.mirror.alarms.answers import RaisedAlarm
 from twinledger.mirror.alarms.queries import AlarmFilter
 
 
@@ -92,7 +92,7 @@ def list_alarms(
         click.echo(f"To close the first row, and earlier alarms of its twin and name: `{step}`")
 
 
-def _cells(alarm: Alarm, *, full: bool) -> list[object]:
+def _cells(alarm: RaisedAlarm, *, full: bool) -> list[object]:
     value = None if alarm.value is None else value_text(alarm.value, full=full)
     cells: list[object] = [alarm.twin_id, alarm.name, alarm.version, time_text(alarm.time_us)]
     cells += ["(large)" if alarm.value_left_out else value, ",".join(alarm.origin.authors)]

@@ -33,7 +33,7 @@ class AlarmClosing:
 
 
 @dataclass(frozen=True, slots=True)
-class Alarm:
+class RaisedAlarm:
     """One raised event.
 
     Attributes:
@@ -72,4 +72,4 @@ class AlarmGroup:
     """
 
     count: int
-    newest: Alarm
+    newest: RaisedAlarm

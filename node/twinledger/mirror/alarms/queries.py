@@ -12,7 +12,7 @@ from sqlalchemy import BigInteger, FromClause, Row, Select, func, literal, selec
 from twinledger.ledger import names
 from twinledger.ledger.limits import PATH_DEPTH_MAX
 from twinledger.ledger.untrusted import excerpt
-from twinledger.mirror.alarms.answers import NOTICES, Alarm, AlarmClosing, AlarmGroup
+from twinledger.mirror.alarms.answers import NOTICES, AlarmClosing, AlarmGroup, RaisedAlarm
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.values import origin_of
 from twinledger.mirror.reading import rules, warnings
@@ -72,7 +72,7 @@ OPEN: Final = AlarmFilter()
 
 def page(
     view: View, where: AlarmFilter = OPEN, *, limit: int = 100, after: str | None = None
-) -> Page[Alarm]:
+) -> Page[RaisedAlarm]:
     """Returns alarms, those of the newest block first.
 
     Raises:
@@ -180,7 +180,7 @@ def _warned(paging: Paging, where: AlarmFilter, answer: Page[Any]) -> Page[Any]:
     return replace(answer, warnings=tuple(notes))
 
 
-def _alarm(view: View, key: Row[Any]) -> Alarm:
+def _alarm(view: View, key: Row[Any]) -> RaisedAlarm:
     columns = (each for each in _ALARMS if each.name not in ("text", "json"))
     json = large_values.small(_ALARMS.json).label("json")
     row = view.row(select(*columns, json).filter_by(twin_id=key.twin_id, version=key.version))
@@ -193,7 +193,7 @@ def _alarm(view: View, key: Row[Any]) -> Alarm:
         closer = view.row(query.filter_by(twin_id=row.twin_id, version=row.closed_version))
         closing = AlarmClosing(closer.version, closer.reason, origin_of(closer))
     is_notice = row.rule and value == row.authors  # a device could raise the same name
-    return Alarm(
+    return RaisedAlarm(
         twin_id=row.twin_id,
         name=row.name,
         version=row.version,

@@ -8,7 +8,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path, escape_twin_id
 from twinledger.mirror import bindings
 from twinledger.mirror.alarms import queries as alarms
-from twinledger.mirror.alarms.answers import Alarm, AlarmGroup
+from twinledger.mirror.alarms.answers import AlarmGroup, RaisedAlarm
 from twinledger.mirror.alarms.queries import AlarmFilter
 from twinledger.mirror.api.dependencies import (
     After,
@@ -120,7 +120,7 @@ async def _alarm_filter(
 _Alarms = Annotated[AlarmFilter, Depends(_alarm_filter)]
 
 
-@router.get("/alarms", **describe(Page[Alarm]))
+@router.get("/alarms", **describe(Page[RaisedAlarm]))
 async def list_alarms(
     asker: Asker, where: _Alarms, limit: Limit = 100, after: After = None
 ) -> Response:

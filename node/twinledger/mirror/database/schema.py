@@ -552,7 +552,8 @@ alarms: Final = _table(  # one row for each raised event
     *_origin(),
     _required("closed", Boolean),
     Column("closed_version", BigInteger),
-    Index("alarms_by_group", "twin_id", "name", "closed", "rule", "version"),
+    # Without the height, SQLite prefers to read all of a twin's rows.
+    Index("alarms_by_group", "twin_id", "name", "closed", "rule", "version", "height"),
     Index("alarms_by_height", "closed", "height", "twin_id", "version"),
 )
 alarm_closings: Final = _table(

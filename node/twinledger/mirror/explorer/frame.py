@@ -50,7 +50,7 @@ SECTIONS: Final = (
     Section("Rules", "/rules", "bolt"),
     Section("Alarms", "/alarms", "notifications"),
     Section("Approvals", "/approvals", "task_alt", on_phones=False),
-    Section("Blocks", "/blocks", "view_agenda"),
+    Section("Blocks", "/blocks", "view_agenda", on_phones=False),
     Section("Members", "/members", "groups"),
     Section("Proposals", "/proposals", "how_to_vote", on_phones=False),
 )

@@ -190,6 +190,8 @@ def test_a_correction_flags_the_firings_that_the_sample_can_have_caused(plant):
 def test_a_rule_binds_subtypes_and_follows_a_sold_twin_whose_buyer_sees_it(plant):
     base, big, name = "dtmi:utility:Pack;1", "dtmi:utility:Big;1", "utility/terms@1"
     plant.run(op.register_model(model(base)), op.register_model(model(big, extends=[base])))
+    later = "dtmi:utility:Big;2"
+    plant.run(op.register_model(model(later, extends=[base])))
     rule = definition("follows the twin require true", "terms", f'model "{base}" and subtypes')
     plant.run(*adopted(rule), op.create_twin("pack", model=big))
     (bound,) = plant.ask(bindings.of_twin, "pack")
@@ -202,7 +204,7 @@ def test_a_rule_binds_subtypes_and_follows_a_sold_twin_whose_buyer_sees_it(plant
     (bound,) = plant.ask(bindings.of_twin, "pack")
     assert (bound.followed, bound.rule.state, bound.rule.accepted_by) == (True, "active", ())
     assert plant.rows("SELECT * FROM followed_rules") == [("pack", "utility/terms", 1)]
-    plant.run(Operation(migrate_twin=MigrateTwin(twin_id="pack", model=base)), by=[MAKER])
+    plant.run(Operation(migrate_twin=MigrateTwin(twin_id="pack", model=later)), by=[MAKER])
     (alarm,) = plant.ask(alarms.page, alarms.AlarmFilter(twin_id="pack")).items
     assert f"another model. The rule {name} still binds it" in alarm.explanation
     assert [each.notice for each in plant.firings("terms")] == ["rule-migrated"]

@@ -8,7 +8,7 @@ from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.escapes import escape_path
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.alarms import queries
-from twinledger.mirror.alarms.answers import Alarm, AlarmGroup
+from twinledger.mirror.alarms.answers import AlarmGroup, RaisedAlarm
 from twinledger.mirror.alarms.queries import AlarmFilter
 from twinledger.mirror.explorer import elements, frame, viewer_zone, words
 from twinledger.mirror.explorer.elements import Tag
@@ -115,7 +115,7 @@ def _entry(visit: Visit, group: AlarmGroup, listed: Listed, *, names_twin: bool)
         with elements.line(classes="grows"):
             if names_twin:
                 elements.twin_link(alarm.twin_id, retired=alarm.twin_id in listed.retired)
-                elements.text(" ")
+                elements.text(": ")
             elements.text(alarm.name, "value")
             elements.text(_value_text(alarm))
             if alarm.explanation:
@@ -135,7 +135,7 @@ def _entry(visit: Visit, group: AlarmGroup, listed: Listed, *, names_twin: bool)
             elements.link(f"{group.count:,} open", address, "badge attention fixed-size")
 
 
-def _value_text(alarm: Alarm) -> str:
+def _value_text(alarm: RaisedAlarm) -> str:
     if alarm.value_left_out:
         return " (a large value, which the twin's history has)"
     return "" if alarm.value is None or alarm.explanation else f" ({words.exact(alarm.value)})"
@@ -154,7 +154,7 @@ def _source(group: AlarmGroup) -> None:
             )
 
 
-def _how_to_close(alarm: Alarm, *, can_close: bool) -> None:
+def _how_to_close(alarm: RaisedAlarm, *, can_close: bool) -> None:
     with Tag("details"):
         Tag("summary", text="How to close it")
         if not can_close:
