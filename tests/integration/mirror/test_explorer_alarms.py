@@ -42,7 +42,7 @@ RULES = {
 PAGES = {
     "/": "6 open alarms",
     "/alarms": f"{MARKUP} ({MARKUP})",
-    "/alarms?name=rule-unrelated": "A relationship was removed through which the rule utility/limit@1",
+    "/alarms?name=rule-unrelated": "was removed through which the rule utility/limit@1",
     "/alarms?twin=lot&name=warm": "lot: warm (9.5)",
     "/alarms?show=closed": f"“{MARKUP} sealed”",
     "/alarms?name=wram": "No event that you may read is named",

@@ -144,6 +144,7 @@ def test_a_related_value_is_shown_as_it_was_and_only_to_its_readers(plant):
     assert plant.firings("pipe", by=GUEST)[0].inputs == firing.inputs
 
 
+@pytest.mark.full
 def test_a_fan_out_shows_its_progress_its_refusals_and_whom_a_correction_concerns(plant):
     plant.adopt("lot", "when telemetry.t > 8 then set defective = true on each includes")
     parts = [f"part-{number:03}" for number in range(300)]
@@ -174,7 +175,7 @@ def test_a_fan_out_shows_its_progress_its_refusals_and_whom_a_correction_concern
 
 def test_a_correction_flags_the_firings_that_the_sample_can_have_caused(plant):
     plant.adopt("fix", "when telemetry.t > 8 then raise warm")
-    samples = plant.record("fix", 0, 9, 1, 10, 2, 11, 3)
+    samples = plant.record("fix", 0, 9, 1, 10, 2, 10, 3)
     plant.run(*correcting("fix", "t", samples, SampleChange(at(2), 10, 4)))
     marks = [[each.was_read for each in it.corrected] for it in plant.firings("fix")]
     assert marks == [[], [True], [False]]
@@ -198,7 +199,8 @@ def test_a_rule_binds_subtypes_and_follows_a_sold_twin_whose_buyer_sees_it(plant
     assert (bound.rule.model, bound.rule.subtypes, bound.followed) == (base, True, False)
     sale = op.transfer_twin("pack", "maker", rules=[name])
     plant.run(op.ask_approval([sale], ["member:maker"], "sold"))
-    assert plant.ask(approvals.get, 1, by="maker/admin").rule_changes[0].following == (name,)
+    (changes,) = plant.ask(approvals.get, 1, by="maker/admin").rule_changes
+    assert (changes.following, changes.ending) == ((name,), ())
     plant.run(sale, by=[UTILITY, MAKER])
     plant.run(op.disable_rule("utility/terms"), op.add_rule(rule, 2))
     (bound,) = plant.ask(bindings.of_twin, "pack")

@@ -31,6 +31,7 @@ from twinledger.mirror.reading.series.past_values import (
     value_at,
 )
 from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.operations import describe
 from twinledger.twins.operations.registry import observed_at_us
@@ -92,7 +93,7 @@ class _Transaction:
             corrected_causes.of_firing(view, row, why.version) if is_own else ((), 0)
         )
         if definition.second is not None and definition.kind is RuleKind.WHEN:
-            corrected = tuple(_marked(each, why, definition.second) for each in corrected)
+            corrected = tuple(_marked(view, each, why, definition.second) for each in corrected)
         transaction = self._row()
         signed = (u for u in earlier if not names.is_rule_version(u.origin.authors[0]))
         readable_cause = next(history.disclosed(view, signed), None)
@@ -208,19 +209,19 @@ def _condition(definition: Definition) -> str:
     return print_expression(definition.expression.to_message())
 
 
-def _marked(cause: CorrectedCause, why: _Why, second: Second) -> CorrectedCause:
-    """Marks a sample of the duration, or an earlier one with a value that the rule read."""
-    change = cause.correction
-    values = [
-        value
-        for each in why.inputs
-        if each.known and each.key == change.key
-        for value in ((each.after, each.before) if second.reads_before else (each.after,))
-    ]
-    is_within = 0 <= why.time_us - change.time_us <= second.duration_us
-    is_of_map = any(each.key.startswith(f"{change.key}/") for each in why.inputs)
-    was_read = is_within or change.old in values or (is_of_map and cause.was_read)
-    return CorrectedCause(change, was_read)
+def _marked(view: View, cause: CorrectedCause, why: _Why, second: Second) -> CorrectedCause:
+    """Marks a sample of the duration, and the last before it; the last two if it reads `before`."""
+    change, from_us = cause.correction, why.time_us - second.duration_us
+    if change.time_us > why.time_us:  # a sample of the future fires with the time of its block
+        values = [each.after for each in why.inputs if each.key == change.key]
+        return CorrectedCause(change, change.old in values)
+    sample = schema.sample_rows.c
+    later = select(sample.time_us).where(
+        of_series(change.twin_id, change.series, schema.sample_rows),
+        sample.time_us.between(change.time_us + 1, from_us),
+        sample.version <= why.version,
+    )
+    return CorrectedCause(change, len(view.rows(later.limit(2))) <= second.reads_before)
 
 
 def _inputs(
