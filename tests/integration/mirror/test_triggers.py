@@ -29,6 +29,9 @@ from twinledger.ledger.roles import Role
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.triggers.sending import Triggers
 
+COSTLY = "edition 2 when has(a) && has(b) && has(c) && has(d) && now > timestamp(0) then raise hit"
+"""Reading four values of 250,000 characters is more work than a transaction may cause."""
+
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SingleNode]:
@@ -92,10 +95,11 @@ def test_a_mirror_whose_clock_is_ahead_learns_that_from_one_trigger(
 def test_a_trigger_that_fails_is_logged_once_and_reported_until_it_ends(
     node: SingleNode, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ):
-    body = "when items.all(a, items.all(b, a + b > 0)) for 1s then raise hit"
-    values = {"items": list(range(1, 400))}
-    write(node, *[op.create_twin(each, model=MODEL, set=values) for each in ("c1", "c2")])
-    write(node, *adopted(definition(body, "costly")))
+    for twin_id in ("c1", "c2"):
+        write(node, op.create_twin(twin_id, model=MODEL))
+        for path in "abcd":
+            write(node, op.update_twin(twin_id, set={path: "x" * 250_000}))
+    write(node, *adopted(definition(COSTLY, "costly")))
     with Followed(node.folder / "auditor.toml", tmp_path) as mirror, triggering(mirror) as triggers:
         until(lambda: triggers.report.failures >= 2, "both failures")
         problem = triggers.report.problem or ""

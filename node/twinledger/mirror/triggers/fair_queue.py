@@ -15,18 +15,27 @@ class Lane(NamedTuple):
 
 
 class FairQueue(Generic[Item]):
-    """Each lane has an item at most once, at the position where it was first added."""
+    """Each lane has an item at most once, at the position where it was first added.
+
+    The owner that has been charged least goes first, so costly items delay only their owner. One
+    that was idle earns no credit by that (start-time fair queueing).
+    """
 
     def __init__(self) -> None:
         self._owners: OrderedDict[str, OrderedDict[Lane, OrderedDict[Item, None]]] = OrderedDict()
         self._length = 0
+        self._charged: dict[str, float] = {}
+        self._floor = 0.0
 
     def __len__(self) -> int:
         return self._length
 
     def add(self, lane: Lane, item: Item) -> None:
         """Puts an item at the end of a lane, unless it is there."""
-        items = self._owners.setdefault(lane.owner, OrderedDict()).setdefault(lane, OrderedDict())
+        if lane.owner not in self._owners:
+            self._owners[lane.owner] = OrderedDict()
+            self._charged[lane.owner] = max(self._charged.get(lane.owner, 0.0), self._floor)
+        items = self._owners[lane.owner].setdefault(lane, OrderedDict())
         self._length += item not in items
         items[item] = None
 
@@ -40,9 +49,15 @@ class FairQueue(Generic[Item]):
         if not lanes:
             del self._owners[lane.owner]
 
+    def charge(self, owner: str, cost: float) -> None:
+        """Counts the cost of the turn that an owner has just had."""
+        self._floor = self._charged[owner]
+        self._charged[owner] += cost
+
     def next_turn(self, paused: Container[Lane] = ()) -> tuple[Lane, Collection[Item]] | None:
         """Returns the lane whose turn it is with its items, which stay in it; None without any."""
-        for owner, lanes in self._owners.items():
+        for owner in sorted(self._owners, key=self._charged.__getitem__):
+            lanes = self._owners[owner]
             for lane, items in lanes.items():
                 if lane not in paused:
                     self._owners.move_to_end(owner)

@@ -258,12 +258,13 @@ class Finder:
         outlooks = Outlooks(state, agreed, self.height, now_us)
         until_s = time.monotonic() + _SLICE_S
         while turn := self._queue.next_turn():
-            lane, item = turn[0], next(iter(turn[1]))
+            lane, item, started_s = turn[0], next(iter(turn[1])), time.monotonic()
             if isinstance(item, _Sweep):
                 self._continue(connection, lane, item)
             else:
                 self._check(outlooks, item, now_us)
                 self._queue.remove(lane, item)
+            self._queue.charge(lane.owner, time.monotonic() - started_s)
             if time.monotonic() > until_s:
                 break
         if not may_send:

@@ -24,6 +24,8 @@ from twinledger.twins.access_rules import Permission
 from twinledger.twins.rules.progress import find_fan_out
 
 SILENCE = "when silent(telemetry.t) for 60s then raise offline"
+COSTLY = "edition 2 when has(a) && has(b) && has(c) && has(d) && now > timestamp(0) then raise hit"
+"""Reading four values of 250,000 characters is more work than a transaction may cause."""
 
 
 class Plant:
@@ -300,11 +302,10 @@ def test_rules_that_make_each_other_due_cost_a_trigger_in_ten_seconds(plant: Pla
 
 def test_a_twin_that_always_fails_is_singled_out_and_backs_off(plant: Plant) -> None:
     twins = [f"pump-{number}" for number in range(8)]
-    plant.create(*twins, items=[1])
-    plant.write(op.update_twin("pump-2", set={"items": list(range(1, 400))}))
-    plant.adopt(
-        "edition 2 when now > timestamp(0) && items.all(a, items.all(b, a + b > 0)) then raise hit"
-    )
+    plant.create(*twins, a=1, b=1, c=1, d=1)
+    for path in "abcd":
+        plant.write(op.update_twin("pump-2", set={path: "x" * 250_000}))
+    plant.adopt(COSTLY)
     plant.run_until(320)
     assert sorted(twin for _, _, twin in plant.fired) == [it for it in twins if it != "pump-2"]
     assert max(second for second, _, _ in plant.fired) <= 1
