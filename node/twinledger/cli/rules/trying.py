@@ -79,7 +79,13 @@ twinledger rule try maker/service@1 --since now-30d --devnet D
 @click.option(
     "--each-sample",
     is_flag=True,
-    help="Replay each sample as a transaction of its own, even if it was recorded in a batch.",
+    help="Replay each sample as a transaction of its own, even if it was recorded in a batch. A"
+    " rule of edition 2 gets each at its own time.",
+)
+@click.option(
+    "--as-recorded",
+    is_flag=True,
+    help="Go by block time, as the ledger does, even in imported history.",
 )
 @click.option(
     "--limit",
@@ -110,16 +116,21 @@ def try_command(file: Path, connection: Connection, files: Files, **options: Any
             print_json(trial)
             return
         _print(trial)
-        if trial.unseen_samples:
-            singly = mirror.ask(try_rule, text, **options | {"each_sample": True, "limit": 1})
+        if trial.unseen_samples or trial.late_samples:
+            changed = {"each_sample": True, "as_recorded": False, "limit": 1}
+            singly = mirror.ask(try_rule, text, **options | changed)
             click.echo(f"With --each-sample: {_total(singly)}")
+        elif trial.twins_by_own_times and not trial.each_sample:
+            recorded = mirror.ask(try_rule, text, **options | {"as_recorded": True, "limit": 1})
+            click.echo(f"With --as-recorded: {_total(recorded)}")
 
 
 def _print(trial: Trial) -> None:
     click.echo(trial.text.rstrip() + "\n")
     for outcome in trial.outcomes:
         twin = with_own_names(outcome.twin_id)
-        cause = f"{phrases.moment(outcome.time_us)}, {twin} (block {outcome.height})"
+        source = "by a trigger" if outcome.triggered else f"block {outcome.height}"
+        cause = f"{phrases.moment(outcome.time_us)}, {twin} ({source})"
         click.echo(f"{cause}: {_HEADLINES[outcome.verdict]}")
         for line in (*map(_input_text, outcome.inputs), *outcome.sentences):
             click.echo(f"  {printable(line)}")

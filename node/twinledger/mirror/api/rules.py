@@ -159,6 +159,9 @@ async def try_rule(
     each_sample: Annotated[
         bool, Query(description="Replay each sample of a batch as a transaction of its own.")
     ] = False,
+    as_recorded: Annotated[
+        bool, Query(description="Go by block time, as the ledger does, even in imported history.")
+    ] = False,
     limit: Limit = 100,
 ) -> Response:
     """Replays history, and returns what a rule would have done. Nothing is written."""
@@ -169,6 +172,7 @@ async def try_rule(
         until_us=time_of("until", until),
         twin_id=twin,
         each_sample=each_sample,
+        as_recorded=as_recorded,
         limit=limit,
     )
     return await json_answer(trial)

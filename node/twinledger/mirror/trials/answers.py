@@ -59,6 +59,9 @@ class TrialOutcome:
         version: The twin's version after the cause.
         sentences: What it would have done, or why it would have failed.
         inputs: The parts of the twin that its condition or expression reads.
+        triggered: Whether a trigger would have been the cause. Then `block_time_us` is when it was
+            due, and there is no height, transaction or version.
+        related_twins: The number of twins that its action on each related twin would reach today.
     """
 
     verdict: Verdict
@@ -70,6 +73,8 @@ class TrialOutcome:
     version: int
     sentences: tuple[str, ...]
     inputs: tuple[RuleInput, ...]
+    triggered: bool = False
+    related_twins: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,6 +95,9 @@ class Trial:
         complete: False if the replay was cut short, or could not judge everything; see `notes`.
         notes: What a reader should know about this replay, in sentences.
         height: The height up to which history was replayed.
+        twins_by_own_times: Under a rule of the second edition, the twins that were replayed as if
+            each reading had been recorded at its own time. The others were as recorded.
+        late_samples: Under such a rule, the samples that were replayed after later ones.
     """
 
     text: str
@@ -107,3 +115,5 @@ class Trial:
     complete: bool
     notes: tuple[str, ...]
     height: int
+    twins_by_own_times: int = 0
+    late_samples: int = 0

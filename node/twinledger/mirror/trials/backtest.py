@@ -5,21 +5,21 @@ and without the transactions that it would have rejected.
 """
 
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.values import from_wire
-from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
+from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX, is_series
 from twinledger.mirror.reading.rules import RuleInput
 from twinledger.mirror.reading.series.past_values import UNKNOWN, read_path, time_of_change
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.trials.answers import Verdict
-from twinledger.mirror.trials.timeline import Write
+from twinledger.mirror.trials.timeline import Role, Write
 from twinledger.twins import numbers
 from twinledger.twins.models import CompiledModel
 from twinledger.twins.operations.registry import read_operation
@@ -32,6 +32,8 @@ _NEW_ID: Final = "x" * 12
 """Stands for the digits in the id of a created twin, which nobody can know beforehand."""
 _ITEM_WORK: Final = 10
 """The work of writing out one byte of a list or map, which may be a whole item."""
+
+FindModel: TypeAlias = Callable[[str], CompiledModel | None]
 
 
 class Judgement(NamedTuple):
@@ -50,6 +52,7 @@ class Counts:
         held_back: The twins and times of the last few firings that fell into the dead time.
         stayed_true: How often the condition of a `when` was true, and had been so before.
         valued: The paths that had a value after some transaction.
+        late: The samples that came after later ones, under a rule of the second edition.
     """
 
     replayed: int = 0
@@ -58,17 +61,20 @@ class Counts:
     stayed_true: int = 0
     valued: set[str] = field(default_factory=set)
     undecided: int = 0
+    late: int = 0
     work: int = 0
 
 
-class _Values(dict[str, Write]):
+class Values(dict[str, Write]):
     """A twin's values by key; those that it lacks are absent or MISSING."""
 
     def value(self, key: str) -> Any:
+        """Returns the value of a key."""
         write = self.get(key)
         return MISSING if write is None else write.value
 
     def at(self, path: str) -> object:
+        """Returns the value at a path, which may lead into a map."""
         return read_path(path, self.value)
 
     def read(self, path: str) -> object:
@@ -77,6 +83,48 @@ class _Values(dict[str, Write]):
         if value is MISSING and path in self._in_parts:
             raise deciding.stored_in_parts(path)
         return value
+
+    def after(self, writes: Iterable[Write], find_model: FindModel) -> "Values":
+        """Returns the values after some writes."""
+        values = Values(self)
+        for write in writes:
+            values._put(write, find_model)
+        return values
+
+    def samples(self, writes: Sequence[Write], find_model: FindModel) -> Iterator[Write]:
+        """Yields the samples among the next writes, as the ledger would store them."""
+        values = Values(self)
+        for write in writes:
+            stored = values._put(write, find_model)
+            if is_series(write.key):
+                yield stored
+
+    def _put(self, write: Write, find_model: FindModel) -> Write:
+        key, earlier = write.key, self.get(write.key)
+        if key.startswith(RELATIONSHIP_PREFIX) and write.value is not MISSING:
+            write = write._replace(value=True)  # a rule reads none of its properties
+        if not is_series(key):
+            self[key] = write
+            return write
+        if type(write.value) is int:
+            write = self._as_stored(write, find_model)
+        is_newest = earlier is None or write.time_us >= earlier.time_us
+        if write.role is Role.LATEST or (write.role is Role.WRITTEN and is_newest):
+            self[key] = write
+        elif earlier is not None:
+            self[key] = earlier._replace(written_us=write.written_us)
+        return write
+
+    def _as_stored(self, sample: Write, find_model: FindModel) -> Write:
+        """Returns a sample that was signed as an int, which the ledger may have made a double."""
+        value: Any = sample.value
+        if model := find_model(str(self.value("model"))):
+            with suppress_codes(Code.MODEL_VIOLATION):  # it was corrected under a later model
+                series = model.series_type(sample.key.removeprefix(SERIES_PREFIX))
+                return sample._replace(value=series.conform(value))
+        if type(self.value(sample.key)) is float:
+            return sample._replace(value=numbers.double_if_equal(value))
+        return sample
 
     @cached_property
     def _in_parts(self) -> set[str]:
@@ -102,24 +150,18 @@ class Backtest:
     period: Period
     limits: Limits
     counts: Counts
-    find_model: Callable[[str], CompiledModel | None]
+    find_model: FindModel
     related: Callable[[str], str]
     time_us: int = 0
-    _values: _Values = field(default_factory=_Values)
-    _before: _Values = field(default_factory=_Values)
-    _after: _Values = field(default_factory=_Values)
+    _values: Values = field(default_factory=Values)
+    _before: Values = field(default_factory=Values)
+    _after: Values = field(default_factory=Values)
     _fired_us: int | None = None
 
     def take(self, writes: Sequence[Write]) -> None:
         """Changes the values without judging them."""
-        values = self._values = _Values(self._values)
-        self.counts.work += len(values)
-        for write in writes:
-            earlier = values.get(write.key)
-            if not is_series(write.key):
-                values[write.key] = write
-            elif earlier is None or write.time_us >= earlier.time_us:
-                values[write.key] = self._as_stored(write) if type(write.value) is int else write
+        self.counts.work += len(self._values)
+        self._values = self._values.after(writes, self.find_model)
 
     def judge(
         self, writes: Sequence[Write], own_time_us: int, block_time_us: int
@@ -156,38 +198,21 @@ class Backtest:
 
     def inputs(self) -> tuple[RuleInput, ...]:
         """Returns the inputs of the last transaction that was judged; their size is work."""
-        inputs = tuple(
-            RuleInput.of(path, self._before.at(path), self._after.at(path))
-            for path in sorted(self.definition.expression.paths)
-        )
-        self.counts.work += sum(
-            len(encode(value)) * (_ITEM_WORK if isinstance(value, list | dict) else 1)
-            for each in inputs
-            for value in (each.before, each.after)
-        )
-        return inputs
+        paths, before, after = sorted(self.definition.expression.paths), self._before, self._after
+        return listed_inputs([(it, before.at(it), after.at(it)) for it in paths], self.counts)
 
     def _is_bound(self) -> bool:
         scope = self.definition.scope
         return scope.startswith("twin/") or scope == model_scope(self._values.value("model"))
-
-    def _as_stored(self, sample: Write) -> Write:
-        """Returns a sample that was signed as an int, which the ledger may have made a double."""
-        value: Any = sample.value
-        if model := self.find_model(str(self._values.value("model"))):
-            with suppress_codes(Code.MODEL_VIOLATION):  # it was corrected under a later model
-                series = model.series_type(sample.key.removeprefix(SERIES_PREFIX))
-                return sample._replace(value=series.conform(value))
-        if type(self._values.value(sample.key)) is float:
-            return sample._replace(value=numbers.double_if_equal(value))
-        return sample
 
     def _decide(self, cause: planning.Cause) -> Judgement | None:
         rule = self.definition
         if rule.kind is RuleKind.WHEN:
             return self._when(cause)
         if rule.kind is RuleKind.DERIVE:
-            return self._derive(cause)
+            judgement = derived(rule, self._after.read, self._after.value(rule.path), cause)
+            self.take(own_writes(judgement.operations if judgement else (), cause))
+            return judgement
         if deciding.holds(rule.expression, self._after.read, cause.block_time_us, cause.budget):
             return None
         if self._before.value("model") is not MISSING:  # else no later transaction could be judged
@@ -207,44 +232,64 @@ class Backtest:
             self.counts.held_back.append((self.twin_id, cause.time_us))
             return None
         operations = planning.plan_actions(
-            rule, cause, self._after.read, self.related, lambda _: f"{rule.name}-{_NEW_ID}"
+            rule, cause, self._after.read, self.related, lambda _: new_id(rule)
         )
-        self._apply(operations, cause)
+        self.take(own_writes(operations, cause))
         self._fired_us = cause.time_us
         return Judgement(Verdict.FIRED, operations)
 
-    def _derive(self, cause: planning.Cause) -> Judgement | None:
-        rule, failure = self.definition, None
-        value: Any = MISSING
-        try:
-            value = cause.budget.evaluate(rule.expression, self._after.read, cause.block_time_us)
-        except EvaluationError as error:
-            failure = None if error.missing else error.reason
-        operations = [planning.plan_derive(rule, value, cause)]
-        stored = self._after.value(rule.path)
-        if type(value) is int and type(stored) is float:
-            value = numbers.double_if_equal(value)
-        if value is stored or (MISSING not in (value, stored) and encode(value) == encode(stored)):
-            operations = []
-        self._apply(operations, cause)
-        if failure is not None:
-            return Judgement(Verdict.FAILED, operations, failure)
-        return Judgement(Verdict.DERIVED, operations) if operations else None
 
-    def _apply(self, operations: Sequence[Operation], cause: planning.Cause) -> None:
-        """Takes the changes to the twin itself; raises if an operation is malformed."""
-        for operation in operations:
-            cause.budget.charge(operation.ByteSize())
-            read_operation(operation, self.limits)
-        self.take(
-            [
-                Write(
-                    f"{'desired' if each.section == SECTION_DESIRED else 'reported'}/{each.path}",
-                    MISSING if each.delete else from_wire(each.set, self.limits),
-                    cause.time_us,
-                )
-                for operation in operations
-                if operation.update_twin.twin_id == self.twin_id
-                for each in operation.update_twin.changes
-            ]
+def new_id(rule: Definition) -> str:
+    """Returns the form of the id of a twin that a rule creates."""
+    return f"{rule.name}-{_NEW_ID}"
+
+
+def listed_inputs(
+    values: Iterable[tuple[str, object, object]], counts: Counts
+) -> tuple[RuleInput, ...]:
+    """Returns paths with their values before and after; their size is work."""
+    inputs = tuple(RuleInput.of(*each) for each in values)
+    counts.work += sum(
+        len(encode(value)) * (_ITEM_WORK if isinstance(value, list | dict) else 1)
+        for each in inputs
+        for value in (each.before, each.after)
+    )
+    return inputs
+
+
+def derived(
+    rule: Definition, read: deciding.Read, stored: Any, cause: planning.Cause
+) -> Judgement | None:
+    """Returns what a `derive` does, given the value that its property has."""
+    value: Any = MISSING
+    failure = None
+    try:
+        value = cause.budget.evaluate(rule.expression, read, cause.block_time_us)
+    except EvaluationError as error:
+        failure = None if error.missing else error.reason
+    operations = [planning.plan_derive(rule, value, cause)]
+    if type(value) is int and type(stored) is float:
+        value = numbers.double_if_equal(value)
+    if value is stored or (MISSING not in (value, stored) and encode(value) == encode(stored)):
+        operations = []
+    if failure is not None:
+        return Judgement(Verdict.FAILED, operations, failure)
+    return Judgement(Verdict.DERIVED, operations) if operations else None
+
+
+def own_writes(operations: Sequence[Operation], cause: planning.Cause) -> list[Write]:
+    """Returns a rule's changes to the twin itself; raises if an operation is malformed."""
+    for operation in operations:
+        cause.budget.charge(operation.ByteSize())
+        read_operation(operation, cause.limits)
+    return [
+        Write(
+            f"{'desired' if each.section == SECTION_DESIRED else 'reported'}/{each.path}",
+            MISSING if each.delete else from_wire(each.set, cause.limits),
+            cause.time_us,
+            cause.block_time_us,
         )
+        for operation in operations
+        if operation.update_twin.twin_id == cause.twin_id
+        for each in operation.update_twin.changes
+    ]

@@ -1,39 +1,62 @@
 """One twin's transactions in order, each with what it wrote to the keys that a rule reads."""
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from enum import Enum, auto
 from itertools import groupby
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
-from sqlalchemy import Row, Select, func, select
+from sqlalchemy import FromClause, Row, Select, func, select
 
-from twinledger.ledger.names import TwinId
+from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.names import TwinId, is_rule_version
 from twinledger.mirror.database import schema, values
+from twinledger.mirror.database.corrected_samples import AS_RECORDED
+from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
 from twinledger.mirror.reading.history import EFFECTIVE_TIME
-from twinledger.mirror.reading.series.past_values import CHANGE_COLUMNS, changed_value
+from twinledger.mirror.reading.series.past_values import CHANGE_COLUMNS, changed_value, value_at
+from twinledger.mirror.reading.sql import sample_values
 from twinledger.mirror.reading.sql.large_values import items_in
+from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
+from twinledger.twins.rules.deciding import CAUSES
+from twinledger.twins.rules.definitions import Definition
 
 TWIN_FIELDS: Final = ("model",)
 """The keys in `changes` that decide whether a rule binds a twin."""
 
 _ITEMS_PER_ROW: Final = 8
 _CHARACTERS_PER_ROW: Final = 64
+_QUERY_ROWS: Final = 15
+"""A lookup takes as long as reading so many rows."""
 _CHANGES: Final = schema.changes.c
+_CORRECTIONS: Final = schema.corrections.c
 _SAMPLES: Final = schema.samples.c
 _UPDATES: Final = schema.updates.c
 
 
+class Role(Enum):
+    """How a `Write` counts."""
+
+    WRITTEN = auto()
+    CORRECTED = auto()
+    """The new value of a sample."""
+    LATEST = auto()
+    """A series' latest sample after a correction."""
+
+
 class Write(NamedTuple):
-    """A value, MISSING or UNKNOWN for a key, with its own time."""
+    """A value, MISSING or UNKNOWN for a key, with its own time and the time of its recording."""
 
     key: str
     value: object
     time_us: int
+    written_us: int = 0
+    role: Role = Role.WRITTEN
 
 
 class Update(NamedTuple):
@@ -43,6 +66,15 @@ class Update(NamedTuple):
     writes: list[Write]
 
 
+def causes_in(transaction: Sequence[Update], definition_of: Callable[[str], Definition]) -> int:
+    """Returns how many of a twin's updates in a transaction its rules saw; 0 if none ran."""
+    # Conditions never see the effects of the `when`s that did fire after the same transaction.
+    acted = (i for i, it in enumerate(transaction) if rules.is_when(it.row.authors, definition_of))
+    first = next(acted, len(transaction))
+    causes = [update for update in transaction[:first] if update.row.kind in CAUSES]
+    return 0 if not causes or is_rule_version(causes[0].row.authors) else first
+
+
 @dataclass(slots=True)
 class Timeline:
     """The versions of one twin from its first to its last write in a period.
@@ -50,6 +82,8 @@ class Timeline:
     Attributes:
         keys: The properties and series that are followed. The reader may read them all.
         every_update: Whether updates that wrote none of them count too.
+        with_corrections: Whether corrections are transactions of their own. Otherwise each sample
+            has its corrected value from the start.
         rows_read: The number of rows that `transactions` has read; a long value counts as several.
         cut_short: Whether `transactions` ended early, for lack of rows.
     """
@@ -58,6 +92,7 @@ class Timeline:
     twin_id: TwinId
     keys: Collection[str]
     every_update: bool
+    with_corrections: bool = False
     rows_read: int = field(default=0, init=False)
     cut_short: bool = field(default=False, init=False)
 
@@ -65,8 +100,15 @@ class Timeline:
         """Returns the versions to replay, as far as the mirror has every block since."""
         queries = [
             self._span(_CHANGES, self._changes(), period.includes(_CHANGES.time_us)),
-            self._span(_SAMPLES, self._samples(), period.includes(_SAMPLES.time_us)),
+            self._span(_SAMPLES, self._of_series(_SAMPLES), period.includes(_SAMPLES.time_us)),
         ]
+        if self.with_corrections:
+            in_period = period.includes(_CORRECTIONS.time_us)
+            queries.append(self._span(_CORRECTIONS, self._of_series(_CORRECTIONS), in_period))
+            source = self._source().c
+            queries[1] = self._span(
+                source, self._of_series(source), period.includes(source.time_us)
+            )
         if self.every_update:
             of_twin = [_UPDATES.twin_id == self.twin_id]
             queries.append(self._span(_UPDATES, of_twin, period.includes(EFFECTIVE_TIME)))
@@ -79,25 +121,35 @@ class Timeline:
             *(_UPDATES.version, _UPDATES.kind, _UPDATES.height, _UPDATES.transaction_index),
             *(_UPDATES.authors, _UPDATES.block_time_us, EFFECTIVE_TIME.label("time_us")),
         ).where(_UPDATES.twin_id == self.twin_id)
-        samples = select(
-            *(_SAMPLES.version, _SAMPLES.series, _SAMPLES.time_us, _SAMPLES.number, _SAMPLES.json)
-        ).where(*self._samples())
+        source, fixed = self._source().c, _CORRECTIONS
+        samples = select(source.version, source.series, source.time_us, source.number, source.json)
+        samples = samples.where(*self._of_series(source))
         changes = select(*CHANGE_COLUMNS).where(*self._changes())
+        corrections = select(
+            *(fixed.version, fixed.series, fixed.time_us, fixed.withdrawn, fixed.number, fixed.json)
+        ).where(*self._of_series(fixed))
         read = [
             self._rows(updates, [_UPDATES.version], versions, rows_max),
-            self._rows(samples, [_SAMPLES.version, _SAMPLES.position], versions, rows_max),
+            self._rows(samples, [source.version, source.position], versions, rows_max),
             self._rows(changes, [_CHANGES.version, _CHANGES.key], versions, rows_max),
+            self._rows(corrections, [fixed.version, fixed.position], versions, rows_max)
+            if self.with_corrections
+            else ([], versions.stop),
         ]
-        update_rows, sample_rows, change_rows = (rows for rows, _ in read)
+        update_rows, sample_rows, change_rows, correction_rows = (rows for rows, _ in read)
         end = min(version for _, version in read)
-        self.cut_short = end < versions.stop
         writes: defaultdict[int, list[Write]] = defaultdict(list)
+        recorded = defaultdict(int, {row.version: row.block_time_us for row in update_rows})
         for row in sample_rows:
-            sample = values.sample_of(row.number, row.json)
-            writes[row.version].append(Write(SERIES_PREFIX + row.series, sample, row.time_us))
+            writes[row.version].append(_sample(row.series, row, recorded[row.version]))
         for row in change_rows:
-            value = changed_value(self.view, self.twin_id, row)
-            writes[row.version].append(Write(row.key, value, row.time_us))
+            writes[row.version].append(self._change(row, recorded[row.version]))
+        for version, group in groupby(correction_rows, attrgetter("version")):
+            if self.rows_read > rows_max:
+                end = min(end, version)
+                break
+            writes[version] += self._corrected([*group], recorded[version])
+        self.cut_short = end < versions.stop
         for _, rows in groupby(update_rows, attrgetter("height", "transaction_index")):
             transaction = [Update(row, writes.pop(row.version, [])) for row in rows]
             if transaction[-1].row.version >= end:
@@ -105,13 +157,100 @@ class Timeline:
             if self.every_update or any(update.writes for update in transaction):
                 yield transaction
 
+    def earliest(self, period: Period) -> tuple[int, int] | None:
+        """Returns the own time and version of the first reading in a period that states a time."""
+        stated = select(_CHANGES.time_us, _CHANGES.version).where(*self._changes())
+        queries = [stated.where(_CHANGES.observed_at_us.is_not(None))]
+        queries += [self._by_time(key) for key in self.keys if is_series(key)]
+        firsts = []
+        for query in queries:
+            time_us = query.selected_columns.time_us
+            if row := self.view.row(
+                query.where(period.includes(time_us)).order_by(time_us).limit(1)
+            ):
+                firsts.append((row.time_us, row.version))
+        return min(firsts, default=None)
+
+    def by_own_time(
+        self, period: Period, undated: Mapping[str, int], rows_max: int
+    ) -> tuple[list[Write], list[tuple[int, Write]], int]:
+        """Returns the values before a period, its writes with their versions, and where they end.
+
+        The first value of a key in `undated` gets at the latest that time, unless it states one.
+        """
+        before, dated, end_us = list[Write](), list[tuple[int, Write]](), INT_MAX
+        keys = dict.fromkeys((*TWIN_FIELDS, *self.keys))
+        shares = max(1, sum(map(is_series, keys)))
+        for key in keys:
+            query = self._by_time(key)
+            columns = query.selected_columns
+            order = [columns.time_us, columns.version, columns.get("position", columns.version)]
+            last = query.where(columns.time_us < period.from_us).order_by(
+                *(it.desc() for it in order)
+            )
+            rows, is_cut = self._weighed(
+                query.where(period.includes(columns.time_us)).order_by(*order), rows_max // shares
+            )
+            end_us = min(end_us, rows[-1].time_us) if is_cut else end_us
+            rows_max = max(0, rows_max - (0 if is_series(key) else len(rows)))
+            writes = [
+                (it.version, self._write(key, it)) for it in (*self.view.rows(last.limit(1)), *rows)
+            ]
+            if key in undated and not is_series(key):
+                row = self.view.row(query.order_by(columns.version).limit(1))
+                if row and row.observed_at_us is None and undated[key] < row.time_us:
+                    write = self._write(key, row)._replace(
+                        time_us=undated[key], written_us=undated[key]
+                    )
+                    writes = [(row.version, write), *(it for it in writes if it[0] != row.version)]
+            before += [it for _, it in writes if it.time_us < period.from_us]
+            dated += [it for it in writes if period.from_us <= it[1].time_us < period.to_us]
+        self.rows_read = max(self.rows_read, len(dated))
+        return before, dated, end_us
+
+    def _by_time(self, key: str) -> Select[Any]:
+        if not is_series(key):
+            query = select(*CHANGE_COLUMNS, _CHANGES.observed_at_us)
+            return query.where(_CHANGES.twin_id == self.twin_id, _CHANGES.key == key)
+        table = sample_values.at_height(self.view, "trial")
+        row = table.c
+        return select(row.time_us, row.version, row.position, row.number, row.json).where(
+            of_series(self.twin_id, key.removeprefix(SERIES_PREFIX), table)
+        )
+
+    def _write(self, key: str, row: Row[Any]) -> Write:
+        """Returns a row of `_by_time`, as if it had been recorded at its own time."""
+        if is_series(key):
+            return _sample(key.removeprefix(SERIES_PREFIX), row, row.time_us)
+        return self._change(row, row.time_us)
+
+    def _change(self, row: Row[Any], written_us: int) -> Write:
+        return Write(row.key, changed_value(self.view, self.twin_id, row), row.time_us, written_us)
+
+    def _corrected(self, rows: Sequence[Row[Any]], written_us: int) -> list[Write]:
+        """Returns the new values of one correction, and then the latest sample that it leaves."""
+        series, key = rows[0].series, SERIES_PREFIX + rows[0].series
+        new = [_sample(series, row, written_us) for row in rows if not row.withdrawn]
+        value, _, time_us = value_at(self.view, self.twin_id, key, rows[0].version)
+        self.rows_read += _QUERY_ROWS
+        latest = Write(key, value, time_us, written_us, Role.LATEST)
+        return [*(each._replace(role=Role.CORRECTED) for each in new), latest]
+
+    def _source(self) -> FromClause:
+        """Returns the samples with the names of their twins and series."""
+        if not (self.with_corrections and sample_values.corrected_height(self.view)):
+            return schema.samples
+        ids = schema.series_ids
+        joined = ids.join(AS_RECORDED, ids.c.series_id == AS_RECORDED.c.series_id)
+        return select(ids.c.twin_id, ids.c.series, AS_RECORDED).select_from(joined).subquery()
+
     def _changes(self) -> list[Any]:
         keys = [key for key in self.keys if not is_series(key)]
         return [_CHANGES.twin_id == self.twin_id, _CHANGES.key.in_([*keys, *TWIN_FIELDS])]
 
-    def _samples(self) -> list[Any]:
+    def _of_series(self, table: Any) -> list[Any]:
         names = [key.removeprefix(SERIES_PREFIX) for key in self.keys if is_series(key)]
-        return [_SAMPLES.twin_id == self.twin_id, _SAMPLES.series.in_(names)]
+        return [table.twin_id == self.twin_id, table.series.in_(names)]
 
     def _span(self, table: Any, of_twin: list[Any], *conditions: Any) -> Select[Any]:
         heights = table.height.between(self.view.history_from, self.view.height)
@@ -123,7 +262,12 @@ class Timeline:
     ) -> tuple[list[Row[Any]], int]:
         """Returns a table's rows in order, and the version before which they are complete."""
         query = query.where(order[0].between(versions.start, versions.stop - 1))
-        query = query.order_by(*order).limit(rows_max + 1).execution_options(yield_per=1_000)
+        rows, is_cut = self._weighed(query.order_by(*order), rows_max)
+        return rows, rows[-1].version if is_cut else versions.stop
+
+    def _weighed(self, query: Select[Any], rows_max: int) -> tuple[list[Row[Any]], bool]:
+        """Returns a query's first rows, and whether it may have more."""
+        query = query.limit(rows_max + 1).execution_options(yield_per=1_000)
         rows, weight, has_json = [], 0, "json" in query.selected_columns
         with self.view.connection.execute(query) as result:
             for row in result:
@@ -133,4 +277,9 @@ class Timeline:
                 if weight > rows_max:
                     break
         self.rows_read = max(self.rows_read, weight)
-        return rows, rows[-1].version if weight > rows_max else versions.stop
+        return rows, weight > rows_max
+
+
+def _sample(series: str, row: Row[Any], written_us: int) -> Write:
+    value = values.sample_of(row.number, row.json)
+    return Write(SERIES_PREFIX + series, value, row.time_us, written_us)

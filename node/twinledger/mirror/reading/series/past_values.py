@@ -80,13 +80,25 @@ def time_of_change(
     block_time_us: int,
 ) -> int:
     """Returns the time of a firing's cause; `written` has the own times of the keys it wrote."""
+    times_us = times_of_change(paths, before, after, written, block_time_us)
+    return time_of_cause(times_us, block_time_us)
+
+
+def times_of_change(
+    paths: Iterable[str],
+    before: Callable[[str], object],
+    after: Callable[[str], object],
+    written: Mapping[str, int],
+    block_time_us: int,
+) -> list[int]:
+    """Returns the own time of each path that was written or deleted."""
     times_us = []
     for path in paths:
         if (key := holder_of(path, after)) in written:
             times_us.append(written[key])
         elif not key and holder_of(path, before):
             times_us.append(block_time_us)  # a deletion leaves no time of its own
-    return time_of_cause(times_us, block_time_us)
+    return times_us
 
 
 def value_at(
