@@ -224,7 +224,7 @@ class Twins:
             twin_id: The twin.
             samples: For each series, pairs of a time and a value, or `Samples(times, values)`.
             one_by_one: Send a transaction for each time, which is much slower. Otherwise a rule
-                sees only the latest sample of each transaction.
+                of the first edition sees only the latest sample of each transaction.
             timeout_seconds: How long to try each transaction.
 
         Raises:

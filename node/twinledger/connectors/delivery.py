@@ -21,9 +21,10 @@ from twinledger.client.ledger import session_of, writer_of
 from twinledger.client.operations import Operation
 from twinledger.client.samples import check_not_ahead
 from twinledger.client.sending import recording
+from twinledger.client.sending.dividing import Divider, Part, Series, is_violation
 from twinledger.client.sending.guards import check_positions
 from twinledger.client.sending.packing import Cost, Room
-from twinledger.client.sending.recording import PER_BLOCK, CauseSearch
+from twinledger.client.sending.recording import PER_BLOCK
 from twinledger.client.writing.times import SERIES
 from twinledger.connectors.lateness import in_order_of_time, keeps_newer, late_rows
 from twinledger.connectors.outcomes import settle
@@ -31,7 +32,7 @@ from twinledger.connectors.problems import Problems
 from twinledger.connectors.readings import Kind, Row
 from twinledger.connectors.screening import Screening
 from twinledger.connectors.store import Pending, Store
-from twinledger.connectors.turns import Group, Turns, by_subject, in_order
+from twinledger.connectors.turns import Group, Turns, by_subject, in_order, in_step
 from twinledger.connectors.units import ModelUnits, converted
 from twinledger.ledger.canonical import Timestamp, decode, encode
 from twinledger.ledger.errors import Code, LedgerError
@@ -73,7 +74,7 @@ class Delivery:
         self._on_disk = on_disk
         self._problems = problems
         self._one_by_one = one_by_one
-        self._turns = Turns(one_by_one)
+        self._turns, self._divider = Turns(one_by_one), Divider()
         self._units, self._screening = ModelUnits(), Screening()
         self._log_once = lru_cache(_LOGGED_MAX)(partial(_logger.warning, "%s"))
         self._unless_late = False
@@ -112,9 +113,10 @@ class Delivery:
             await self._reject_unlisted(absent)
             ids = {row.id for row in absent}
             rows = [row for row in rows if row.id not in ids]
-        search, groups = CauseSearch(), self._turns.begin_round(rows)
+        self._divider.begin_flush()
+        groups = self._turns.begin_round(rows)
         for group in groups:
-            await self._send(ledger, group, search)
+            await self._send(ledger, group)
             for subject in by_subject(group.rows).keys() - self._turns.rejected:
                 self._problems.resolve(subject, quiet_seconds=_QUIET_SECONDS)
         return is_backlog or sum(len(group.rows) for group in groups) < len(rows)
@@ -126,9 +128,15 @@ class Delivery:
         if len(rows) < _ROUND_ROWS_MAX and sum(row.size for row in rows) < _ROUND_BYTES_MAX:
             return rows, False
         known = [subject for subject in self._turns.recorded if subject not in paused]
-        return in_order(rows + await self._on_disk(self._store.shares, *limits, known)), True
+        rows = in_order(rows + await self._on_disk(self._store.shares, *limits, known))
+        last = {
+            subject: own[-1].id
+            for subject, own in by_subject(rows).items()
+            if own[0].kind == Kind.SAMPLE and subject in self._turns.recorded
+        }
+        return in_step(rows, await self._on_disk(self._store.following, last)), True
 
-    async def _send(self, ledger: Ledger, group: Group, search: CauseSearch) -> None:
+    async def _send(self, ledger: Ledger, group: Group) -> None:
         """Sends rows, and halves each rejected transaction until the cause is left alone."""
         limits = session_of(ledger).limits
         rows = await self._in_model_units(ledger, group.rows)
@@ -141,26 +149,44 @@ class Delivery:
             if len(public := await self._screened(ledger, load.rows)) < len(load.rows):
                 loads.extendleft(reversed([*loads_of(public)]))
                 continue
-            is_searching |= any(row.kind == Kind.ANSWER for row in load.rows)
-            doubt = await self._simulate(ledger, load) if is_searching else None
-            if doubt and doubt.code is Code.VALUE_IS_LATE:
-                doubt = None  # a late reading is discarded, so one node's word is not enough
-            # A twin that the identity may write but not read is absent in every simulation.
-            if not doubt or doubt.code is Code.TWIN_NOT_FOUND or not _divides(search, load, doubt):
-                is_believed = doubt and self._screening.is_spent
-                rejection = doubt if is_believed else await self._commit(ledger, load, doubt)
-                if rejection is None:
-                    continue
-                if rejection.code is Code.VALUE_IS_LATE:  # the next screening finds any others
-                    await self._discard([load.rows.pop(rejection.receipt.failed_operation or 0)])
-                    loads.extendleft(reversed([*loads_of(load.rows)]))
-                    continue
-                is_searching = True
-                if not _divides(search, load, rejection):
-                    await self._reject(load.rows, rejection)
-                    continue
-            parts = [part for half in _halves(load.rows) for part in loads_of(half)]
-            loads.extendleft(reversed(parts))
+            if not (parts := _sliced(load.rows, self._divider.before(_times(load.rows)))):
+                is_searching |= any(row.kind == Kind.ANSWER for row in load.rows)
+                parts, is_rejected = await self._send_load(ledger, load, simulates=is_searching)
+                is_searching |= is_rejected
+            loads.extendleft(reversed([each for part in parts for each in loads_of(part)]))
+
+    async def _send_load(
+        self, ledger: Ledger, load: _Load, *, simulates: bool
+    ) -> tuple[list[list[Row]], bool]:
+        """Returns the parts that are still to be sent, and whether a search has begun."""
+        doubt = await self._simulate(ledger, load) if simulates else None
+        if doubt and doubt.code is Code.VALUE_IS_LATE:
+            doubt = None  # a late reading is discarded, so one node's word is not enough
+        # A twin that the identity may write but not read is absent in every simulation.
+        if doubt and doubt.code is not Code.TWIN_NOT_FOUND and (parts := self._parts(load, doubt)):
+            return parts, False
+        is_believed = doubt and self._screening.is_spent
+        rejection = doubt if is_believed else await self._commit(ledger, load, doubt)
+        if rejection is None:
+            self._divider.note_recorded({row.twin for row in load.rows})
+            return [], False
+        if rejection.code is Code.VALUE_IS_LATE:  # the next screening finds any others
+            await self._discard([load.rows.pop(rejection.receipt.failed_operation or 0)])
+            return [load.rows], False
+        if not (parts := self._parts(load, rejection)):
+            await self._reject(load.rows, rejection)
+        return parts, True
+
+    def _parts(self, load: _Load, rejection: Rejected) -> list[list[Row]]:
+        """Divides a rejected load if a part of it may be sound. Each answer stands on its own."""
+        rows = load.rows
+        if times := _times(rows):
+            return _sliced(rows, self._divider.after(times, rejection))
+        is_apart = rows[0].kind == Kind.ANSWER or len(by_subject(rows)) > 1
+        is_apart |= rejection.code is Code.RULE_TOO_COSTLY
+        if len(rows) > 1 and (is_apart or self._divider.goes_on(rows[0].subject, rejection.code)):
+            return _halves(rows)
+        return []
 
     async def _simulate(self, ledger: Ledger, load: _Load) -> Rejected | None:
         """Returns the rejection that one node's simulation shows, unless it is known to be none."""
@@ -215,8 +241,9 @@ class Delivery:
 
     async def _reject(self, rows: Sequence[Row], error: LedgerError) -> None:
         await self._set_aside(rows, error)
+        is_by_rule = is_violation(_times(rows), error)
         for own in by_subject(rows).values():
-            self._turns.note_rejected(own[0])
+            self._turns.note_rejected(own[0], is_by_rule=is_by_rule)
 
     async def _discard(self, late: Sequence[Row]) -> None:
         await self._on_disk(self._store.discard, late)
@@ -311,11 +338,18 @@ def _check(row: Row, limits: Limits, now_us: int, *, is_first: bool) -> None:
         recording.pack({row.twin: {row.name: _samples([row])}}, limits)
 
 
-def _divides(search: CauseSearch, load: _Load, rejection: Rejected) -> bool:
-    """Returns whether a part of a rejected load may be sound. Each answer stands on its own."""
-    if load.rows[0].kind == Kind.ANSWER:
-        return len(load.rows) > 1
-    return search.goes_on(by_subject(load.rows), len(load.rows), rejection.code)
+def _by_series(rows: Iterable[Row]) -> dict[Series, list[Row]]:
+    groups = by_subject(row for row in rows if row.kind == Kind.SAMPLE).values()
+    return {(own[0].twin, own[0].name): own for own in groups}
+
+
+def _times(rows: Iterable[Row]) -> dict[Series, list[int]]:
+    return {series: [row.time_us for row in own] for series, own in _by_series(rows).items()}
+
+
+def _sliced(rows: Sequence[Row], parts: Sequence[Part]) -> list[list[Row]]:
+    own = _by_series(rows) if parts else {}
+    return [[row for it, chosen in part.items() for row in own[it][chosen]] for part in parts]
 
 
 def _halves(rows: Sequence[Row]) -> list[list[Row]]:

@@ -77,8 +77,8 @@ class Outbox:
             addresses: The nodes to try first, as for `connect`.
             max_bytes: The size of waiting readings from which `put` waits.
             max_age_seconds: How long readings are collected for one transaction.
-            one_by_one: Send each sample of a series in a transaction of its own, so that rules see
-                them all. That is much slower.
+            one_by_one: Send each sample of a series in a transaction of its own, so that rules of
+                the first edition see them all. That is much slower.
             on_problem: Called when a problem begins and when it ends. By default it is logged.
         """
         if not (max_bytes > 0 and max_age_seconds >= 0):

@@ -289,6 +289,13 @@ class Store:
                 break
         return rows
 
+    def following(self, last_ids: Mapping[str, int]) -> list[Row]:
+        """Returns the row that comes after an id, for each subject that has one."""
+        query = f"SELECT {_ROW} FROM queue WHERE {_SUBJECT} = ? AND id > ? ORDER BY id LIMIT 1"
+        with _typed_errors(self._path):
+            rows = (self._database.execute(query, each).fetchall() for each in last_ids.items())
+            return [Row._make(row) for each in rows for row in each]
+
     def _first(self, condition: str, value: str, count_max: int, bytes_max: int) -> list[Row]:
         query = f"SELECT {_ROW} FROM queue WHERE {condition} ORDER BY id LIMIT ?"
         rows = []

@@ -3,16 +3,21 @@
 Anybody who may publish can invent twins and series, and each takes a search to be set aside. So a
 round first sends the subjects that the ledger has taken before, and then tries only some new ones.
 A subject with a rejection is paused, so that its readings are tried together.
+
+A rule may compare the series of a twin, so those go together where that is safe. A sample that a
+rule rejects pauses nothing: the next may be sound, and a delay could raise an alarm of silence.
 """
 
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
 from twinledger.connectors.readings import Kind, Row
 
 _NEW_SUBJECTS_MIN: Final = 64
 """How many new subjects a round tries. That doubles while more wait and none is rejected."""
+_SIBLINGS_MAX: Final = 256
+"""How many more it tries in order to take whole twins, unless some were just rejected."""
 _TRANSACTIONS_MAX: Final = 16
 """The most rows of one subject in a round, where each may need a transaction of its own."""
 _PAUSE_SECONDS_MIN: Final = 2.0
@@ -46,6 +51,8 @@ class Turns:
         self._one_by_one = one_by_one
         self._pauses: dict[str, _Pause] = {}
         """The subjects whose latest turn had a rejection."""
+        self._violating = set[str]()
+        """The twins of which a rule has rejected a sample in the latest round."""
         self._new_subjects_max = _NEW_SUBJECTS_MIN
         self._has_more_new = False
 
@@ -67,23 +74,34 @@ class Turns:
         """Returns the groups to send, in their order. Rows that are in none stay in the queue."""
         is_growing = self._has_more_new and not self.rejected
         self._new_subjects_max = 2 * self._new_subjects_max if is_growing else _NEW_SUBJECTS_MIN
+        is_calm, violating = not self.rejected, self._violating
         self.rejected.clear()
+        self._violating = set()
         subjects = by_subject(rows)
         new = [subject for subject in subjects if subject not in self.recorded]
         self._has_more_new = len(new) > self._new_subjects_max
-        for subject in new[self._new_subjects_max :]:
+        tried = {subjects[each][0].twin for each in new[: self._new_subjects_max] if is_calm}
+        waiting = new[self._new_subjects_max :]
+        siblings = [each for each in waiting if _is_sample_of(subjects[each][0], tried)]
+        for subject in {*waiting} - {*siblings[:_SIBLINGS_MAX]}:
             del subjects[subject]
         healthy, untried, suspects = list[Row](), list[Row](), list[Group]()
+        watched: dict[str, list[Row]] = {}
         for subject, own in subjects.items():
             if own[0].kind == Kind.ANSWER or (self._one_by_one and own[0].kind == Kind.SAMPLE):
                 del own[_TRANSACTIONS_MAX:]
             if subject in self._pauses:
                 suspects.append(Group(own, is_doubtful=True))
+            elif _is_sample_of(own[0], violating):
+                watched.setdefault(own[0].twin, []).extend(own)
+            elif subject in self.recorded and not _is_sample_of(own[0], tried):
+                healthy += own
             else:
-                (healthy if subject in self.recorded else untried).extend(own)
+                untried += own
         return [
             Group(in_order(healthy), is_doubtful=False),
             Group(in_order(untried), is_doubtful=True),
+            *(Group(in_order(each), is_doubtful=True) for each in watched.values()),
             *suspects,
         ]
 
@@ -97,9 +115,11 @@ class Turns:
         while len(self.recorded) > _SUBJECTS_MAX:
             del self.recorded[next(iter(self.recorded))]
 
-    def note_rejected(self, row: Row) -> None:
+    def note_rejected(self, row: Row, *, is_by_rule: bool = False) -> None:
         """Pauses a row's subject, but no command: its next answer has a deadline."""
-        if row.subject not in self.rejected and row.kind != Kind.ANSWER:
+        if is_by_rule:
+            self._violating.add(row.twin)
+        elif row.subject not in self.rejected and row.kind != Kind.ANSWER:
             self._pause(row.subject)
         self.rejected.add(row.subject)
 
@@ -109,6 +129,32 @@ class Turns:
         self._pauses[subject] = _Pause(seconds, time.monotonic() + seconds)
         if len(self._pauses) > _SUBJECTS_MAX:
             del self._pauses[next(iter(self._pauses))]
+
+
+def _is_sample_of(row: Row, twin_ids: Collection[str]) -> bool:
+    return row.kind == Kind.SAMPLE and row.twin in twin_ids
+
+
+def in_step(rows: Sequence[Row], following: Iterable[Row]) -> list[Row]:
+    """Holds back the samples that would get ahead of another series of their twin.
+
+    `following` has the next row of each series that has more than these. Only a sample that came
+    after such a row, or has its time, is held back. So a series with a wrong clock blocks no other.
+    """
+    firsts: dict[str, Row] = {}
+    for row in in_order(following):
+        firsts.setdefault(row.twin, row)
+    kept, held, begun = list[Row](), set[str](), set[str]()
+    for row in rows:
+        if row.kind == Kind.SAMPLE and (first := firsts.get(row.twin)):
+            is_same_row = row.time_us == first.time_us and row.name != first.name
+            is_ahead = is_same_row or (row.id > first.id and row.time_us > first.time_us)
+            if row.subject in held or (is_ahead and row.twin in begun):
+                held.add(row.subject)
+                continue
+            begun.add(row.twin)
+        kept.append(row)
+    return kept
 
 
 def by_subject(rows: Iterable[Row]) -> dict[str, list[Row]]:

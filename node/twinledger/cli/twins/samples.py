@@ -54,6 +54,7 @@ from twinledger.client import (
 )
 from twinledger.client.samples import check_not_ahead
 from twinledger.client.sending.asking import asking_terms, refuse_if_asking
+from twinledger.client.sending.dividing import refused_row
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import escape_path, path_name, twin_name
@@ -119,7 +120,7 @@ twinledger twin record pump-7 temperature --csv logger.csv --column Temp --zone 
 @click.option(
     "--one-by-one",
     is_flag=True,
-    help="Send each sample in a transaction of its own, so that rules see every one. Much slower.",
+    help="Send each sample in a transaction of its own, for rules of edition 1. Much slower.",
 )
 @series_options
 @dry_run_option
@@ -292,7 +293,7 @@ async def _import(
         )
     if sending.dry_run and samples:
         first = samples[:1] if sending.one_by_one else samples
-        simulation = await ledger.simulate(operations.record(twin_id, {series: first}))
+        simulation = await _simulated(ledger, twin_id, series, first)
         return _Recorded(samples, [], left_out, file, simulation, corrected)
     try:
         receipts = await ledger.twins.record(
@@ -306,13 +307,35 @@ async def _import(
             # Whoever may not read the twin learns only now that its model may want texts.
             with suppress_codes(Code.MODEL_VIOLATION):
                 return await _import(ledger, twin_id, series, source, plain, sending)
-        error.detail += f". It stopped at line {file.lines[indexes[-left]]} of {file.name}."
-        if error.uncertain:
-            error.detail += f" Wait until that transaction is in a block or has expired. {_RESUME}"
-        elif left < len(file.lines):
-            error.detail += f" The lines before it are recorded. {_RESUME}"
+        error.detail += _account(error, file, indexes[-left:])
         raise
     return _Recorded(samples, receipts, left_out, file, None, corrected)
+
+
+async def _simulated(ledger: Ledger, twin_id: str, series: str, samples: Samples) -> Simulation:
+    """Simulates recording samples, or the first of them if all would cost the rules too much."""
+    try:
+        return await ledger.simulate(operations.record(twin_id, {series: samples}))
+    except LedgerError as error:
+        if error.code is not Code.RULE_TOO_COSTLY or len(samples) == 1:
+            raise
+    half = samples[: len(samples) // 2]
+    return await _simulated(ledger, twin_id, series, half)
+
+
+def _account(error: RecordingError, file: SampleFile, left: Sequence[int]) -> str:
+    """Returns the sentences that say which lines are recorded, given the indexes of the others."""
+    row, text = refused_row(error), "."
+    if refused := [file.lines[i] for i in left if row and file.times_us[i] == row[1]]:
+        text += f" That sample is in line {refused[0]}."
+    text += f" It stopped at line {file.lines[left[0]]} of {file.name}."
+    if error.uncertain:
+        text += f" Wait until that transaction is in a block or has expired. {_RESUME}"
+    elif len(left) < len(file.lines):
+        text += f" The lines before it are recorded. {_RESUME}"
+    elif refused:
+        text += " No line is recorded."
+    return text
 
 
 async def _lacking(

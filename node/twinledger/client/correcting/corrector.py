@@ -1,6 +1,6 @@
 """Checks which samples a caller wants changed, and corrects them hour after hour."""
 
-from collections import Counter, defaultdict
+from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final, NamedTuple
@@ -230,7 +230,12 @@ class SeriesCorrector:
         if more:
             await self._try_alone(recounting)
             return None
-        return await self.sender.simulate(first, self.timeout_seconds, self._co_authors())
+        try:
+            return await self.sender.simulate(first, self.timeout_seconds, self._co_authors())
+        except Rejected as rejection:
+            if not recounting.halves(rejection):
+                raise
+            return None
 
     async def _try_alone(self, recounting: Recounting) -> None:
         """Raises what the ledger has against a correction besides the lack of its recount."""
@@ -261,8 +266,10 @@ class SeriesCorrector:
                 await self._try_alone(recountings[0])  # or a dense hour may be presented in vain
             return await self.sender.commit_all(transaction, self.timeout_seconds, self.authors)
 
-        done, previous = 0, None
-        for recounting in recountings:
+        done, previous, waiting = 0, None, deque(recountings)
+        receipts: list[TransactionReceipt] = []
+        while waiting:
+            recounting = waiting.popleft()
             try:
                 if (
                     previous is not None
@@ -271,6 +278,9 @@ class SeriesCorrector:
                     recounting.hour = await recounting.hours.read_again(previous.hour)
                 await recounting.send([self._correction(recounting.changes)], commit)
             except LedgerError as error:
+                if halves := recounting.halves(error):
+                    waiting.extendleft(reversed(halves))
+                    continue
                 if done:
                     hour = hour_text(recounting.hour.totals.from_us)
                     error.detail += f" (it stopped at {hour}, after {plural(done, 'change')})"
@@ -278,7 +288,8 @@ class SeriesCorrector:
             if self.on_corrected is not None:
                 self.on_corrected(len(recounting.changes), recounting.receipts)
             done, previous = done + len(recounting.changes), recounting
-        return tuple(it for each in recountings for it in each.receipts)
+            receipts += recounting.receipts
+        return tuple(receipts)
 
 
 def _is_number(value: Value) -> bool:

@@ -100,6 +100,15 @@ class Recounting:
             else:
                 return
 
+    def halves(self, error: LedgerError) -> "list[Recounting]":
+        """Returns two corrections, the earlier first, if this one costs the rules too much."""
+        changes = sorted(self.changes, key=lambda each: each.time_us)
+        if error.code is not Code.RULE_TOO_COSTLY or len(changes) == 1:
+            return []
+        middle = len(changes) // 2
+        first = Recounting(self.hours, self.hour, changes[:middle], receipts=self.receipts)
+        return [first, Recounting(self.hours, self.hour, changes[middle:])]
+
     async def catch_up(self) -> None:
         """Reads the hour again, or raises HOUR_CHANGED if one of the samples was corrected."""
         known, self.hour = len(self.hour.corrections), await self.hours.read_again(self.hour)

@@ -6,6 +6,7 @@ ledger itself, so it may start from another file or after any interruption.
 
 Read in this order: ``imports`` (the calls), ``plan`` (what they return), ``importer`` (the steps),
 ``staging`` and ``spool`` (the data that was read), ``planning`` with ``lookups`` (what the ledger
-has), ``comparison`` and its three parts for twins, relationships and samples, and then ``delivery``
-with its ``journal``. ``findings`` and ``refused_file`` report what is left out.
+has), ``comparison`` and its three parts for twins, relationships and samples, and then
+``sample_writes`` and ``delivery`` with its ``journal``. ``findings`` and ``refused_file`` report
+what is left out.
 """

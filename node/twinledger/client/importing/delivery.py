@@ -2,7 +2,8 @@
 
 The ledger may order transactions that are in flight together in any way. So a phase ends before the
 next begins, and a transaction waits for those that add to the same hour of a series, whose digest
-depends on the order.
+depends on the order. On a ledger with rules it waits for all of the same twin, or they would take
+the samples that it overtook as late.
 """
 
 import asyncio
@@ -11,7 +12,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from itertools import chain, groupby
 from operator import add
-from typing import Final, NamedTuple
+from typing import Final
 
 from twinledger.client.connection.attempts import LATE_SECONDS
 from twinledger.client.connection.failures import Expired, NoEffect, Rejected, cancel_and_wait
@@ -22,24 +23,25 @@ from twinledger.client.importing.journal import Journal
 from twinledger.client.importing.lateness import LATE, without_late
 from twinledger.client.importing.lookups import for_each
 from twinledger.client.importing.plan import ImportCounts, ImportResult
-from twinledger.client.importing.spool import Spool
+from twinledger.client.importing.sample_writes import (
+    PER_BLOCK,
+    SamplePacker,
+    SampleWrite,
+    samples_of,
+)
 from twinledger.client.importing.staging import Staging
 from twinledger.client.operations import Operation
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import Twin
-from twinledger.client.samples import checked_samples, cut_into_batches
+from twinledger.client.sending.dividing import ABOUT_SAMPLES, Divider, is_violation, refused_row
 from twinledger.client.sending.packing import Cost, Room
-from twinledger.client.sending.recording import ABOUT_SAMPLES, fitting_batches
 from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.exchange.records import Position, Refusal
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import path_name, twin_name
 from twinledger.ledger.limits import HOUR_US, Limits
-from twinledger.v1 import telemetry_pb2
 
-_PER_BLOCK: Final = 10
-"""A transaction takes about a tenth of a block's work, so that others' writes are not held up."""
 _IN_FLIGHT: Final = range(2, 17)
 """The number grows while answers are quick. A late answer makes the client ask a second node, and
 that would slow a busy ledger down further."""
@@ -51,30 +53,7 @@ _REJECTIONS_MAX: Final = 500
 """Every rejected transaction stays in a block."""
 
 
-class SampleWrite(NamedTuple):
-    """A batch of samples, which is sent like a `Write`."""
-
-    batch: telemetry_pb2.Batch
-    cost: Cost
-    kind: str
-    number: int
-    twins: tuple[str, ...]
-    position: Position
-
-
 _Transaction = Sequence[Write | SampleWrite]
-
-
-def sample_writes(staging: Staging, limits: Limits) -> Iterator[SampleWrite]:
-    """Yields the samples that the ledger lacks, each series in the order of time."""
-    all_series = [*staging.series.values()]
-    for number, hour in staging.spool.outgoing():
-        twin_id, path = all_series[number].twin_id, all_series[number].path
-        position = Position(staging.files[hour.files[0]], hour.lines[0])
-        for samples in cut_into_batches(checked_samples(hour.times_us, hour.values)):
-            for each in fitting_batches(twin_id, path, samples, limits):
-                count = len(each.samples)
-                yield SampleWrite(each.message, each.cost, "samples", count, (twin_id,), position)
 
 
 def operations_of(writes: _Transaction) -> list[Operation]:
@@ -95,14 +74,10 @@ def operations_of(writes: _Transaction) -> list[Operation]:
     return operations
 
 
-def transactions_of(
-    writes: Iterable[Write | SampleWrite], limits: Limits
-) -> Iterator[_Transaction]:
+def transactions_of(writes: Iterable[Write], limits: Limits) -> Iterator[Sequence[Write]]:
     """Packs writes into transactions."""
-    return Room.of(limits, per_block=_PER_BLOCK).pack(
-        (each.twins[0] if isinstance(each, SampleWrite) else str(number), each.cost, each)
-        for number, each in enumerate(writes)
-    )
+    items = ((str(number), each.cost, each) for number, each in enumerate(writes))
+    return Room.of(limits, per_block=PER_BLOCK).pack(items)
 
 
 class Delivery:
@@ -113,7 +88,7 @@ class Delivery:
         session: Session,
         sender: Sender,
         journal: Journal,
-        spool: Spool,
+        packer: SamplePacker,
         note: Callable[[int], None],
         timeout_seconds: float | None,
         *,
@@ -122,7 +97,8 @@ class Delivery:
         self._session = session
         self._sender = sender
         self._journal = journal
-        self._spool = spool
+        self._packer = packer
+        self._divider = Divider()
         self._note = note
         self._timeout_seconds = timeout_seconds
         self._skips_rejections = skips_rejections
@@ -157,7 +133,7 @@ class Delivery:
         for change in comparison.changes:
             waiting[change.twins[0]].append(change)
         self._existing.update(comparison.existing)
-        room, size = Room.of(limits, per_block=_PER_BLOCK), min(_GROUP_MAX, limits.max_operations)
+        room, size = Room.of(limits, per_block=PER_BLOCK), min(_GROUP_MAX, limits.max_operations)
 
         def groups() -> Iterator[tuple[str, Cost, list[Write]]]:
             for creation in comparison.creations:
@@ -176,12 +152,18 @@ class Delivery:
         items = enumerate(comparison.replacements)
         await self.send(pairs.pack((str(number), each.cost, each) for number, each in items))
 
-    async def send(self, transactions: Iterable[_Transaction], *, in_order: bool = False) -> None:
+    async def send_samples(self, *, has_rules: bool) -> None:
+        """Sends the samples."""
+        await self.send(self._packer.transactions(in_turns=has_rules), by_twin=has_rules)
+
+    async def send(
+        self, transactions: Iterable[_Transaction], *, in_order: bool = False, by_twin: bool = False
+    ) -> None:
         """Sends one phase. After a failure it lets those in flight end, and raises the first."""
         flying: dict[asyncio.Task[None], set[Hashable]] = {}
         try:
             for writes in transactions:
-                hours = _hours_of(writes)
+                hours: set[Hashable] = {it.twins for it in writes} if by_twin else _hours_of(writes)
                 while len(flying) >= (1 if in_order else self._window) or any(
                     hours & each for each in flying.values()
                 ):
@@ -198,29 +180,17 @@ class Delivery:
             await cancel_and_wait(*flying)
 
     async def _deliver(self, writes: _Transaction) -> None:
-        """Sends writes, and halves them if they are rejected, until the cause is alone."""
+        """Sends writes, and divides them if they are rejected, until the cause is alone."""
         if self._causes:
             writes = [each for each in writes if not self._is_dropped(each)]
-        if not writes:
+        if not writes or await self._deliver_samples_in_parts(writes, None):
             return
         try:
             receipt = await self._commit(operations_of(writes))
         except Rejected as rejection:
-            if (
-                rejection.code is Code.VALUE_IS_LATE
-                and (rest := await self._timely(writes)) != writes
-            ):
-                await self._deliver(rest)
-                return
-            self._rejection_count += 1
-            if not self._skips_rejections or self._rejection_count > _REJECTIONS_MAX:
-                raise
-            if len(writes) == 1:
-                self._drop(writes[0], rejection)
-            else:
-                await self._deliver(writes[: len(writes) // 2])
-                await self._deliver(writes[len(writes) // 2 :])
+            await self._deliver_rejected(writes, rejection)
             return
+        self._divider.note_recorded({each.twins[0] for each in writes if each.kind == "samples"})
         self._transactions += 1
         self._height = max(self._height, receipt.height)
         for each in writes:
@@ -229,6 +199,46 @@ class Delivery:
                 self._existing.add(each.twins[0])
         self._note(sum(each.number for each in writes))
         await self._sender.warn_after(receipt)
+
+    async def _deliver_rejected(self, writes: _Transaction, rejection: Rejected) -> None:
+        if rejection.code is Code.VALUE_IS_LATE and (rest := await self._timely(writes)) != writes:
+            await self._deliver(rest)
+            return
+        is_costly = rejection.code is Code.RULE_TOO_COSTLY  # no fault of the data, if it is divided
+        if not is_costly:
+            self._count_rejection(writes, rejection)
+        if await self._deliver_samples_in_parts(writes, rejection):
+            return
+        if len(writes) > 1 and not isinstance(writes[0], SampleWrite):
+            await self._deliver(writes[: len(writes) // 2])
+            await self._deliver(writes[len(writes) // 2 :])
+            return
+        if is_costly:
+            self._count_rejection(writes, rejection)
+        for each in writes:
+            self._drop(each, rejection)
+
+    def _count_rejection(self, writes: _Transaction, rejection: Rejected) -> None:
+        """Raises a rejection, with the line of the sample that it names, unless it is skipped."""
+        self._rejection_count += 1
+        if not self._skips_rejections or self._rejection_count > _REJECTIONS_MAX:
+            if position := refused_position(self._packer.staging, writes, rejection):
+                rejection.detail += f" ({position})"
+            raise rejection
+
+    async def _deliver_samples_in_parts(
+        self, writes: _Transaction, rejection: Rejected | None
+    ) -> bool:
+        """Returns False, and sends nothing, unless these are samples that are to be divided."""
+        samples = samples_of([each for each in writes if isinstance(each, SampleWrite)])
+        times = {series: each.times_us for series, each in samples.items()}
+        if not times:
+            return False
+        parts = self._divider.after(times, rejection) if rejection else self._divider.before(times)
+        for part in parts:
+            for transaction in self._packer.divided(samples, part):
+                await self._deliver(transaction)
+        return bool(parts)
 
     async def _timely(self, writes: _Transaction) -> _Transaction:
         """Leaves out all values that have become late, after one read of each updated twin."""
@@ -268,10 +278,11 @@ class Delivery:
         return bool(cause)
 
     def _leave_out(self, write: Write | SampleWrite, cause: str, detail: str) -> None:
-        if isinstance(write, SampleWrite):
+        if isinstance(write, SampleWrite) and write.number > 1:
             detail += f" ({write.number:,} samples of one hour, from this line on)"
         self._rejections.add(write.position, cause, detail.strip(), max(write.number, 1))
-        self._spool.add_refusal(Refusal(write.position, cause, detail.strip()), is_of_file=False)
+        refusal = Refusal(write.position, cause, detail.strip())
+        self._packer.staging.spool.add_refusal(refusal, is_of_file=False)
         self._note(write.number)
 
     async def _commit(self, operations: Sequence[Operation]) -> TransactionReceipt:
@@ -306,6 +317,18 @@ class Delivery:
         return receipt_of(status)
 
 
+def refused_position(staging: Staging, writes: _Transaction, error: Rejected) -> Position | None:
+    """Returns the line of the sample that a rule has rejected, if the error names its time."""
+    twin_id, time_us = refused_row(error) or ("", 0)
+    for each in writes:
+        if isinstance(each, SampleWrite) and each.twins[0] == twin_id:
+            own = each.samples
+            if time_us in own.times_us and is_violation({(twin_id, each.batch.series): ()}, error):
+                index = own.times_us.index(time_us)
+                return Position(staging.files[own.files[index]], own.lines[index])
+    return None
+
+
 def incomplete(error: LedgerError, result: ImportResult) -> LedgerError:
     """Returns the error of a run that stopped."""
     detail = f"it recorded {result.recorded}, and stopped at {error.summary.removesuffix('.')}"
@@ -328,7 +351,7 @@ async def _next_outcome(flying: dict[asyncio.Task[None], set[Hashable]]) -> None
 def _hours_of(writes: _Transaction) -> set[Hashable]:
     """Returns the hours at both ends of a transaction. Only those can be shared with another."""
     return {
-        (each.twins, each.batch.series, each.batch.times_us[0] // HOUR_US)
+        (each.twins, each.batch.times_us[0] // HOUR_US)
         for each in (writes[0], writes[-1])
         if isinstance(each, SampleWrite)
     }

@@ -14,7 +14,6 @@ from twinledger.client.correcting.corrector import SeriesCorrector, Wanted
 from twinledger.client.importing.delivery import (
     Delivery,
     incomplete,
-    sample_writes,
     transactions_of,
 )
 from twinledger.client.importing.journal import Journal
@@ -27,13 +26,16 @@ from twinledger.client.importing.plan import (
     ProgressCallback,
 )
 from twinledger.client.importing.planning import Planner, Request, Work, counter
+from twinledger.client.importing.sample_writes import SamplePacker
 from twinledger.client.importing.staging import Staging
+from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.sending.sender import Sender
 from twinledger.exchange.sources import read_source
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
+from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 
 _REPORT_SECONDS: Final = 0.1
 
@@ -92,6 +94,12 @@ class Importer:
         current = await existing_twins(self.reads, twin_ids, (), note)
         return any(it not in current or current[it].version != known[it].version for it in twin_ids)
 
+    async def _has_rules(self) -> bool:
+        """Returns whether the ledger has any rule, by one node's word: it only sets the pace."""
+        reads = PlainReads(self.session)
+        rules, _ = await reads.rule_page(ListRulesRequest(), self.timeout_seconds)
+        return bool(rules)
+
     def _wait(self, reason: str) -> None:
         counter(self.progress, f"Waiting for {reason}", 0)
 
@@ -134,7 +142,7 @@ class Importer:
             self.session,
             self.sender,
             journal,
-            comparison.staging.spool,
+            SamplePacker(comparison.staging, limits),
             counter(self.progress, "Recording", plan.new.total),
             self.timeout_seconds,
             skips_rejections=plan.skip_refused,
@@ -146,7 +154,7 @@ class Importer:
         try:
             await delivery.send(work.models, in_order=True)
             await delivery.send_graph(comparison)
-            await delivery.send(transactions_of(sample_writes(comparison.staging, limits), limits))
+            await delivery.send_samples(has_rules=plan.new.samples > 0 and await self._has_rules())
             for twin_id, series, changes in comparison.corrections.groups():
                 client, reason = (
                     (self.session, self.sender, self.reads),

@@ -15,9 +15,8 @@ from twinledger.client.connection.warning import redirected
 from twinledger.client.correcting.recounting import RECOUNT_NEEDED
 from twinledger.client.importing.comparison import Comparison, Write
 from twinledger.client.importing.delivery import (
-    SampleWrite,
     operations_of,
-    sample_writes,
+    refused_position,
     transactions_of,
 )
 from twinledger.client.importing.findings import cause_of
@@ -32,6 +31,7 @@ from twinledger.client.importing.plan import (
 from twinledger.client.importing.refused_file import write_refusals
 from twinledger.client.importing.relationship_comparison import RelationshipComparison
 from twinledger.client.importing.sample_comparison import SampleComparison
+from twinledger.client.importing.sample_writes import SamplePacker, SampleWrite
 from twinledger.client.importing.staging import Staging
 from twinledger.client.importing.twin_comparison import TwinComparison, bare_entry
 from twinledger.client.models import packed, parse_documents
@@ -290,23 +290,27 @@ class Planner:
     async def _try_out(self, comparison: Comparison) -> None:
         """Simulates the first writes of each kind, for what only a node knows: rights and rules."""
         limits, is_new = comparison.limits, comparison.models.keys() - comparison.existing.keys()
-        firsts: dict[object, SampleWrite] = {}
-        for each in islice(sample_writes(self._staging, limits), _TURN):
-            firsts.setdefault((each.twins, each.batch.series), each)
-            if len(firsts) == _TRIED_MAX or each.cost.size > limits.max_transaction_bytes // 100:
+        packer = SamplePacker(self._staging, limits)
+        firsts: dict[object, list[SampleWrite]] = {}
+        for stretch in islice(packer.stretches(), _TURN):
+            firsts.setdefault(stretch[0].twins, stretch)
+            size = sum(each.cost.size for each in stretch)
+            if len(firsts) == _TRIED_MAX or size > limits.max_transaction_bytes // 100:
                 break
-        phases: list[Iterable[Write | SampleWrite]] = [
-            () if comparison.new["models"] else comparison.creations,
-            (each for each in comparison.changes if is_new.isdisjoint(each.twins)),
-            (each for each in firsts.values() if is_new.isdisjoint(each.twins)),
+        creations = () if comparison.new["models"] else comparison.creations
+        changes = (each for each in comparison.changes if is_new.isdisjoint(each.twins))
+        phases: list[Iterator[Sequence[Write | SampleWrite]]] = [
+            transactions_of(islice(creations, _TRIED_MAX), limits),
+            transactions_of(islice(changes, _TRIED_MAX), limits),
+            packer.packed(each for each in firsts.values() if is_new.isdisjoint(each[0].twins)),
         ]
         for phase in phases:
-            if writes := next(transactions_of(islice(phase, _TRIED_MAX), limits), None):
+            if writes := next(phase, None):
                 await self._simulate(comparison, writes)
         for writes in (
             comparison.creations[:_TURN],
             comparison.changes[:_TURN],
-            [*firsts.values()],
+            [each for stretch in firsts.values() for each in stretch],
         ):
             comparison.warnings += doubts(operations_of(writes), self._session.time.now_us)
 
@@ -332,6 +336,11 @@ class Planner:
             try:
                 await self._sender.simulate_once(operations_of(writes), self._seconds)
             except Rejected as rejection:
+                if rejection.code is Code.RULE_TOO_COSTLY:  # they will be sent in parts
+                    return
+                if position := refused_position(self._staging, writes, rejection):
+                    comparison.refuse(position, cause_of(rejection), rejection.detail)
+                    return
                 is_known = not isinstance(writes[0], SampleWrite)
                 index = (rejection.receipt.failed_operation or 0) if is_known else 0
                 position = writes[min(index, len(writes) - 1)].position

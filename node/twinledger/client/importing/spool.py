@@ -23,6 +23,7 @@ _SCHEMA: Final = """
     CREATE TABLE staged (series INTEGER, hour INTEGER, content BLOB);
     CREATE INDEX staged_hours ON staged (series, hour);
     CREATE TABLE outgoing (series INTEGER, content BLOB);
+    CREATE INDEX outgoing_series ON outgoing (series);
     CREATE TABLE refusals (is_of_file INTEGER, content BLOB);
 """
 
@@ -73,10 +74,11 @@ class Spool:
         with _room_needed():
             self._database.executemany("INSERT INTO outgoing VALUES (?, ?)", rows)
 
-    def outgoing(self) -> Iterator[tuple[int, Hour]]:
-        """Yields them with their series, in the order in which they were added."""
-        for series, content in self._database.execute("SELECT * FROM outgoing ORDER BY rowid"):
-            yield series, Hour(*_loaded(content))
+    def outgoing(self, series: int) -> Iterator[Hour]:
+        """Yields those of a series, in the order in which they were added."""
+        query = "SELECT content FROM outgoing WHERE series = ? ORDER BY rowid"
+        for (content,) in self._database.execute(query, (series,)):
+            yield Hour(*_loaded(content))
 
     def add_refusal(self, refusal: Refusal, *, is_of_file: bool) -> None:
         """Adds a refusal. One that `is_of_file` does not depend on the ledger."""

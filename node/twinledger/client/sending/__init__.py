@@ -11,6 +11,6 @@ also lets it end an endless source when no node lets the client in.
 Read in this order: ``transactions`` (a signed transaction and its deliveries), ``guards`` (what is
 never signed), ``signing`` (alone or in groups), ``disclosure`` (which node may get it), ``sender``
 (one for each call), ``window`` and ``pipeline`` (many for one call), ``packing`` (many operations
-into few transactions), ``recording`` (samples, in order) and ``batcher`` (in the background).
-``asking`` turns a call's transaction into an approval.
+into few transactions), ``recording`` (samples, in order), ``dividing`` (after a rejection) and
+``batcher`` (in the background). ``asking`` turns a call's transaction into an approval.
 """

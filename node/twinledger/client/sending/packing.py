@@ -12,7 +12,7 @@ _Item = TypeVar("_Item")
 
 _ENVELOPE_BYTES: Final = 512
 """More than a transaction of one author has besides its operations."""
-_PACKED_BYTES_MAX: Final = 256 * 1024 - _ENVELOPE_BYTES
+PACKED_BYTES_MAX: Final = 256 * 1024 - _ENVELOPE_BYTES
 """The largest batch: ssh-agent signs no more, and the default limit allows no more."""
 _FIELD_BYTES: Final = 4
 """The most that an operation's tag and length take."""
@@ -30,6 +30,11 @@ class Cost(NamedTuple):
         """Returns the cost of an operation, or raises the error of a malformed one."""
         work = work_of_operations([read_operation(operation, limits)], authors=1)
         return cls(operation.ByteSize() + _FIELD_BYTES, work - _ENVELOPE_WORK)
+
+
+def total(costs: Iterable[Cost]) -> Cost:
+    """Returns the sum of one cost or more."""
+    return Cost(*map(sum, zip(*costs, strict=True)))
 
 
 class Room(NamedTuple):
@@ -60,7 +65,7 @@ class Room(NamedTuple):
         """
         packed: list[_Item] = []
         size = work = operations = 0
-        previous, size_max = None, min(self.size, _PACKED_BYTES_MAX)
+        previous, size_max = None, min(self.size, PACKED_BYTES_MAX)
         for subject, cost, item in items:
             size, work = size + cost.size, work + cost.work
             operations += subject != previous

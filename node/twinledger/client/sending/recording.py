@@ -3,12 +3,14 @@
 Transactions are independent of each other, so order needs one in flight at a time. Samples are
 signed again only when it is certain that their first transaction has no effect: a block rejected
 it, or it expired.
+
+A twin's series go forward in time together, so that a rule over several of them sees whole rows.
 """
 
 import heapq
 import math
-from collections import Counter, deque
-from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections import deque
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain, groupby, repeat
 from typing import Final, NamedTuple
@@ -17,16 +19,23 @@ from twinledger.client.connection.failures import RETRYABLE, Expired, Rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.samples import Samples, batch_message, check_not_ahead, cut_into_batches
+from twinledger.client.samples import (
+    Samples,
+    batch_message,
+    check_not_ahead,
+    checked_samples,
+    cut_into_batches,
+)
 from twinledger.client.sending.asking import refuse_if_asking
+from twinledger.client.sending.dividing import Divider, Part, Series, by_series, by_time
 from twinledger.client.sending.guards import check_positions
-from twinledger.client.sending.packing import Cost, Room
+from twinledger.client.sending.packing import PACKED_BYTES_MAX, Cost, Room, total
 from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.client.sending.transactions import OutcomeUnknown, SignedTransaction
 from twinledger.client.wire import PropertyValue, to_message
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import Limits
+from twinledger.ledger.limits import HOUR_US, Limits
 from twinledger.ledger.values import from_wire
 from twinledger.v1 import telemetry_pb2
 
@@ -34,12 +43,10 @@ PER_BLOCK: Final = 4
 """A transaction takes at most a quarter of a block's work, so that others' are not held up."""
 _SAMPLE_BYTES: Final = 18
 """The most that a time and a number take in a batch, until the year 4000."""
-
-ABOUT_SAMPLES: Final = frozenset({Code.MODEL_VIOLATION, Code.BAD_SAMPLE_TIME, Code.RULE_VIOLATED})
-"""The rejections that a single sample can cause. All others concern a series or a twin."""
-_SEARCH_STEPS_MAX: Final = 48
-"""How often a series is halved in one flush. Every rejected half stays in a block, and if the model
-lacks the series, the search would otherwise go on to each of its samples."""
+_SERIES_WORK: Final = 550
+"""About the work of a batch without its samples."""
+_FIXED_SHARE_MAX: Final = 0.85
+"""If a twin's series take more of a transaction before any sample, its rows are cut."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,21 +105,6 @@ class _Batch(NamedTuple):
     cost: Cost
 
 
-class CauseSearch:
-    """Decides, during one flush, which rejected transactions are halved."""
-
-    def __init__(self) -> None:
-        self._steps = Counter[Hashable]()
-
-    def goes_on(self, series: Collection[Hashable], sample_count: int, code: Code) -> bool:
-        """Counts a rejection of samples of these series, and returns whether to halve them."""
-        if len(series) > 1:
-            return True
-        (only,) = series
-        self._steps[only] += 1
-        return sample_count > 1 and code in ABOUT_SAMPLES and self._steps[only] <= _SEARCH_STEPS_MAX
-
-
 class Recorder:
     """A queue of samples for one task to send."""
 
@@ -126,6 +118,7 @@ class Recorder:
         self._in_flight: SignedTransaction | None = None
         """The first of the queue, while it may take effect."""
         self._rejected: list[Unrecorded] = []
+        self._divider = Divider()
 
     def check_names(self, twin_id: str, series: str) -> None:
         """Raises BAD_TWIN_ID or BAD_PATH for names that the ledger does not accept."""
@@ -181,38 +174,47 @@ class Recorder:
             await writer.warn_of(operations_of(chain(*self._queue)), self._timeout_seconds)
 
     async def send(self) -> list[TransactionReceipt]:
-        """Sends the queue until it is empty or a transaction fails, and raises that error."""
+        """Sends the queue until it is empty or a transaction fails, and raises that error.
+
+        A transaction that costs the rules too much is divided.
+        """
         receipts = []
         while self._queue:
-            receipts.append(await self._commit(self._queue[0]))
-            self._queue.popleft()
-            await self._sender.warn_after(receipts[-1])
+            times = _times(self._queue[0])
+            if self._divide(self._divider.before(times)):
+                continue
+            try:
+                receipts.append(await self._commit(self._queue[0]))
+            except Rejected as rejection:
+                is_costly = rejection.code is Code.RULE_TOO_COSTLY
+                if not (is_costly and self._divide(self._divider.after(times, rejection))):
+                    raise
+            else:
+                self._queue.popleft()
+                self._divider.note_recorded({twin_id for twin_id, _ in times})
+                await self._sender.warn_after(receipts[-1])
         return receipts
 
     async def send_around_rejections(self) -> None:
-        """Sends like `send`, but halves a rejected transaction until the cause is left alone."""
-        search = CauseSearch()
+        """Sends like `send`, but divides a rejected transaction until the cause is left alone."""
+        self._divider.begin_flush()
         await self._warn()
         while self._queue:
             try:
                 await self.send()
             except Rejected as rejection:
-                batches = self._queue.popleft()
-                series = {(each.twin_id, each.message.series) for each in batches}
-                count = sum(len(each.samples) for each in batches)
-                if search.goes_on(series, count, rejection.code):
-                    self._queue.extendleft(reversed(self._halves(batches)))
-                else:
-                    self._rejected += _unrecorded(batches, rejection)
+                times, is_costly = _times(self._queue[0]), rejection.code is Code.RULE_TOO_COSTLY
+                if is_costly or not self._divide(self._divider.after(times, rejection)):
+                    self._rejected += _unrecorded(self._queue.popleft(), rejection)
 
-    def _halves(self, batches: list[_Batch]) -> tuple[list[_Batch], list[_Batch]]:
-        if len(batches) == 1:
-            ((twin_id, samples, message, *_),) = batches
-            batches = [
-                _batch(twin_id, message.series, part, self._session.limits)
-                for part in _parts(samples, 2)
-            ]
-        return batches[: len(batches) // 2], batches[len(batches) // 2 :]
+    def _divide(self, parts: list[Part]) -> bool:
+        """Replaces the first transaction by its parts, and returns whether there are any."""
+        if parts:
+            samples, limits = _samples(self._queue[0]), self._session.limits
+            packed = [each for part in parts for each in pack(_by_twin(samples, part), limits)]
+            self._queue.popleft()
+            self._queue.extendleft(reversed(packed))
+        return bool(parts)
 
     async def _commit(self, batches: list[_Batch]) -> TransactionReceipt:
         if writer := self._sender.writer:
@@ -262,15 +264,48 @@ class Recorder:
 
 def pack(samples: Mapping[str, Mapping[str, Samples]], limits: Limits) -> list[list[_Batch]]:
     """Returns the batches of each transaction that records samples, given by twin and series."""
-    batches = (
-        batch
-        for twin_id, of_twin in samples.items()
-        for series, of_series in of_twin.items()
-        for each in cut_into_batches(of_series)
-        for batch in fitting_batches(twin_id, series, each, limits)
-    )
-    room = Room.of(limits, per_block=PER_BLOCK)
-    return [*room.pack((each.twin_id, each.cost, each) for each in batches)]
+    stretches = (it for twin_id, each in samples.items() for it in in_rows(twin_id, each, limits))
+    items = ((each[0].twin_id, total(it.cost for it in each), each) for each in stretches)
+    return [[*chain(*each)] for each in Room.of(limits, per_block=PER_BLOCK).pack(items)]
+
+
+def in_rows(twin_id: str, samples: Mapping[str, Samples], limits: Limits) -> Iterator[list[_Batch]]:
+    """Yields a twin's batches for one stretch of time after another. Each fits a transaction."""
+    columns = [zip(repeat(series), cut_into_batches(each)) for series, each in samples.items()]
+
+    def hour(batch: tuple[str, Samples]) -> int:
+        return batch[1].times_us[0] // HOUR_US
+
+    for _, batches in groupby(heapq.merge(*columns, key=hour), hour):
+        yield from _fitted(twin_id, [*batches], limits)
+
+
+def _fitted(
+    twin_id: str, batches: list[tuple[str, Samples]], limits: Limits
+) -> Iterator[list[_Batch]]:
+    """Cuts the batches of one hour by time, until each stretch fits a transaction."""
+    room, width = Room.of(limits, per_block=PER_BLOCK), len({series for series, _ in batches})
+    if width * _SERIES_WORK > room.work // 2:  # else very few rows would fit
+        room = Room.of(limits, per_block=PER_BLOCK // 2)
+    room = room._replace(size=min(room.size, PACKED_BYTES_MAX))
+    size, work = sum(len(each) for _, each in batches) * _SAMPLE_BYTES, 0
+    built: list[_Batch] = []
+    if size <= room.size:  # else the messages are not worth building
+        built = [_batch(twin_id, series, each, limits) for series, each in batches]
+        size, work = total(each.cost for each in built)
+        if size <= room.size and work <= room.work:
+            yield built
+            return
+    samples = _joined(((twin_id, series), each) for series, each in batches)
+    times = {series: each.times_us for series, each in samples.items()}
+    parts, fixed = [], width * _SERIES_WORK
+    if fixed <= _FIXED_SHARE_MAX * room.work:  # each part repeats the fixed costs
+        share = max(size / room.size, (work - fixed) / (room.work - fixed), 1)
+        parts = by_time(times, math.ceil(1.05 * share))
+    if not (parts := parts or by_series(times)):
+        yield built  # one sample
+    for part in parts:
+        yield from in_rows(twin_id, _by_twin(samples, part)[twin_id], limits)
 
 
 def readings(samples: Mapping[str, Samples]) -> Iterator[dict[str, Samples]]:
@@ -307,30 +342,30 @@ def _batch(twin_id: str, series: str, samples: Samples, limits: Limits) -> _Batc
     return _Batch(twin_id, samples, message, Cost.of(_operation(twin_id, [message]), limits))
 
 
-def _parts(samples: Samples, count: int) -> list[Samples]:
-    length = -(-len(samples) // count)
-    return [samples[start : start + length] for start in range(0, len(samples), length)]
+def _joined(pieces: Iterable[tuple[Series, Samples]]) -> dict[Series, Samples]:
+    joined: dict[Series, Samples] = {}
+    for series, piece in pieces:
+        if series not in joined:
+            joined[series] = checked_samples([], [])
+        joined[series].times_us += piece.times_us
+        joined[series].values += piece.values
+    return joined
 
 
-def fitting_batches(
-    twin_id: str, series: str, samples: Samples, limits: Limits
-) -> Iterator[_Batch]:
-    """Cuts a batch further, until each part fits a transaction."""
-    for part in _parts(samples, 1 + len(samples) * _SAMPLE_BYTES // limits.max_transaction_bytes):
-        batch = _batch(twin_id, series, part, limits)
-        share = Room.of(limits, per_block=PER_BLOCK).share(batch.cost)
-        if len(part) == 1 or share <= 1:
-            yield batch
-        else:
-            for smaller in _parts(part, math.ceil(share * 1.05)):  # each repeats the fixed costs
-                yield from fitting_batches(twin_id, series, smaller, limits)
+def _samples(batches: Iterable[_Batch]) -> dict[Series, Samples]:
+    return _joined(((each.twin_id, each.message.series), each.samples) for each in batches)
+
+
+def _times(batches: Iterable[_Batch]) -> dict[Series, list[int]]:
+    return {series: each.times_us for series, each in _samples(batches).items()}
+
+
+def _by_twin(samples: Mapping[Series, Samples], part: Part) -> dict[str, dict[str, Samples]]:
+    grouped: dict[str, dict[str, Samples]] = {}
+    for (twin_id, series), chosen in part.items():
+        grouped.setdefault(twin_id, {})[series] = samples[twin_id, series][chosen]
+    return grouped
 
 
 def _unrecorded(batches: Iterable[_Batch], error: LedgerError) -> list[Unrecorded]:
-    """Joins batches, so that each series has one entry."""
-    joined: dict[tuple[str, str], Samples] = {}
-    for batch in batches:
-        samples = joined.setdefault((batch.twin_id, batch.message.series), Samples())
-        samples.times_us += batch.samples.times_us
-        samples.values += batch.samples.values
-    return [Unrecorded(*key, samples, error) for key, samples in joined.items()]
+    return [Unrecorded(*series, samples, error) for series, samples in _samples(batches).items()]

@@ -70,14 +70,15 @@ async def test_a_rejection_midway_hands_back_exactly_the_rest(
 ) -> None:
     chain.limits = SMALL
     chain.outcomes += ["COMMITTED", "TWIN_RETIRED"]
+    late = counting(2, 5_998)
     async with connected(node) as ledger:
         with pytest.raises(RecordingError) as raised:
-            await ledger.twins.record("pump-7", {"flow": counting(6_000), "level": counting(2)})
+            await ledger.twins.record("pump-7", {"flow": counting(6_000), "level": late})
     flow, level = raised.value.unrecorded
     assert (raised.value.code, raised.value.transaction) == (Code.TWIN_RETIRED, None)
     assert chain.recorded()
     assert [*chain.recorded(), *flow.samples] == counting(6_000)
-    assert (level.series, [*level.samples]) == ("level", counting(2))
+    assert (level.series, [*level.samples]) == ("level", late)
 
 
 @pytest.mark.parametrize("failure", [Loss(taken=True), Refusal("POOL_FULL")])
