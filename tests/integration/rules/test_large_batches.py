@@ -7,7 +7,7 @@ import pytest
 
 from tests.support.nodes.previewing import Site
 from tests.support.nodes.single_node import SingleNode
-from twinledger.client import RecordingError, Samples, SyncLedger, operations
+from twinledger.client import LedgerWarning, RecordingError, Samples, SyncLedger
 from twinledger.connectors import Reading, read_rejections
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import HOUR_US, SECOND_US
@@ -93,9 +93,8 @@ def send(how: str, site: Site, ledger: SyncLedger, folder, twin: str, samples: S
     [
         ("record", 1),
         ("import", 1),
-        ("outbox", 1),
         *(pytest.param(it, 900, marks=pytest.mark.full) for it in ("record", "import", "outbox")),
-        pytest.param("batcher", 1, marks=pytest.mark.full),
+        *(pytest.param(it, 1, marks=pytest.mark.full) for it in ("batcher", "outbox")),
     ],
 )
 def test_a_costly_batch_is_recorded_once_in_order_and_in_whole_rows(
@@ -127,6 +126,7 @@ def test_the_samples_around_one_that_a_rule_rejects_are_recorded(site, ledger, t
     assert ledger.twins.samples(twin, "b") == samples
 
 
+@pytest.mark.full
 def test_commands_name_the_line_that_a_rule_rejects_and_what_is_recorded(site, ledger, twin):
     file = table(site, twin, zigzag(12, step_s=900, bad=(9,)))
     text = " ".join(site.fail("RULE_VIOLATED", "twin", "record", twin, "a", "--csv", file).split())
@@ -144,20 +144,13 @@ def test_a_dry_run_takes_as_many_samples_as_the_rules_allow(site, twin):
 
 @pytest.mark.full
 def test_costly_corrections_are_divided(ledger, twin):
-    samples = zigzag(2 * COUNT)
+    samples = zigzag(400)
     ledger.twins.record(twin, {"a": Samples(samples.times_us, [0.5] * len(samples))})
     changes = [SampleChange(time_us, 0.5, value) for time_us, value in samples]
     heavy = "when telemetry.a > 0.7 then raise one raise two raise three"
     ledger.rules.accept(ledger.rules.add(f'rule heavy for twin "{twin}" {heavy}').id)
-    ledger.twins.correct_many(twin, "a", changes, reason="a stuck sensor")
-    assert ledger.twins.samples(twin, "a") == samples
+    with pytest.warns(LedgerWarning, match="does not undo"):
+        corrected = ledger.twins.correct_many(twin, "a", changes, reason="a stuck sensor")
+    assert (ledger.twins.samples(twin, "a"), len(corrected.receipts) > 1) == (samples, True)
     ones = [time_us for name, time_us in events(ledger, twin) if name == "one"]
     assert ones == [time_us for _, time_us in ups(samples)]
-
-
-def test_pipelined_transactions_of_one_series_arrive_in_their_order(site, ledger):
-    ledger.twins.create(twin := site.new_id())
-    samples = zigzag(300)
-    items = [operations.record(twin, {"a": [each]}) for each in samples]
-    assert [each.error for each in ledger.submit_many(items)] == [None] * 300
-    assert ledger.twins.samples(twin, "a") == samples

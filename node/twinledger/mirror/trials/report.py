@@ -111,8 +111,6 @@ class Report:
                 "It assumes that the rule was accepted when the period began, and that a mirror"
                 " triggered it without delay, up to the period's end or now."
             )
-        if second.is_timed and rule.expression.reads_now:
-            yield "It may miss a short span of time in which only `now` makes the condition true."
         if rule.kind is RuleKind.REQUIRE and self.count and self.by_own_times < self.twins:
             yield "Of each rejected transaction, it names the first sample that breaks the rule."
         if any(each.relationship and each.kind is not ActionKind.CREATE for each in rule.actions):

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import SECOND_US, Limits
+from twinledger.ledger.limits import Limits
 from twinledger.ledger.receipt import EventKind
 from twinledger.ledger.state import decode_leaf
 from twinledger.ledger.values import to_wire
@@ -27,6 +27,7 @@ from twinledger.mirror.trials.backtest import (
     own_writes,
 )
 from twinledger.mirror.trials.timeline import Role, Write
+from twinledger.mirror.triggers.deadlines import next_change_us
 from twinledger.twins.change import Detail
 from twinledger.twins.rules import planning
 from twinledger.twins.rules.deciding import Budget, Read, holds, time_of_cause
@@ -40,9 +41,6 @@ from twinledger.v1.operation_pb2 import Operation
 
 EACH_ID: Final = "TWIN"
 """Stands for the target in the operations of an action on each related twin."""
-PROBE_US: Final = 600 * SECOND_US
-PROBES_MAX: Final = 256
-"""A condition that reads `now` is looked at so often between two steps, at least so far apart."""
 _TURN_WORK: Final = 20
 _FIRING_WORK: Final = 50
 
@@ -169,29 +167,14 @@ class SecondBacktest:
                 break
 
     def _next_change_us(self, until_us: int) -> int | None:
-        """Returns when the passing of time alone changes the condition, if it does."""
-        condition, read = self.definition.expression, self._reader(self._twins)
+        """Returns when the passing of time alone may change the condition, if it may."""
+        condition, budget = self.definition.expression, Budget(self.work_left())
         if not condition.reads_now:
             return None
-        budget, begin_us = Budget(self.work_left()), self.now_us
-        read = at_rest(read, budget)
-        count = max(1, min(PROBES_MAX, (until_us - begin_us) // PROBE_US))
-        try:
-            truth, same_us = holds(condition, read, begin_us, budget), begin_us
-            for number in range(1, count + 1):
-                other_us = begin_us + (until_us - begin_us) * number // count
-                if holds(condition, read, other_us, budget) != truth:
-                    break
-                same_us = other_us
-            while other_us - same_us > 1:
-                middle_us = (same_us + other_us) // 2
-                is_same = holds(condition, read, middle_us, budget) == truth
-                same_us, other_us = (middle_us, other_us) if is_same else (same_us, middle_us)
-        except LedgerError:  # too costly; a trigger would be rejected
-            return None
-        finally:
-            self.counts.work += budget.used
-        return None if other_us == same_us else other_us
+        read, horizon_us = at_rest(self._reader(self._twins), budget), until_us - self.now_us + 1
+        change_us = next_change_us(condition, read, self.now_us, budget, horizon_us, 1)
+        self.counts.work += budget.used
+        return change_us if change_us <= until_us else None
 
     def _still_to_judge(self, step: Step) -> Step:
         """Returns a step without the samples that a `require` need not see.

@@ -29,7 +29,14 @@ _MONOTONIC: Final = frozenset(
 """The functions whose value moves in one direction if a single argument does."""
 
 
-def next_change_us(condition: Node, read: Read, now_us: int, budget: Budget) -> int:
+def next_change_us(
+    condition: Node,
+    read: Read,
+    now_us: int,
+    budget: Budget,
+    horizon_us: int = HORIZON_US,
+    precision_us: int = _PRECISION_US,
+) -> int:
     """Returns the time at which a condition's value changes, or an earlier time to ask again."""
 
     def value(node: Node, time_us: int) -> object:
@@ -47,18 +54,20 @@ def next_change_us(condition: Node, read: Read, now_us: int, budget: Budget) -> 
     with suppress_codes(Code.RULE_TOO_COSTLY):
         time_us, present = now_us, truth(now_us)
         for _ in range(_PROBE_CHANGES_MAX):
-            time_us = _first_change_us(probed, time_us, now_us + HORIZON_US)
-            if time_us >= now_us + _STEP_US or truth(time_us) != present:
+            time_us = _first_change_us(probed, time_us, now_us + horizon_us, precision_us)
+            if time_us >= now_us + min(_STEP_US, horizon_us) or truth(time_us) != present:
                 return time_us
-        return _first_change_us(truth, time_us, now_us + _STEP_US)
+        return _first_change_us(truth, time_us, now_us + _STEP_US, precision_us)
     return now_us + _STEP_US
 
 
-def _first_change_us(value: Callable[[int], object], from_us: int, until_us: int) -> int:
+def _first_change_us(
+    value: Callable[[int], object], from_us: int, until_us: int, precision_us: int
+) -> int:
     """Bisects a value that never changes back; returns `until_us` if it stays the same."""
     present = value(from_us)
     if value(until_us) != present:
-        while until_us - from_us > _PRECISION_US:
+        while until_us - from_us > precision_us:
             middle_us = (from_us + until_us) // 2
             if value(middle_us) == present:
                 from_us = middle_us

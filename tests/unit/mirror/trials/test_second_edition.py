@@ -253,3 +253,8 @@ def test_subtypes_are_tried_with_their_model_until_they_are_retired(tmp_path):
         for scope, expected in ((f'model "{base}"', "a"), (f'model "{base}" and subtypes', "ab")):
             trial = tried(world, body, scope=scope, now_us=now_us)
             assert [each.twin_id for each in trial.outcomes] == [*expected]
+
+
+def test_a_condition_that_only_the_time_makes_true_for_a_second_is_not_missed(imported):
+    body = "when heat >= 0 && now >= timestamp(due) && now < timestamp(due + 1) then raise now_due"
+    assert minutes_of(tried(imported, body)) == [120]
