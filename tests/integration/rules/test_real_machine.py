@@ -14,8 +14,10 @@ from tests.support.cli.user import User
 from tests.support.execution.protocol_2 import upgraded
 from tests.support.execution.ruling import MODEL, adopt
 from tests.support.readings import READINGS
-from twinledger.client import connect_sync, operations
+from twinledger.client import Samples, connect_sync, operations
+from twinledger.client.sending.recording import operations_of, pack
 from twinledger.devnet.layout import Layout
+from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.twins.effects import EffectRecord
 
 PLANNED_SHUTDOWN = datetime(2013, 12, 16, 15, 40, tzinfo=UTC)
@@ -116,13 +118,16 @@ def test_in_memory_all_readings_open_the_same_two(how: str):
     action = 'create "WorkOrder" related by concerns with reading = telemetry.temperature'
     adopt(chain, f"edition 2 when telemetry.temperature < 40 at most once in 1d then {action}")
     assert chain.outcome(operations.create_twin("machine", model=MODEL)) == "COMMITTED"
-    count = 0
+    count, size = 0, 1 if how == "monthly" else 200
     for month in months():
         samples = [(datetime.fromisoformat(f"{time}Z"), float(value)) for time, value in month]
-        parts = [samples] if how == "monthly" else [[each] for each in samples]
-        records = [operations.record("machine", {"temperature": each}) for each in parts]
-        for start in range(0, len(records), 200):
-            for result in chain.append(*map(chain.sign, records[start : start + 200])):
+        if how == "monthly":
+            whole = {"machine": {"temperature": Samples(*zip(*samples, strict=True))}}
+            parts = [operations_of(each) for each in pack(whole, DEFAULT_LIMITS)]
+        else:
+            parts = [[operations.record("machine", {"temperature": [each]})] for each in samples]
+        for start in range(0, len(parts), size):
+            for result in chain.append(*(chain.sign(*it) for it in parts[start : start + size])):
                 assert result.outcome == "COMMITTED"
                 effects = (EffectRecord.decode(each).operation() for each in result.receipt.effects)
                 times_us += [

@@ -15,6 +15,7 @@ from typing import Final, TypeAlias
 
 from twinledger.client.wire import stated_microseconds
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.twins.rules.deciding import UNREADABLE
 
 Series: TypeAlias = tuple[str, str]
 """A twin's id and the name of one of its series."""
@@ -35,6 +36,7 @@ and the search must get past them."""
 _GROWTH: Final = 1.05
 """How fast transactions grow again after one that was too costly."""
 _AT_SAMPLE: Final = re.compile(r"\S+ on (\S+) at the sample of ([0-9T:.-]+Z)")
+_READ: Final = re.compile(r" (?:before/)?(telemetry/[^\s,]+)")
 _WORD: Final = re.compile(r"[^\s,;:'\"()]+")
 
 
@@ -85,7 +87,8 @@ def _by_twin(times: Times) -> list[Part]:
 
 def _named(times: Times, error: LedgerError) -> list[Series]:
     """Returns the series that an error mentions, also by a path into their values."""
-    words = {each.removeprefix("telemetry/") + "/" for each in _WORD.findall(error.detail)}
+    pattern = _READ if error.code is Code.RULE_VIOLATED else _WORD
+    words = {each.removeprefix("telemetry/") + "/" for each in pattern.findall(error.detail)}
     return [each for each in times if any(word.startswith(each[1] + "/") for word in words)]
 
 
@@ -145,7 +148,8 @@ class Divider:
 
 def is_violation(times: Times, rejection: LedgerError) -> bool:
     """Returns whether a `require` has rejected these samples, rather than the rest of the twin."""
-    return rejection.code is Code.RULE_VIOLATED and bool(_named(times, rejection))
+    is_about_values = rejection.code is Code.RULE_VIOLATED and UNREADABLE not in rejection.detail
+    return is_about_values and bool(_named(times, rejection))
 
 
 def _size(times: Times) -> int:

@@ -76,7 +76,11 @@ def by_ledger(
     earlier_us = _block_time_us(view, own.twin_id, versions.start - 1)
     last_us = max(end_us, _block_time_us(view, own.twin_id, versions.stop - 1) + 1)
     shared = Period(max(period.from_us, earlier_us), last_us)
-    first, entries, stop = {}, list[tuple[tuple[int, int], Step]](), (INT_MAX, 0)
+    first, entries, stop = (
+        dict[str, list[Write]](),
+        list[tuple[tuple[int, int], Step]](),
+        (INT_MAX, 0),
+    )
     for timeline in timelines:
         wanted = versions if timeline is own else _recorded_in(timeline, shared)
         first[timeline.twin_id] = [*_values_at(timeline, wanted.start - 1)]
@@ -112,7 +116,7 @@ def by_readings(timelines: Sequence[Timeline], period: Period, rows_max: int) ->
     own, ever = timelines[0], Period.of(None, None)
     now_us = own.view.visibility.time_us
     begun_us, is_import = (own.earliest(ever) or (INT_MAX, 0))[0], is_imported(own, ever.from_us)
-    first, entries, stop_us = {}, list[tuple[int, Step]](), INT_MAX
+    first, entries, stop_us = dict[str, list[Write]](), list[tuple[int, Step]](), INT_MAX
     for timeline in timelines:
         # An import states no time for the twin itself, nor for its first properties.
         undated = [*TWIN_FIELDS, "retired", *(timeline.keys if is_import else ())]

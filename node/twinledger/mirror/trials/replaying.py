@@ -391,8 +391,8 @@ class _SecondReplay(_Replay):
         if act.silent_since_us:
             sentences.insert(0, f"nothing was written since {moment(act.silent_since_us)}")
         if action is not None and act.each:
-            query = _targets(self._view, twin_id, action.relationship).subquery()
-            count = self._view.scalar(select(func.count()).select_from(query))
+            links = _targets(self._view, twin_id, action.relationship).subquery()
+            count = self._view.scalar(select(func.count()).select_from(links))
             self.counts.work += count
             targets = f"for each {EACH_ID} of the {count:,} related by {action.relationship}"
             sentences += [f"{targets}: {sentence(each)}" for each in act.each]

@@ -89,7 +89,7 @@ def test_a_costly_batch_goes_in_whole_rows_and_after_few_rejections():
 
 @pytest.mark.parametrize("names_time", [True, False])
 def test_a_violation_costs_only_the_samples_of_its_row_that_the_rule_reads(names_time):
-    times, bad = rows(400, "abc"), {EIGHT_US + n for n in (7, *range(100, 180), 399)}
+    times, bad = rows(400, ["a", "b", "on"]), {EIGHT_US + n for n in (7, *range(100, 180), 399)}
 
     def judge(part):
         wrong = sorted(bad.intersection(part.get(("pump", "a"), ())))
