@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
@@ -32,6 +33,12 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
             for text in RULES:
                 ledger.rules.accept(ledger.rules.add(text).id)
         yield site
+
+
+@pytest.fixture(autouse=True)
+def in_own_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """An import writes the rows that it left out into the working folder."""
+    monkeypatch.chdir(tmp_path)
 
 
 @pytest.fixture
@@ -118,6 +125,11 @@ def test_the_samples_around_one_that_a_rule_rejects_are_recorded(site, ledger, t
         assert f"at the sample of {Timestamp(bad[1][0]).isoformat()}" in lost[1].error.detail
     else:
         send(how, site, ledger, tmp_path, twin, samples)
+    if how == "import":
+        left_out = (tmp_path / f"{twin}.csv.refused.csv").read_text()
+        assert [Timestamp(time_us).isoformat() in left_out for time_us, _ in samples] == [
+            each in bad for each in samples
+        ]
     if how == "outbox":
         kept = [(it.name, it.count) for it in read_rejections(tmp_path / "outbox.db")]
         assert kept == [("a", 3)]
