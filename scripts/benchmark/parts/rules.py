@@ -2,9 +2,10 @@
 
     scripts/bench rules
 
-For the price, one block is executed with and without a rule, in turns. A slowest block has more
-updates than its work allows, so it ends at the limit: `max_block_work`, and at most half as much
-for the last one's rules.
+For the price, one block is executed with and without a rule, in turns. For the price of a sample,
+a rule of the second edition takes turns with one of the first, which sees only the last sample.
+A slowest block has more transactions than its work allows, so it ends at the limit:
+`max_block_work`, and at most half as much for the last one's rules. A unit of work stands for 1 us.
 """
 
 import tempfile
@@ -20,13 +21,15 @@ from typing import Any, Final
 
 import click
 
-from scripts.benchmark.chain import Chain
+from scripts.benchmark.chain import TIME_US, Chain
+from scripts.benchmark.hostile import filling, second_edition
 from scripts.benchmark.hostile.expressions import EXPRESSIONS, PROPERTIES
-from scripts.benchmark.parts.updates import NextBlock, append
+from scripts.benchmark.parts.updates import NextBlock, append, use_newest_protocol
 from twinledger.client import operations as op
 from twinledger.compiled import FORM
+from twinledger.consortium.members import Member
 from twinledger.execution.results import Execution
-from twinledger.ledger.limits import DEFAULT_LIMITS
+from twinledger.ledger.limits import DEFAULT_LIMITS, HOUR_US
 from twinledger.ledger.receipt import EventKind, Receipt
 from twinledger.rule_text import parse_rule
 from twinledger.twins.rules.expressions import MAX_DEPTH, MAX_NODES, Node
@@ -44,6 +47,19 @@ _QUIET: Final = (
     "require flow >= 0",
     "when flow > limit then raise high",
 )
+SAMPLE_GOAL_US: Final = 1
+_BATCHES: Final = {1: 50, 10: 50, 1_000: 4}
+"""The samples of a batch, and the batches of a block."""
+_WHEN, _REQUIRE = "when telemetry.flow < 0 then raise low", "require telemetry.flow >= 0"
+_QUIET_SAMPLES: Final = {
+    f"edition 2 {_WHEN}": _WHEN,
+    f"edition 2 {_REQUIRE}": _REQUIRE,
+    "require telemetry.flow >= before.telemetry.flow": _REQUIRE,
+    "when telemetry.flow < before.telemetry.flow then raise low": _WHEN,
+    "when telemetry.flow < 0 for 10m then raise low": _WHEN,
+    "when silent(telemetry.flow) for 1h then raise low": _WHEN,
+}
+"""Rules of the second edition, each with the rule of the first that it is compared with."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,13 +111,14 @@ CASES: Final = {
     "failures": Case(["derive a = x / 0"] * 16, failed=32),
     **{f"steps: {name}": _out_of_steps(node) for name, node in EXPRESSIONS.items()},
 }
+_NAMES: Final = [*CASES, *second_edition.CASES]
 
 
 @contextmanager
-def _new_chain() -> Iterator[Chain]:
+def _new_chain(members: Sequence[Member] = ()) -> Iterator[Chain]:
     with (
         tempfile.TemporaryDirectory(prefix="twinledger-bench-") as folder,
-        closing(Chain.create(Path(folder) / "data")) as chain,
+        closing(Chain.create(Path(folder) / "data", members=members)) as chain,
     ):
         yield chain
 
@@ -157,11 +174,39 @@ def _print_price(rounds: int) -> None:
         )
 
 
-def _quiet_update_us(block: NextBlock) -> float:
+def _quiet_update_us(block: NextBlock, updates: int = _TWINS) -> float:
     seconds, done = block.execute()
-    if done.refusals or len(done.updates) != _TWINS:
+    if done.refusals or len(done.updates) != updates:
         raise click.ClickException(f"a quiet rule acted or refused: {done.refusals[:1]}")
-    return seconds / _TWINS * 1e6
+    return seconds / updates * 1e6
+
+
+def _print_price_of_samples(rounds: int) -> None:
+    """Each twin has had a sample, so that the records of the series and of the rule exist."""
+    ids, start_us = [f"pump-{number}" for number in range(_TWINS)], TIME_US // HOUR_US * HOUR_US
+    times_us: dict[tuple[str, int], list[float]] = {}
+    with ExitStack() as chains:
+        blocks = {}
+        for body in [_WHEN, _REQUIRE, *_QUIET_SAMPLES]:
+            chain = chains.enter_context(_new_chain())
+            use_newest_protocol(chain)
+            _populate(chain, dict.fromkeys(ids, "pump"), {})
+            _adopt(chain, ["pump"], [body])
+            append(chain, [op.record(twin, {"flow": [(start_us, 0.0)]}) for twin in ids])
+            for size, count in _BATCHES.items():
+                samples = {"flow": [(start_us + 1 + n, n / 2) for n in range(size)]}
+                blocks[body, size] = NextBlock(chain, [op.record(t, samples) for t in ids[:count]])
+        for _, (key, block) in product(range(rounds), blocks.items()):
+            times_us.setdefault(key, []).append(_quiet_update_us(block, _BATCHES[key[1]]) / key[1])
+    least = {key: min(each) for key, each in times_us.items()}
+    click.echo(f"\nThe us of a sample, {FORM} (goal: at most {SAMPLE_GOAL_US} us more)\n")
+    click.echo(f"| rule | {' | '.join(f'in batches of {size:,}' for size in _BATCHES)} |")
+    click.echo("|---|" + "--:|" * len(_BATCHES))
+    for body in [_WHEN, _REQUIRE, *_QUIET_SAMPLES]:
+        cells = [f"{least[body, size]:.2f}" for size in _BATCHES]
+        if first := _QUIET_SAMPLES.get(body):
+            cells = [f"{least[body, size] - least[first, size]:+.2f}" for size in _BATCHES]
+        click.echo(f"| `{body.partition(' then')[0]}` | {' | '.join(cells)} |")
 
 
 def _slowest_block(case: Case) -> tuple[float, Execution]:
@@ -175,7 +220,7 @@ def _slowest_block(case: Case) -> tuple[float, Execution]:
             for number in range(UPDATES)
         ]
         block = NextBlock(chain, updates)
-        return min((block.execute() for _ in range(3)), key=lambda run: run[0])
+        return min((block.execute() for _ in range(3)), key=_seconds)
 
 
 def _require_its_work(case: Case, done: Execution) -> None:
@@ -193,21 +238,52 @@ def _require_its_work(case: Case, done: Execution) -> None:
         raise click.ClickException(f"the updates did something else: {done.refusals[:1]}")
 
 
+def _slowest_second_block(name: str) -> tuple[float, Execution]:
+    """Returns the same for a case of the second edition, unless its block did something else."""
+    case = second_edition.CASES[name]
+    with _new_chain(second_edition.MEMBERS) as chain:
+        second_edition.upgrade(chain)
+        attack = filling.Attack(name, case.prepare(chain), lambda _: case.authors)
+        transactions = filling.full_block(chain, attack)
+        seconds, done = min((filling.timed(chain, transactions) for _ in range(2)), key=_seconds)
+    receipts = [each for each in map(Receipt.decode, done.receipts) if each.consumed]
+    outcomes = {event.kind.value for each in receipts for event in each.events}
+    refusals = {each.code for each in done.refusals}
+    if case.shows.value not in outcomes | refusals or refusals - {case.shows.value}:
+        raise click.ClickException(f"{name} did something else: {done.refusals[:1]}")
+    if _work(done) < DEFAULT_LIMITS.max_block_work * 0.9:
+        raise click.ClickException(f"{name} did not reach its limit")
+    return seconds, done
+
+
+def _seconds(run: tuple[float, Execution]) -> float:
+    return run[0]
+
+
+def _work(done: Execution) -> int:
+    return sum(each.own + each.rules for each in done.work)
+
+
 def _print_slowest_blocks(names: Sequence[str]) -> None:
     click.echo(f"\nThe slowest blocks (their limit says {BLOCK_LIMIT_US // 1000} ms)\n")
-    click.echo("| rules | updates executed | ms | of the limit |\n|---|--:|--:|--:|")
+    click.echo("| rules | transactions | ms | of the limit | us a unit |\n|---|--:|--:|--:|--:|")
     for name in names:
-        seconds, done = _slowest_block(CASES[name])
-        _require_its_work(CASES[name], done)
-        share = seconds * 1e6 / BLOCK_LIMIT_US
-        click.echo(f"| {name} | {len(done.consumed)} | {seconds * 1000:.0f} | {share:.0%} |")
+        if name in CASES:
+            seconds, done = _slowest_block(CASES[name])
+            _require_its_work(CASES[name], done)
+        else:
+            seconds, done = _slowest_second_block(name)
+        us = seconds * 1e6
+        figures = f"{us / 1000:.0f} | {us / BLOCK_LIMIT_US:.0%} | {us / _work(done):.2f}"
+        click.echo(f"| {name} | {len(done.consumed)} | {figures} |")
 
 
 @click.command()
 @click.option("--rounds", type=click.IntRange(0), default=1_000, help="Blocks for each price.")
-@click.option("--only", type=click.Choice(list(CASES)), metavar="CASE", multiple=True)
+@click.option("--only", type=click.Choice(_NAMES), metavar="CASE", multiple=True)
 def main(rounds: int, only: tuple[str, ...]) -> None:
     """Prints what a quiet rule adds to an update, and the time of the slowest blocks with rules."""
     if rounds:
         _print_price(rounds)
-    _print_slowest_blocks(only or list(CASES))
+        _print_price_of_samples(max(1, rounds // 5))
+    _print_slowest_blocks(only or _NAMES)

@@ -6,7 +6,9 @@ import pytest
 from click.testing import CliRunner
 
 from scripts.benchmark.__main__ import main
+from scripts.benchmark.hostile import second_edition
 from scripts.benchmark.parts import rules
+from twinledger.ledger.receipt import EventKind
 from twinledger.rule_text import parse_rule
 from twinledger.twins.rules.expressions import MAX_DEPTH, MAX_NODES, Node
 from twinledger.twins.rules.well_formed import read_definition
@@ -30,7 +32,17 @@ def test_it_prints_the_prices_and_a_slowest_block(monkeypatch):
     outcome = run("--rounds=1", "--only=failures")
     assert outcome.exit_code == 0, outcome.output
     assert "| `when flow < 0` |" in outcome.output
+    assert "| `when silent(telemetry.flow) for 1h` |" in outcome.output
     assert "| failures |" in outcome.output
+
+
+@pytest.mark.full
+def test_a_case_of_the_second_edition_must_show_what_it_is_about(monkeypatch):
+    monkeypatch.setattr(second_edition, "_TWINS", 20)
+    assert "| flapping |" in run("--rounds=0", "--only=flapping").output
+    other = replace(second_edition.CASES["flapping"], shows=EventKind.RULE_FAILED)
+    monkeypatch.setitem(second_edition.CASES, "flapping", other)
+    assert "did something else" in run("--rounds=0", "--only=flapping").output
 
 
 def test_a_case_that_does_not_do_its_work_is_no_result(monkeypatch):
@@ -47,6 +59,7 @@ def test_the_widest_and_the_deepest_rule_are_at_the_limits():
 
 
 @pytest.mark.full
+@pytest.mark.timeout(1_200)
 def test_every_case_does_its_work():
     outcome = run("--rounds=0")
     assert outcome.exit_code == 0, outcome.output

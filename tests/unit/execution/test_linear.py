@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.execution.chain import START_US, UTILITY, Chain, signer
 from tests.support.execution.protocol_2 import correcting, upgraded
-from tests.support.execution.ruling import adopted, definition
+from tests.support.execution.ruling import MODEL, adopted, definition
 from tests.support.ledger.wire import (
     admit,
     batch,
@@ -31,12 +31,14 @@ from tests.unit.execution.steps import steps
 from twinledger.client.operations import (
     answer_command,
     ask_approval,
+    close_alarm,
     disable_rule,
     erase_content,
     put_content,
     register_model,
     send_command,
     share_content,
+    trigger_rule,
 )
 from twinledger.execution.transaction import parse
 from twinledger.ledger.canonical import CanonicalValue, encode
@@ -179,6 +181,38 @@ def asking(size: int) -> Iterator[Operation]:
     )
 
 
+def watching(size: int) -> Iterator[Operation]:
+    """Two series whose samples cross a limit again and again, first fresh and then late."""
+    bodies = (
+        "require telemetry.a + before.telemetry.b < 9",
+        "when telemetry.a > before.telemetry.a then raise rose(telemetry.b)",
+        "when telemetry.a + telemetry.b >= 0 for 1h then raise long",
+    )
+    for number, body in enumerate(bodies):
+        yield from adopted(definition(body, f"r{number}", 'twin "pump"'))
+    for start in (size, 0):
+        times_us = range(start, start + size // 2)
+        yield record("pump", *[batch(s, times_us, [n % 2 for n in times_us]) for s in "ab"])
+
+
+def recalling(size: int) -> Iterator[Operation]:
+    yield from adopted(definition("when x then set y = 1 on each includes", scope='twin "pump"'))
+    for number in range(size // 2):
+        yield create(f"t{number}")
+        yield relate("pump", "includes", f"t{number}")
+    yield update("pump", set_("x", True))
+
+
+def triggering(size: int) -> Iterator[Operation]:
+    """Twins whose alarm is due when the rule is accepted. Each has it triggered, twice."""
+    twins = [f"t{number}" for number in range(size // 4)]
+    yield from (create(twin_id, model=MODEL) for twin_id in twins)
+    yield from adopted(definition("follows the twin when now > timestamp(0) then raise late"))
+    for twin_id in twins:
+        yield from [trigger_rule("utility/rule", twin_id)] * 2
+        yield close_alarm(twin_id, "late", 2)
+
+
 BLOCKS: dict[str, Callable[[int], Iterator[Operation]]] = {
     "many corrections": correcting_often,
     "a correction of many equal samples": correcting_many,
@@ -196,6 +230,9 @@ BLOCKS: dict[str, Callable[[int], Iterator[Operation]]] = {
     "content": attaching,
     "versions of a rule": adopting,
     "firings": firing,
+    "samples that rules watch": watching,
+    "a fan-out": recalling,
+    "triggers and alarms": triggering,
 }
 
 
