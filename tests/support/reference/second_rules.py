@@ -49,10 +49,6 @@ FAILED: Final = object()
 FIELDS: Final = {bool: "bool", int: "int", float: "double", str: "string", bytes: "bytes"}
 
 
-class OutOfStepsError(RejectedError):
-    """An evaluation has taken all its steps."""
-
-
 class Rule(NamedTuple):
     """A rule in force, with the twin that it is in force for."""
 
@@ -256,8 +252,9 @@ class WithRules(RuleOperations):
         self.pay(5)
         return b""
 
-    def evaluate(self, flat: list[Any], reading: dict[str, Any]) -> Any:
+    def evaluate(self, flat: list[Any], reading: Map) -> Any:
         """Returns a value, MISSING or FAILED."""
+        is_patient = getattr(reading, "is_patient", False)
         run = evaluator.Run(reading, self.time_us, 10_000)
         try:
             value = run.value(tree_of(iter(flat)), {})
@@ -265,7 +262,9 @@ class WithRules(RuleOperations):
             need(evaluator.Span not in map(type, evaluator.parts(value)))
         except evaluator.ExhaustedError as error:
             self.pay(10_000)
-            raise OutOfStepsError from error
+            if is_patient:
+                return FAILED
+            raise RejectedError from error
         except (evaluator.FailedError, RefusedError) as error:
             value = MISSING if type(error) is evaluator.MissingError else FAILED
         self.pay(run.steps)

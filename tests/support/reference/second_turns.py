@@ -20,7 +20,6 @@ from tests.support.reference.second_implementation import (
 )
 from tests.support.reference.second_rules import (
     MISSING,
-    OutOfStepsError,
     Plan,
     Reading,
     Rule,
@@ -92,6 +91,7 @@ class View(dict[str, Any]):
     def __init__(self, turn: "Turn", moment: Moment) -> None:
         super().__init__()
         self.turn, self.moment = turn, moment
+        self.is_patient = turn.rule.tree["kind"] == "when"  # too many steps reject nothing
 
     def __contains__(self, path: object) -> bool:
         return self[str(path)] is not MISSING
@@ -261,7 +261,6 @@ class Deciding(Turn):
             second["silent"],
             is_timed(self.rule),
         )
-        self.touched = touched
         self.memory, self.outcomes = Memory(self.ledger, self.rule), list[Firing | None]()
         self.run: list[int] = list(self.memory.load()["run"]) if self.timed else []
         self.seed, self.failed, self.knows_run = b"", False, self.timed
@@ -412,9 +411,7 @@ class Deciding(Turn):
                     values = [encode(value) for value, _ in ledger.computed(action, view)]
                     need(sum(map(len, values)) <= 2_048)
             self.outcomes.append(Firing(plan, values))
-        except (RefusedError, OutOfStepsError) as error:
-            if isinstance(error, OutOfStepsError) and not self.touched:
-                raise
+        except RefusedError:
             self.outcomes.append(None)
 
     def first_seed(self) -> bytes:

@@ -65,7 +65,6 @@ def test_both_agree_on_traffic_that_reaches_all_of_it(
     assert expected - set(counted) == set()
 
 
-@pytest.mark.xfail(strict=True, reason="the cache of rules outlives a rejected transaction")
 def test_both_forget_the_model_of_a_rejected_transaction():
     chain = upgraded(Both())
     assert chain.submit(op.register_model(model(BASE, prop("x", "long")))).committed
@@ -76,7 +75,6 @@ def test_both_forget_the_model_of_a_rejected_transaction():
     assert [each.outcome for each in results] == ["RULE_NOT_DUE", "RULE_VIOLATED"]
 
 
-@pytest.mark.xfail(strict=True, reason="the cache of rules outlives a rejected transaction")
 def test_both_keep_a_rule_that_a_rejected_transaction_ended():
     chain = upgraded(Both())
     adopt(chain, "follows the twin require x < 5")
@@ -124,9 +122,16 @@ def test_both_let_a_trigger_stand_whose_firing_takes_too_many_steps(action: str,
     adopt(chain, f"require {guard}", "guard")
     assert chain.submit(create("a", set_("x", 1), set_("v", [1] * 60), model=MODEL)).committed
     chain.append(time_us=chain.now_us + SECOND_US)
-    assert chain.outcome(update("a", set_("z", 1))) == "RULE_TOO_COSTLY"
     result = chain.submit(op.trigger_rule("utility/rule", "a"))
     assert fired(result) == ["utility/rule@1 a RULE_ERROR"]
+
+
+def test_both_let_a_write_mend_a_condition_that_takes_too_many_steps():
+    chain = upgraded(Both())
+    adopt(chain, f"when now > timestamp(0) && {COSTLY} then raise e")
+    large = create("a", set_("v", [1] * 60), model=MODEL)
+    assert fired(chain.submit(large)) == ["utility/rule@1 a RULE_ERROR"]
+    assert fired(chain.submit(update("a", set_("v", [1])))) == ["utility/rule@1 a"]
 
 
 @pytest.mark.parametrize(
