@@ -128,7 +128,7 @@ def test_both_let_a_trigger_stand_whose_firing_takes_too_many_steps(action: str,
 
 def test_both_let_a_write_mend_a_condition_that_takes_too_many_steps():
     chain = upgraded(Both())
-    adopt(chain, f"when now > timestamp(0) && {COSTLY} then raise e")
+    adopt(chain, f"edition 2 when now > timestamp(0) && {COSTLY} then raise e")
     large = create("a", set_("v", [1] * 60), model=MODEL)
     assert fired(chain.submit(large)) == ["utility/rule@1 a RULE_ERROR"]
     assert fired(chain.submit(update("a", set_("v", [1])))) == ["utility/rule@1 a"]
