@@ -220,7 +220,7 @@ class RuleRegistry:
 
         It needs an admin or an auditor. If the rule acts on each related twin, it sends triggers
         until none is left, and calls `progress` in the event loop after each. `timeout_seconds`
-        applies to each transaction. What the rule was refused is issued as `LedgerWarning`s.
+        applies to each transaction. A `LedgerWarning` names the twins on which the rule failed.
 
         Raises:
             LedgerError: RULE_NOT_DUE, TWIN_NOT_FOUND or ACCESS_DENIED among others.

@@ -23,6 +23,7 @@ from twinledger.client import (
 from twinledger.client import operations as ops
 from twinledger.client.connection.warning import LedgerWarning
 from twinledger.client.reading import twin_rules
+from twinledger.consortium.governance.changes import RemoveMember
 from twinledger.devnet.layout import Layout
 from twinledger.ledger.catalogue.steps import Step
 
@@ -255,6 +256,17 @@ def test_whatever_takes_a_related_value_from_a_rule_is_warned_of(world: World):
     assert "lacks the permission read at reported/p of tap" in text
     with pytest.raises(RuleLacksRight, match="grant TARGET member:maintenance:operator read"):
         ledger.twins.update("hose", set={"p": 0})
+
+
+@pytest.mark.full
+def test_removing_the_last_party_of_a_rule_is_warned_of(world: World):
+    ledger, rule = world.utility, 'rule {} for model "Left" ends only with {} require true'
+    ledger.rules.add(rule.format("alone", "maintenance"), accept=True)
+    ledger.rules.add(rule.format("joint", "maintenance, utility"), accept=True)
+    removal = ops.propose(bytes(32), RemoveMember("maintenance"))  # one of two cannot really go
+    text = warned(pytest.raises, LedgerError, ledger.simulate, removal)
+    assert "ends the rule utility/alone@1 for the twins of utility and the twins that it" in text
+    assert "utility/joint@1" not in text
 
 
 @pytest.mark.full

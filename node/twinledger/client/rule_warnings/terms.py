@@ -36,10 +36,11 @@ def commitments(definition: RuleDefinition, member: str) -> Iterator[str]:
             " Disabling it does not free a twin that it has followed."
         )
     if terms.parties:
-        ends = "it, by another version too" + ("" if terms.follows else " or by a transfer")
+        ends = ["disabling it", "accepting another version"]
+        ends += [] if terms.follows else ["a transfer that ends it"]
         yield (
-            f"Only with an admin or delegate of {' and of '.join(terms.parties)} can you end"
-            f" {ends}. You can always retire a twin. It also ends when the consortium removes"
+            f"An admin or delegate of {' and of '.join(terms.parties)} must agree to"
+            f" {listing(ends)}. You can always retire a twin. It also ends when the consortium removes"
             f" {' or '.join(dict.fromkeys([member, _all_of(terms.parties)]))}."
         )
     if terms.binds:
@@ -54,8 +55,8 @@ def commitments(definition: RuleDefinition, member: str) -> Iterator[str]:
         )
     if any(it.set.each or it.send.each for it in definition.when.actions):
         yield (
-            "One transaction reaches a few hundred related twins. For the rest, it needs some"
-            " member's mirror to be running."
+            "One transaction reaches a few hundred related twins at most. For the rest, it needs"
+            " some member's mirror to be running, and this version to stay accepted."
         )
 
 
