@@ -81,6 +81,7 @@ def test_a_twin_with_no_readable_part_is_not_found(world: World):
         world.seen.GetHistory: pb.GetHistoryRequest(twin_id="b"),
         world.seen.Trace: pb.TraceRequest(twin_id="b", direction=pb.DIRECTION_DOWNSTREAM),
         world.seen.GetAccess: pb.GetAccessRequest(twin_id="b"),
+        world.seen.GetTwinRules: pb.GetTwinRulesRequest(twin_id="b"),
         world.seen.ExplainAccess: pb.ExplainAccessRequest(twin_id="b"),
     }
     assert {refusal(call, request) for call, request in calls.items()} == {"TWIN_NOT_FOUND"}

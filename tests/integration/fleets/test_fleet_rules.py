@@ -116,7 +116,8 @@ def test_a_rule_that_may_not_read_a_fleet_is_granted_that_once_as_advised(
     staff = "member:utility:operator"
     ledger.twins.create("ruled", model=BIG_PACK)
     site.type("access", "revoke", "--model", PACK, staff, "read")
-    rule = site.file("rule", f'rule plausible for model "{BIG_PACK}" require telemetry.soh <= 100')
+    text = f'rule plausible for model "{BIG_PACK}" edition 1 require telemetry.soh <= 100'
+    rule = site.file("rule", text)
     output = site.type("rule", "add", rule, "--accept")
     assert "lacks the permission" not in output
     site.fail("RULE_VIOLATED", "twin", "record", "ruled", "soh", 99)

@@ -273,7 +273,7 @@ class TwinService:
         with self.chain.snapshot() as state:
             return _fleet(state, request)
 
-    @rpc(Audience.PER_CALLER, LISTS)
+    @rpc(Audience.PER_CALLER, FIELDS)
     async def get_twin_rules(self, request: pb.GetTwinRulesRequest, caller: Caller) -> bytes:
         """Returns the rules that bind a twin."""
         if len(request.moves) > MOVES_MAX:
