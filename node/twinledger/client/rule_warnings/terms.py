@@ -40,8 +40,8 @@ def commitments(definition: RuleDefinition, member: str) -> Iterator[str]:
         ends += [] if terms.follows else ["a transfer that ends it"]
         yield (
             f"An admin or delegate of {' and of '.join(terms.parties)} must agree to"
-            f" {listing(ends)}. You can always retire a twin. It also ends when the consortium removes"
-            f" {' or '.join(dict.fromkeys([member, _all_of(terms.parties)]))}."
+            f" {listing(ends)}. You can always retire a twin. It also ends when the consortium"
+            f" removes {' or '.join(dict.fromkeys([member, _all_of(terms.parties)]))}."
         )
     if terms.binds:
         yield (
