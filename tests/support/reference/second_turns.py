@@ -120,6 +120,9 @@ class Turn:
         self.existed = f"twin/{rule.twin_id}" in before
         self.paths = paths_of(rule.tree["expression"])
         self.looks_back = any(path.startswith("before/") for path in self.paths)
+        if series:
+            below = [it for it in own_paths(all_paths(rule)) if it.startswith("telemetry/")]
+            ledger.pay(sum(len(each.split("/")) for each in below))
         self.owners = {
             path: max(names, key=len)
             for path in own_paths(all_paths(rule))

@@ -144,6 +144,8 @@ class Second:
         silent: The properties and series that must not be written during that time.
         condition_paths: The twin's own paths that the requirement or condition reads, ascending.
         series_paths: The paths of series that any expression reads, ascending.
+        series_segments: The number of their segments.
+        active_paths: `condition_paths` as a set.
         relationships: Those through which the requirement or condition reads, ascending.
         reads_before: Whether the requirement or condition reads a previous value.
         is_restless: Whether the condition of a `when` can become true without a write to its twin.
@@ -168,6 +170,8 @@ class Second:
         self.series_paths: Final[list[str]] = [
             each for each in own_paths([*paths, *computed]) if each.startswith("telemetry/")
         ]
+        self.series_segments: Final[int] = sum([it.count("/") + 1 for it in self.series_paths])
+        self.active_paths: Final[frozenset[str]] = frozenset(self.condition_paths)
         self.relationships: Final[list[str]] = sorted(related)
         self.reads_before: Final[bool] = any(each.startswith(BEFORE) for each in paths)
         self.is_restless: Final[bool] = len(actions) > 0 and (

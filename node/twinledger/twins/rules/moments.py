@@ -134,6 +134,9 @@ class Moments:
 
     def add(self, second: Second, arrivals: dict[str, Arrivals]) -> None:
         """Takes those of a transaction's samples that a rule reads, given them by their series."""
+        if not arrivals:
+            return
+        self._budget.charge(second.series_segments)
         by_key: dict[str, _Column] = {}
         for path in second.series_paths:
             key = path if path in arrivals else _first_among(leaf_keys(path), arrivals)
@@ -144,7 +147,7 @@ class Moments:
                 column = by_key[key] = _Column(key, arrivals[key])
                 self._columns.append(column)
             self._by_path[path] = column
-            column.is_active = column.is_active or path in second.condition_paths
+            column.is_active = column.is_active or path in second.active_paths
 
     def read(self, path: str) -> object:
         """Returns the value at a path of an expression, or `MISSING`."""

@@ -14,6 +14,7 @@ NO_CAUSES = {
     *("SAMPLES_RECOUNTED", "FLEET_RULES_CHANGED", "APPROVAL_ASKED", "APPROVED", "DECLINED"),
     *("APPROVAL_DECLINED", "APPROVAL_WITHDRAWN", "APPROVAL_DEFERRED"),
     "APPROVAL_EXECUTED",  # its effects have events of their own
+    *("ALARM_CLOSED", "RULE_TRIGGERED", "RULE_ENDED"),
 }
 """The kinds whose operations change no property and no series."""
 
