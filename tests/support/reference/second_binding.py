@@ -41,7 +41,8 @@ class Binding(RuleOperations):
 
     def pay_for_family(self, twin: Map) -> None:
         if entries := get(self.state, f"families/{twin['owner']}"):
-            self.pay(10 + 3 * len(entries) + 20 * len(self.relatives(twin)))
+            models = sum(key[0] == "@" for key in table_of(self.state, twin["model"]))
+            self.pay(10 + 8 * len(entries) + (20 + models) * len(self.relatives(twin)))
 
     def accepted_for(self, twin_id: str, twin: Map) -> list[str]:
         table = table_of(self.state, twin["model"])

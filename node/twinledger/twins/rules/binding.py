@@ -35,9 +35,9 @@ FAMILY_RULES_MAX: Final = 64
 FOLLOWED_MAX: Final = 16
 
 _FAMILIES_WORK: Final = 10
-_FAMILY_RULE_WORK: Final = 3
+_FAMILY_RULE_WORK: Final = 8
 _VERSION_WORK: Final = 20
-"""The cost of finding the versions of a model in a largest table."""
+"""The cost of finding the versions of a model in a table, and 1 more for each model there."""
 _TERMS_WORK: Final = 40
 _TERMS: Final = MapForm(follows=bool, parties=list)
 _FOLLOWED: Final = MapForm(owner=str, rules=list, salt=bytes)
@@ -81,7 +81,7 @@ def family_versions(state: StateView, owner: str, model_id: str) -> tuple[list[s
     model = find_model(state, model_id) if families else None
     for name, base in families.items():
         if model is not None and model.is_a(base):
-            work += _VERSION_WORK
+            work += _VERSION_WORK + model.table.count("\n@")
             if model.descends_from(base):
                 versions.append(name)
     return versions, work
