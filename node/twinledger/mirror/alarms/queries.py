@@ -1,13 +1,16 @@
 """The questions about alarms. Each is for those who may read event/NAME of its twin.
 
-Their work follows the number of groups in `alarm_counts` and the size of the page, and not the
-number of events.
+Filters and rights apply to the groups in `alarm_counts`, and a page merges the newest alarms of
+those. So the work follows the number of groups and the size of the page, not the number of events.
 """
 
+import heapq
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, Final
+from itertools import islice
+from typing import Any, Final, TypeAlias
 
-from sqlalchemy import BigInteger, FromClause, Row, Select, func, literal, select, tuple_
+from sqlalchemy import BigInteger, Row, Select, Table, and_, func, literal, select, tuple_
 
 from twinledger.ledger import names
 from twinledger.ledger.limits import PATH_DEPTH_MAX
@@ -27,13 +30,13 @@ from twinledger.twins.access_rules import EVENTS
 
 PAGE_MAX: Final = 200
 GROUPS_COUNTED: Final = 10_000
-FEW = 5_000
-"""Up to so many alarms are sorted. More are common enough to be found by going back in time."""
 
 _ALARMS: Final = schema.alarms.c
 _COUNTS: Final = schema.alarm_counts.c
 _GROUP: Final = ("twin_id", "name", "closed", "rule")
 _ORDER: Final = ("height", "twin_id", "version")
+_Key: TypeAlias = tuple[Any, ...]
+"""The columns of `_ORDER`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,20 +82,48 @@ def page(
         LedgerError: TWIN_NOT_FOUND, INVALID_RULE, UNKNOWN_RULE, BAD_CURSOR or BAD_REQUEST.
     """
     paging = _resume(view, where, "alarms", limit, after)
-    counted = _readable(view, where, schema.alarm_counts, select(_COUNTS["count"]))
-    counts = counted.limit(FEW + 1).subquery().c["count"]
-    query = select(*(_ALARMS[each] for each in _ORDER))
-    if view.scalar(select(func.coalesce(func.sum(counts), 0))) <= FEW:
-        keys = select(*(_COUNTS[each] for each in _GROUP))
-        wanted = _readable(view, where, schema.alarm_counts, keys).cte().prefix_with("MATERIALIZED")
-        few = query.where(*(_ALARMS[each] == wanted.c[each] for each in _GROUP))
-        table: FromClause = few.cte().prefix_with("MATERIALIZED")
-        query = select(table)
-    else:
-        table = schema.alarms
-        query = _readable(view, where, table, query)
-    rows, last = _newest(paging, table, query, limit)
-    return _warned(paging, where, paging.page([_alarm(view, row) for row in rows], last))
+    columns = (*(_COUNTS[each] for each in _ORDER), _COUNTS.name, _COUNTS.rule)
+    heads = [*_newest_groups(paging, _readable(view, where, select(*columns)), limit)]
+    if paging.position:
+        heads += _begun_groups(view, where, paging.position, limit)
+    merged = heapq.merge(*(_keys_from(view, where, each, limit) for each in heads), reverse=True)
+    keys, last = split([*islice(merged, limit + 1)], limit, list)
+    return _warned(paging, where, paging.page([_alarm(view, each) for each in keys], last))
+
+
+def _begun_groups(view: View, where: AlarmFilter, position: _Key, limit: int) -> Sequence[Row[Any]]:
+    """Returns the groups that earlier pages have reached, each with the key of its next alarm."""
+    rest = _before(position, *(_ALARMS[each] == _COUNTS[each] for each in _GROUP)).limit(1)
+    height, version = (
+        rest.with_only_columns(_ALARMS[it]).label(it) for it in ("height", "version")
+    )
+    query = select(height, _COUNTS.twin_id, version, _COUNTS.name, _COUNTS.rule)
+    query = query.where(_COUNTS.height >= position[0], ~_is_before(schema.alarm_counts, position))
+    heads = _readable(view, where, query).subquery()
+    ordered = select(heads).order_by(*(heads.c[each].desc() for each in _ORDER))
+    return view.rows(ordered.where(heads.c.height.is_not(None)).limit(limit + 1))
+
+
+def _keys_from(view: View, where: AlarmFilter, head: Row[Any], limit: int) -> Iterator[_Key]:
+    """Yields the keys of a group's alarms from one on. It reads only once that one is taken."""
+    key = tuple(head[: len(_ORDER)])
+    yield key
+    group = (head.twin_id, head.name, where.closed, head.rule)
+    alike = (_ALARMS[name] == each for name, each in zip(_GROUP, group, strict=True))
+    yield from map(tuple, view.rows(_before(key, *alike).limit(limit)))
+
+
+def _before(position: _Key, *of_group: Sql) -> Select[Any]:
+    """Returns the query for the keys of one group's alarms below a position, the newest first."""
+    query: Select[Any] = select(*(_ALARMS[each] for each in _ORDER))
+    query = query.where(*of_group, _is_before(schema.alarms, position))
+    return query.order_by(_ALARMS.height.desc(), _ALARMS.version.desc())
+
+
+def _is_before(table: Table, position: _Key) -> Sql:
+    height, twin_id, version = position
+    start = tuple_(literal(height, BigInteger), literal(twin_id), literal(version, BigInteger))
+    return and_(table.c.height <= height, tuple_(*(table.c[each] for each in _ORDER)) < start)
 
 
 def groups(
@@ -107,16 +138,16 @@ def groups(
     alike = [other[each] == _COUNTS[each] for each in _GROUP[: None if where.rule else -1]]
     newer = select(other.rule).where(*alike, other.version > _COUNTS.version)
     count = select(func.sum(other["count"])).where(*alike).scalar_subquery()
-    query = select(*(_COUNTS[each] for each in _ORDER), count.label("total"))
-    query = _readable(view, where, schema.alarm_counts, query.where(~newer.exists()))
-    rows, last = _newest(paging, schema.alarm_counts, query, limit)
-    items = [AlarmGroup(int(row.total), _alarm(view, row)) for row in rows]
+    query: Select[Any] = select(*(_COUNTS[each] for each in _ORDER), count.label("total"))
+    rows = _newest_groups(paging, _readable(view, where, query.where(~newer.exists())), limit)
+    rows, last = split(rows, limit, lambda row: row[: len(_ORDER)])
+    items = [AlarmGroup(int(row.total), _alarm(view, row[: len(_ORDER)])) for row in rows]
     return _warned(paging, where, paging.page(items, last))
 
 
 def open_count(view: View) -> tuple[int, bool]:
     """Returns the number of readable open alarms, and whether there are more than were counted."""
-    query = _readable(view, OPEN, schema.alarm_counts, select(_COUNTS["count"]))
+    query = _readable(view, OPEN, select(_COUNTS["count"]))
     counts = query.limit(GROUPS_COUNTED).subquery().c["count"]
     total, counted = view.row(select(func.coalesce(func.sum(counts), 0), func.count()))
     return int(total), counted == GROUPS_COUNTED
@@ -131,12 +162,10 @@ def _resume(view: View, where: AlarmFilter, what: str, limit: int, after: str | 
     return Paging.resume(view, after, (what, where), int, str, int)
 
 
-def _readable(view: View, where: AlarmFilter, table: FromClause, query: Select[Any]) -> Select[Any]:
-    """Restricts a query of `alarms` or `alarm_counts` to what is wanted and may be read."""
-    row = table.c
-    # As an expression, the id does not draw the database to sort a twin's million alarms.
-    twin_id: Sql = row.twin_id + "" if table is schema.alarms else row.twin_id
-    wanted = ((twin_id, where.twin_id), (row.name, where.name), (row.rule, where.rule))
+def _readable(view: View, where: AlarmFilter, query: Select[Any]) -> Select[Any]:
+    """Restricts a query of `alarm_counts` to the groups that are wanted and may be read."""
+    row = _COUNTS
+    wanted = ((row.twin_id, where.twin_id), (row.name, where.name), (row.rule, where.rule))
     query = query.where(row.closed == where.closed, *(it == text for it, text in wanted if text))
     if where.twins != EVERY_TWIN:
         twin = alias(schema.twins, "alarms").c
@@ -149,27 +178,23 @@ def _readable(view: View, where: AlarmFilter, table: FromClause, query: Select[A
     return query.where(rights.reads(view, row.twin_id, f"{EVENTS}/" + row.name))
 
 
-def _newest(paging: Paging, table: FromClause, query: Select[Any], limit: int) -> tuple[Any, Any]:
-    order = [table.c[each] for each in _ORDER]
+def _newest_groups(paging: Paging, query: Select[Any], limit: int) -> Sequence[Row[Any]]:
+    """Returns the first groups whose newest alarm is below the position, and one more."""
     if paging.position:
-        height, twin_id, version = paging.position
-        start = tuple_(literal(height, BigInteger), literal(twin_id), literal(version, BigInteger))
-        query = query.where(order[0] <= height, tuple_(*order) < start)
-    rows = paging.view.rows(query.order_by(*(each.desc() for each in order)).limit(limit + 1))
-    return split(rows, limit, lambda row: row[: len(_ORDER)])
+        query = query.where(_is_before(schema.alarm_counts, paging.position))
+    query = query.order_by(*(_COUNTS[each].desc() for each in _ORDER))
+    return paging.view.rows(query.limit(limit + 1))
 
 
 def _warned(paging: Paging, where: AlarmFilter, answer: Page[Any]) -> Page[Any]:
     if paging.position:
         return answer
-    view, notes = paging.view, []
+    view, notes = paging.view, list[str]()
     if where.twins != EVERY_TWIN:
         notes += warnings.of_filter(view, where.twins, is_empty=not answer.items)
     if where.name and not answer.items:
         anywhere = (AlarmFilter(closed, name=where.name) for closed in (False, True))
-        queries = (
-            _readable(view, it, schema.alarm_counts, select(_COUNTS.name)) for it in anywhere
-        )
+        queries = (_readable(view, it, select(_COUNTS.name)) for it in anywhere)
         if not any(view.row(each.limit(1)) for each in queries):
             notes.append(f"No event that you may read is named {excerpt(where.name)}.")
     if view.history_from > 1:
@@ -180,10 +205,10 @@ def _warned(paging: Paging, where: AlarmFilter, answer: Page[Any]) -> Page[Any]:
     return replace(answer, warnings=tuple(notes))
 
 
-def _alarm(view: View, key: Row[Any]) -> RaisedAlarm:
+def _alarm(view: View, key: Sequence[Any]) -> RaisedAlarm:
     columns = (each for each in _ALARMS if each.name not in ("text", "json"))
     json = large_values.small(_ALARMS.json).label("json")
-    row = view.row(select(*columns, json).filter_by(twin_id=key.twin_id, version=key.version))
+    row = view.row(select(*columns, json).filter_by(twin_id=key[1], version=key[2]))
     rights.confirm(view, row.twin_id, [f"{EVENTS}/{row.name}"])
     has_value = row.json is not None and large_values.may_decode(view, row.json)
     value = large_values.decode(view, row.json) if has_value else None

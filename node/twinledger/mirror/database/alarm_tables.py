@@ -63,12 +63,17 @@ def store_alarms(
 
 def _close(connection: Connection, twin_id: str, version: int, name: str, through: int) -> None:
     """Closes alarms. Its work is linear in their number, however many stay open."""
+    covered = select(_ALARMS.height).where(_ALARMS.twin_id == twin_id, _ALARMS.version <= through)
+    height = connection.scalar(covered.order_by(_ALARMS.version.desc()).limit(1)) or 0
+    # As an expression, the version does not draw the database to all of the twin's alarms.
+    bounds = (_ALARMS.height <= height, _ALARMS.version + 0 <= through)
     groups = select(schema.alarm_counts).filter_by(twin_id=twin_id, name=name, closed=False)
     for group in connection.execute(groups).all():
         key = {"twin_id": twin_id, "name": name, "closed": False, "rule": group.rule}
-        is_covered = [*(_ALARMS[each] == key[each] for each in key), _ALARMS.version <= through]
+        is_covered = [*(_ALARMS[each] == key[each] for each in key), *bounds]
         newest = select(_ALARMS.version, _ALARMS.height).where(*is_covered)
-        last = connection.execute(newest.order_by(_ALARMS.version.desc()).limit(1)).first()
+        newest = newest.order_by(_ALARMS.height.desc(), _ALARMS.version.desc())
+        last = connection.execute(newest.limit(1)).first()
         if last is None:
             continue
         closing = update(schema.alarms).values(closed=True, closed_version=version)

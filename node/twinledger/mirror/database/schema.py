@@ -552,9 +552,7 @@ alarms: Final = _table(  # one row for each raised event
     *_origin(),
     _required("closed", Boolean),
     Column("closed_version", BigInteger),
-    # Without the height, SQLite prefers to read all of a twin's rows.
-    Index("alarms_by_group", "twin_id", "name", "closed", "rule", "version", "height"),
-    Index("alarms_by_height", "closed", "height", "twin_id", "version"),
+    Index("alarms_by_group", "twin_id", "name", "closed", "rule", "height", "version"),
 )
 alarm_closings: Final = _table(
     "alarm_closings",

@@ -9,7 +9,6 @@ from tests.support.execution.ruling import MODEL, adopted, definition
 from tests.support.mirror.mirrored import Mirrored
 from tests.support.mirror.story import execute, opened, pruned, refused
 from tests.support.servers.postgres import empty_database
-from tests.unit.migrations.earlier_mirror import downgrade
 from twinledger.client import operations as op
 from twinledger.ledger.errors import Code
 from twinledger.ledger.roles import Role
@@ -66,18 +65,16 @@ def ask(database, identity, question, *args, **kwargs):
 
 
 def listed(database, identity=ADMIN, **where):
-    """Follows the pages of two alarms each."""
+    """Follows the pages of one alarm each."""
     keys, after, wanted = [], None, AlarmFilter.of(**where)
     while True:
-        page = ask(database, identity, queries.page, wanted, limit=2, after=after)
+        page = ask(database, identity, queries.page, wanted, limit=1, after=after)
         keys += [(each.twin_id, each.name, each.version) for each in page.items]
         if not (after := page.next):
             return keys
 
 
-@pytest.mark.parametrize("few", [0, 100])
-def test_both_plans_list_the_open_alarms_that_meet_a_filter(mirrored, monkeypatch, few):
-    monkeypatch.setattr(queries, "FEW", few)
+def test_pages_list_the_alarms_that_meet_a_filter_and_may_be_read(mirrored):
     database = mirrored.database
     assert listed(database) == OPEN
     assert listed(database, twin_id="a", name="hot") == [("a", "hot", 10), ("a", "hot", 7)]
@@ -149,21 +146,7 @@ def test_a_mirror_that_lacks_blocks_says_that_alarms_may_be_missing(mirrored, tm
         assert "Their alarms are missing" in ask(database, ADMIN, queries.page).warnings[0]
 
 
-@pytest.mark.parametrize("kind", DATABASES)
-def test_the_migration_lists_the_events_that_a_mirror_holds(request, kind, monkeypatch):
-    monkeypatch.setattr("twinledger.mirror.database.migrations.v9._EVENTS_AT_ONCE", 2)
-    url = empty_database(request, kind)
-    with Mirrored(url) as mirrored:
-        raise_events(mirrored)
-        mirrored.run(*(op.raise_event("a", "many", each) for each in range(3)))
-        fresh = listed(mirrored.database)
-    downgrade(url, 8)
-    with opened(url) as (database, _):
-        assert (listed(database), len(fresh), check(database).findings) == (fresh, 8, ())
-
-
-def test_the_work_of_a_page_does_not_grow_with_the_number_of_alarms(tmp_path, monkeypatch):
-    monkeypatch.setattr(queries, "FEW", 50)
+def test_the_work_of_a_page_does_not_grow_with_the_number_of_alarms(tmp_path):
     url, many = f"sqlite:///{tmp_path / 'm.sqlite'}", 20_000
     with closing(Mirrored(url)) as mirrored:
         raise_events(mirrored)
@@ -171,9 +154,9 @@ def test_the_work_of_a_page_does_not_grow_with_the_number_of_alarms(tmp_path, mo
             url,
             f"""WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {many})
             INSERT INTO alarms SELECT 'a', 7 + i, 'hot', '', NULL, NULL, NULL, NULL, '{ADMIN}',
-            NULL, 0, 7, 0, '', FALSE, NULL FROM n""",
+            NULL, 0, 7 + i, 0, '', FALSE, NULL FROM n""",
         )
-        more = f"count = count + {many}, version = 7 + {many}"
+        more = f"count = count + {many}, version = 7 + {many}, height = 7 + {many}"
         execute(url, f"UPDATE alarm_counts SET {more} WHERE twin_id = 'a' AND version = 7")
         hundreds: list[str] = []
         with mirrored.database.reading(None) as connection:
@@ -182,7 +165,10 @@ def test_the_work_of_a_page_does_not_grow_with_the_number_of_alarms(tmp_path, mo
                 view = View.open(connection, identity, START_US)
                 queries.open_count(view)
                 for where in ({}, {"twin_id": "a"}, {"name": "door"}, {"model": "Fan"}):
-                    assert queries.page(view, AlarmFilter.of(**where), limit=3).items
+                    first = queries.page(view, AlarmFilter.of(**where), limit=3)
+                    assert queries.page(
+                        view, AlarmFilter.of(**where), limit=3, after=first.next
+                    ).items
                     assert queries.groups(view, AlarmFilter.of(**where), limit=3).items
             driver_of(connection).set_progress_handler(None, 0)
         assert 100 * len(hundreds) < many

@@ -48,8 +48,7 @@ _COLUMNS: Final = (
     "rule_versions ADD COLUMN duration_us BIGINT",
 )
 _INDEXES: Final = {
-    "alarms_by_group": "alarms (twin_id, name, closed, rule, version, height)",
-    "alarms_by_height": "alarms (closed, height, twin_id, version)",
+    "alarms_by_group": "alarms (twin_id, name, closed, rule, height, version)",
     "alarm_counts_by_height": "alarm_counts (closed, height, twin_id, version)",
     "followed_rules_by_rule": "followed_rules (rule, version, twin_id)",
     "firings_without_parts": "firings (twin_id, rule, height, transaction_index, position)"
