@@ -394,6 +394,8 @@ def test_no_address_breaks_a_page(site, page):
         *("/compare?period=custom&from=@", "/compare?period=custom&to=@"),
         *("/rules?after=@", "/rules/@/@", "/rules/utility/cold?version=@"),
         *("/rules/utility/cold?twin=@", "/rules/utility/cold?after=@"),
+        *("/alarms?twin=@", "/alarms?name=@&show=closed", "/alarms?rule=@", "/alarms?after=@"),
+        *("/alarms?model=@", "/alarms?owner=@", "/rules/utility/cold?reached=@"),
         *("/rules/utility/cold?cause=@", "/models/@", "/models?after=@", "/map?q=model=@"),
         *(f"/models/{CHARGER}?from=@", "/graph?twin=van-1&q=@&skip_retired=@"),
     )
