@@ -10,6 +10,7 @@ from tests.support.mirror.story import refused
 from tests.support.servers.postgres import empty_database
 from tests.support.twins.build import model
 from twinledger.client import operations as op
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
 from twinledger.ledger.roles import Role
@@ -98,6 +99,28 @@ def test_a_dead_time_does_not_shift_firings_to_other_samples(plant):
     plant.adopt("rare", "when telemetry.t > before.telemetry.t at most once in 3m then raise up")
     plant.record("rare", 0, 1, 2, 3, 4, 5, 0)
     assert plant.readings("rare") == [(1, (1, 2)), (4, (4, 5))]
+
+
+def test_a_firing_after_a_correction_shows_the_new_value(plant):
+    plant.adopt("redo", "when telemetry.t > 8 then raise warm")
+    samples = plant.record("redo", 0, 1, 2, 3)
+    plant.run(*correcting("redo", "t", samples, SampleChange(at(1), 2, 20)))
+    assert plant.readings("redo") == [(1, (20, 20))]
+
+
+def test_a_deadline_shows_the_values_before_the_write_that_noticed_it(plant):
+    plant.adopt("task", 'when state == "open" && now > due then raise overdue')
+    due = Timestamp(plant.chain.now_us + HOUR_US)
+    plant.run(op.update_twin("task", set={"state": "open", "due": due}))
+    plant.run(op.update_twin("task", set={"state": "done"}), time_us=due.us + MINUTE_US)
+    assert [each.after for each in plant.firings("task")[0].inputs] == [due, "open"]
+
+
+def test_a_derived_value_shows_how_its_input_changed(plant):
+    plant.adopt("step", "derive twice = 2 * count")
+    for count in (3, 7):
+        plant.run(op.update_twin("step", set={"count": count}))
+    assert plant.readings("step")[-1][1:] == ((3, 7),)
 
 
 def test_a_duration_shows_the_sample_that_held_at_its_end(plant):
