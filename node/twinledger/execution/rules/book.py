@@ -54,6 +54,7 @@ class ActiveRule:
 
     __slots__ = (
         "_author",
+        "_positions",
         "_relationships",
         "definition",
         "full_name",
@@ -68,11 +69,21 @@ class ActiveRule:
         self.full_name: Final[str] = name.partition("@")[0]
         self.member: Final[MemberName] = names.member_of(IdentityName(name))
         self._author: IdentityRecord | None = None
+        self._positions: Final[dict[str, int]] = {}
         self._relationships: list[str] | None = None
         self.definition: Final = definition
         nodes = sum(len(each.to_canonical()) for each in definition.expressions) // 2
         self.work: Final[int] = size // _BYTES_PER_WORK + nodes * _NODE_WORK
         self.paid_by = -1
+
+    def acceptance(self, state: Overlay, owner: str) -> int:
+        """Returns the position in the chain at which an owner accepted the rule, or 0."""
+        position = self._positions.get(owner)
+        if position is None:
+            record = records.find_acceptance(state, self.full_name, owner)
+            position = 0 if record is None else record.origin.height << 20 | record.origin.index
+            self._positions[owner] = position
+        return position
 
     @property
     def relationships(self) -> list[str]:

@@ -230,18 +230,13 @@ class Turn:
         raw = self._state.get(watch_key(twin.twin_id, rule.full_name))
         watch = self._watch = Watch() if raw is None else Watch.decode(raw)
         self._content = watch.content()
-        if raw is not None and watch.acceptance != (position := self._acceptance()):
+        position = 0 if raw is None else rule.acceptance(self._state, twin.owner)
+        if watch.acceptance != position:
             watch.acceptance = position
             # Nothing has watched the twin in between, or another version has.
             if rule.name not in binding.load_followed(self._state, twin.twin_id):
                 watch.forget_waiting()
         return watch
-
-    def _acceptance(self) -> int:
-        accepted = records.find_acceptance(
-            self._state, self._rule.full_name, self._bound.twin.owner
-        )
-        return 0 if accepted is None else accepted.origin.height << 20 | accepted.origin.index
 
     def _store(self) -> bool:
         watch = self._watch
@@ -251,7 +246,7 @@ class Turn:
         twin = self._bound.twin
         key = watch_key(twin.twin_id, self._rule.full_name)
         if content:
-            watch.acceptance = self._acceptance()
+            watch.acceptance = self._rule.acceptance(self._state, twin.owner)
             salt = chained_salt(self._context, key + twin.history_head, self._state.get(key))
             self._state.put(key, watch.encode(salt))
         else:

@@ -33,20 +33,20 @@ class Arrivals:
 
     def __init__(self, batches: list[Detail], latest_us: int, final_us: int) -> None:
         """Takes the batches in their order. `final_us` is the series' latest time afterwards."""
-        fresh, late, is_corrected = _Samples(), _Samples(), False
+        fresh, late, is_corrected = _NO_SAMPLES, _NO_SAMPLES, False
         for batch in batches:
             times_us, values = batch.times_us, batch.values
             if batch.is_correction:
                 is_corrected = True
                 for time_us, value in zip(times_us, values, strict=True):
                     if time_us != final_us:  # else it is the series' present value
-                        late.add([time_us], [value])
+                        late = late.extended([time_us], [value])
             elif times_us[0] >= latest_us:
-                fresh.add(times_us, values)
+                fresh = fresh.extended(times_us, values)
             else:
                 count = bisect_left(times_us, latest_us)
-                late.add(times_us[:count], values[:count])
-                fresh.add(times_us[count:], values[count:])
+                late = late.extended(times_us[:count], values[:count])
+                fresh = fresh.extended(times_us[count:], values[count:])
         self.latest_us: Final = latest_us
         self.latest: object = _UNSET
         self.is_corrected: Final = is_corrected
@@ -58,16 +58,20 @@ class Arrivals:
 class _Samples:
     __slots__ = ("is_ordered", "times_us", "values")
 
-    def __init__(self) -> None:
-        self.times_us: list[int] = []
-        self.values: list[Any] = []
+    def __init__(self, times_us: list[int], values: list[Any]) -> None:
+        self.times_us = times_us
+        self.values = values
         self.is_ordered = True
 
-    def add(self, times_us: list[int], values: list[Any]) -> None:
-        if times_us and self.times_us and times_us[0] < self.times_us[-1]:
-            self.is_ordered = False
+    def extended(self, times_us: list[int], values: list[Any]) -> _Samples:
+        if not times_us:
+            return self
+        if not self.times_us:  # the empty one is shared
+            return _Samples(times_us[:], values[:])
+        self.is_ordered = self.is_ordered and times_us[0] >= self.times_us[-1]
         self.times_us += times_us
         self.values += values
+        return self
 
     def in_order(self) -> _Samples:
         if not self.is_ordered:
@@ -75,6 +79,9 @@ class _Samples:
             self.times_us = [self.times_us[at] for at in order]
             self.values = [self.values[at] for at in order]
         return self
+
+
+_NO_SAMPLES: Final = _Samples([], [])
 
 
 @final
@@ -126,6 +133,7 @@ class Moments:
         self.next_us = NO_TIME
         self.is_first = True
         self.is_resting = False
+        self._is_corrected = False
         self._present: Final = present
         self._earlier: Final = earlier
         self._budget: Final = budget
@@ -147,7 +155,9 @@ class Moments:
                 column = by_key[key] = _Column(key, arrivals[key])
                 self._columns.append(column)
             self._by_path[path] = column
-            column.is_active = column.is_active or path in second.active_paths
+            if path in second.active_paths:
+                column.is_active = True
+                self._is_corrected = self._is_corrected or column.arrivals.is_corrected
 
     def read(self, path: str) -> object:
         """Returns the value at a path of an expression, or `MISSING`."""
@@ -178,7 +188,7 @@ class Moments:
     @property
     def is_corrected(self) -> bool:
         """Whether one of those series was corrected."""
-        return len([it for it in self._columns if it.is_active and it.arrivals.is_corrected]) > 0
+        return self._is_corrected
 
     def begin_late(self) -> None:
         """Begins the pass over late samples. The first of a series is its own previous value."""
