@@ -127,10 +127,9 @@ def _pending(
     rule = records.split_version_name(version)[0]
     raw = view.state.get(progress.watch_key(twin.twin_id, rule))
     watch = progress.Watch() if raw is None else progress.Watch.decode(raw)
-    accepted = records.find_acceptance(view.state, rule, twin.owner)
-    position = 0 if accepted is None else accepted.origin.height << 20 | accepted.origin.index
+    position = records.acceptance_position(view.state, rule, twin.owner)
     if watch.acceptance != position and not is_followed:  # the ledger will begin to count anew
-        watch.forget_waiting()
+        return None
     if watch.run is None:
         return None
     written_us = max((_written_us(view, twin.twin_id, each) for each in second.silent), default=0)

@@ -3,14 +3,13 @@
 Execution decides this in ``twins.rules.binding``. Here it is foreseen, without changing a state.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
 from twinledger.consortium.storing import is_removed
 from twinledger.ledger.names import MemberName
 from twinledger.ledger.state import StateView
-from twinledger.twins.access_rules import RELATIONSHIPS
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules import binding, records
 from twinledger.twins.rules.progress import find_fan_out
@@ -60,8 +59,8 @@ def bindings(state: StateView, twin: TwinRecord, moves: Iterable[pb.TwinMove] = 
         for name in earlier:
             if (terms := binding.find_terms(state, name)) is None:
                 continue
-            stays = name in followed or (terms.binds and name not in accepted)
-            if stays if after.owner == twin.owner else terms.follows:
+            is_transfer = after.owner != twin.owner
+            if binding.goes_along(terms, is_transfer, name in followed, name in accepted):
                 kept.append(name)
             elif name not in accepted:
                 ended.append(name)
@@ -75,18 +74,14 @@ def _in_force(state: StateView, versions: Iterable[str]) -> list[str]:
 
 
 def twin_rules(
-    state: StateView,
-    twin: TwinRecord,
-    moves: Sequence[pb.TwinMove],
-    reads: Callable[[str], bool],
+    state: StateView, twin: TwinRecord, moves: Sequence[pb.TwinMove], *, with_progress: bool
 ) -> list[pb.TwinRule]:
-    """Returns a twin's rules, with the progress along the relationships whose paths it `reads`."""
+    """Returns a twin's rules. Their progress shows that a condition on any value was true."""
     bound, rules = bindings(state, twin, moves), []
     for name in bound.versions:
         raw = state.get(records.version_key(name)) or b""
         rules.append(pb.TwinRule(version=name, record=raw, followed=name in bound.followed))
-        action = raw and records.VersionRecord.decode(raw).definition.fan_out
-        if action and reads(f"{RELATIONSHIPS}/{action.relationship}"):
+        if with_progress and raw and records.VersionRecord.decode(raw).definition.fan_out:
             rule, number = records.split_version_name(name)
             fan_out = find_fan_out(state, twin.twin_id, rule)
             if fan_out is not None and fan_out.version == number:  # no other one is continued

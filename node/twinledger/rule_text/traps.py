@@ -108,6 +108,9 @@ class Traps:
         elif clock and not self._is_second:
             fault = "time alone fires no rule of edition 1: the condition is tested only when the"
             report.pitfall(clock, f'{fault} twin changes; under protocol 2 write "edition 2"')
+        if self._definition.second.follows and any(it.HasField("create") for it in when.actions):
+            fault = "it follows the twin to any buyer, whether it is offered to that member or not"
+            report.warn(when, f"{fault}, and creates twins there that your member will own")
         wavers = not self._is_second or any(own_path(it.read).startswith(_SERIES) for it in nodes)
         if wavers and not when.dead_time_us and not when.duration_us:
             fault = "without a dead time, a value that wavers fires the rule again and again"

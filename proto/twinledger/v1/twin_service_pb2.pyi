@@ -1395,7 +1395,7 @@ class TwinRule(google.protobuf.message.Message):
     """Whether it has followed the twin, and so binds it whatever the owner has accepted."""
     @property
     def progress(self) -> global___FanOutProgress:
-        """Absent if it has not acted on each related twin, or the caller may not read that relationship."""
+        """Absent if it has not acted on each related twin, or the caller may not read the whole twin."""
 
     def __init__(
         self,

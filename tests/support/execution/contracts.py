@@ -10,8 +10,11 @@ from twinledger.client import Samples, operations
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.ledger.transaction import Signer
 from twinledger.ledger.values import from_wire
+from twinledger.queries.twin_rules import bindings
 from twinledger.twins.effects import EffectRecord
+from twinledger.twins.reading import load_twin
 from twinledger.v1.operation_pb2 import Operation
+from twinledger.v1.twin_service_pb2 import TwinMove
 
 MINUTE_US = 60 * SECOND_US
 PAST_US = START_US - 30 * 24 * 60 * MINUTE_US
@@ -63,3 +66,9 @@ def raised(result: Judged, start_us: int = PAST_US) -> list[tuple[str, float | N
 def detail(chain: Chain) -> str:
     """The particulars of the newest block's first refusal."""
     return chain.newest.refusals[0].detail
+
+
+def following_rules(chain: Chain, twin_id: str) -> list[str]:
+    """The versions that a transfer of a twin must list."""
+    twin = load_twin(chain.state, twin_id)
+    return sorted(bindings(chain.state, twin, [TwinMove(owner="buyer")]).followed)

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from tests.support.execution.approval_traffic import record_at
 from tests.support.execution.chain import SECOND_US, Chain, judged, signer
+from tests.support.execution.contracts import following_rules
 from tests.support.execution.correction_traffic import CorrectionTraffic
 from tests.support.execution.hostile import ground, removing, voting
 from tests.support.execution.ruling import definition
@@ -15,13 +16,10 @@ from twinledger.client import operations as op
 from twinledger.consortium.governance.proposals import count as proposal_count
 from twinledger.consortium.members import load_consortium
 from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer
 from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.approvals import find_approval
-from twinledger.twins.reading import load_twin
-from twinledger.twins.rules.binding import following_rules
 from twinledger.twins.rules.records import load_head
 from twinledger.v1.governance_pb2 import Propose
 from twinledger.v1.operation_pb2 import Operation
@@ -280,7 +278,7 @@ class SecondEditionTraffic(CorrectionTraffic):
             keys = [_below(chain, f"{kind}/{twin_id}/") for kind in ("property", "relationship")]
             return [wire.migrate(twin_id, model, properties=keys[0], relationships=keys[1])]
         (buyer,) = set(self._owners) - {twin["owner"]}
-        following = following_rules(chain.state, load_twin(chain.state, TwinId(twin_id)))
+        following = following_rules(chain, twin_id)
         fields = {"twin_id": twin_id, "new_owner": buyer}
         listed = self._one_of((*[sorted(following)] * 8, following[1:], ["a/none@1"] * 17))
         return [Operation(transfer_twin=fields | {"rules": listed})]

@@ -116,10 +116,14 @@ class Binding(RuleOperations):
             self.state.pop(f"rule-terms/{m.rule}", None)
         return event
 
-    def write_followed(self, twin_id: str, owner: str, versions: list[str]) -> None:
+    def write_followed(
+        self, twin_id: str, owner: str, versions: list[str], *, is_sold: bool = False
+    ) -> None:
         key = f"followed/{twin_id}"
         need(len(versions) <= 16)
         record = {"owner": owner, "rules": sorted(versions, key=name_of)}
+        earlier = (get(self.state, key) or {"transferred": 0})["transferred"]
+        record["transferred"] = self.height if is_sold else earlier
         self.put_unless_empty(key, versions and record | {"salt": self.chained_salt(key)})
 
     def end_rule(self, m: Any) -> Event:
@@ -161,5 +165,5 @@ class Binding(RuleOperations):
             elif version not in afterwards:
                 self.need_consent_to_end(version)
                 self.state.pop(f"watch/{twin_id}/{name_of(version)}", None)
-        self.write_followed(twin_id, new["owner"], following)
+        self.write_followed(twin_id, new["owner"], following, is_sold=is_sold)
         return following

@@ -235,20 +235,43 @@ class SecondEdition(WithRules, Binding, Corrections):
         finally:
             self.failures = failures
 
+    def after_derive(self, earlier: list[Rule], rule: Rule) -> None:
+        same = [each for each in earlier if each.tree["path"] == rule.tree["path"]]
+        if same and self.has_terms(same[-1].version):
+            self.fail(same[-1])
+
     def follow_up(self, twin_id: str, before: State) -> None:
+        head, self.failures = self.record_of(twin_id)["history"], set()
         rules = self.derive_all(twin_id)
         for rule in rules:
             if rule.tree["kind"] == "require" and "second" in rule.tree:
                 turn, anew = Turn(self, rule, before, {}), Turn(self, rule, before, {})
                 if turn.value(Moment(first=True)) is not True:
+                    need(not self.has_terms(rule.version))
                     need(anew.existed and anew.value(Moment(old=True)) is not True)
             elif rule.tree["kind"] == "require" and not self.is_true(rule, self.state):
                 need(f"twin/{twin_id}" in before and not self.is_true(rule, before))
-        for rule in filter(is_timed, rules):
+        for rule in rules:
+            if rule.tree["kind"] == "when" and "second" in rule.tree:
+                self.show_effect(rule, before, head)
+        for rule in rules:
+            if self.has_terms(rule.version) and (rule.version, twin_id) in self.failures:
+                self.notice(rule, "rule-failed", head)
+
+    def show_effect(self, rule: Rule, before: State, head: bytes) -> None:
+        turn = Turn(self, rule, before, {})
+        if (
+            self.has_terms(rule.version)
+            and (turn.looks_back or not is_timed(rule))
+            and turn.value(Moment(first=True)) is True
+            and not (turn.existed and turn.value(Moment(old=True)) is True)
+        ):
+            self.fail(rule)
+        if is_timed(rule):
             memory = Memory(self, rule)
             if memory.load()["run"] and Turn(self, rule, before, {}).value(Moment()) is not True:
                 memory.items["run"] = []
-            memory.store(self.record_of(twin_id)["history"])
+            memory.store(head)
 
     def stage_5(self, rules: list[Rule]) -> None:
         fanning = [
@@ -317,14 +340,11 @@ class SecondEdition(WithRules, Binding, Corrections):
             "rule-failed": (rule.version, rule.twin_id) in self.failures,
         }
         for name in filter(notices.get, notices):
-            self.pay(200)
-            fields = {
-                "twin_id": rule.twin_id,
-                "name": name,
-                "value": {"string_value": rule.version},
-            }
-            seed = second_seed(self, rule, self.heads[rule.twin_id], [])
-            effect = self.effect("raise_event", fields, self.time_us)
-            self.fire(
-                rule._replace(tree=rule.tree | {"kind": "when"}), Plan(self.time_us, seed, [effect])
-            )
+            self.notice(rule, name, self.heads[rule.twin_id])
+
+    def notice(self, rule: Rule, name: str, head: bytes) -> None:
+        self.pay(200)
+        fields = {"twin_id": rule.twin_id, "name": name, "value": {"string_value": rule.version}}
+        effect = self.effect("raise_event", fields, self.time_us)
+        plan = Plan(self.time_us, second_seed(self, rule, head, []), [effect])
+        self.fire(rule._replace(tree=rule.tree | {"kind": "when"}), plan)

@@ -281,7 +281,11 @@ class WithRules(RuleOperations):
         for rule in rules:
             if rule.tree["kind"] == "derive":
                 self.derive(rule, head)
+                self.after_derive(rules[: rules.index(rule)], rule)
         return rules
+
+    def after_derive(self, earlier: list[Rule], rule: Rule) -> None:
+        """The first edition has nothing to do here."""
 
     def derive(self, rule: Rule, head: bytes) -> None:
         value = self.evaluate(rule.tree["expression"], Reading(self, rule, self.state))

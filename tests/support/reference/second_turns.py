@@ -147,7 +147,9 @@ class Turn:
         with ledger.looking_at(state):
             ledger.pay_for_policy(target)
         members = [maker.split("/")[0]]
-        members += [ledger.record_of(rule.twin_id)["owner"]] * rule.tree["second"]["follows"]
+        followed = get(state, f"followed/{rule.twin_id}")
+        if followed and get(state, keys[0])["origin"]["height"] <= followed["transferred"]:
+            members.append(ledger.record_of(rule.twin_id)["owner"])
         visit = state, [] if members[0] == rule.author.member else members
         return Reading(ledger, rule._replace(twin_id=target, visit=visit), state)
 
@@ -221,8 +223,7 @@ class Memory:
                 record.get("acceptance") != self.position()
                 and self.rule.version not in followed["rules"]
             ):
-                for name in ("late", "run"):
-                    self.items[name] = [] if waits(record[name]) else record[name]
+                self.items |= {"late": [], "run": []}
         return self.items
 
     def position(self) -> int:
@@ -339,9 +340,10 @@ class Deciding(Turn):
         return latest - time <= HOUR_US and self.was_true()
 
     def late_pass(self) -> None:
-        previous = None
+        previous, stored = None, []
         for moment in self.moments(late=True):
             run, time = self.memory.load()["late"], min(moment.time, self.now)
+            stored = stored if previous else run
             covered = self.is_covered(time)
             if run and (covered or not 0 <= time - run[UNTIL] <= max(HOUR_US, self.duration)):
                 run = []
@@ -354,6 +356,10 @@ class Deciding(Turn):
                 run = [time, time, 0]
                 self.act_if_over(run, time, moment, 1)
             self.memory.items["late"], previous = self.lasting(run, moment), moment
+        run = previous and self.memory.items["late"]
+        if run and stored and 0 <= stored[SINCE] - run[UNTIL] <= max(HOUR_US, self.duration):
+            run[UNTIL], run[ACTED] = stored[UNTIL], run[ACTED] or stored[ACTED]
+            self.act_if_over(run, run[UNTIL], previous, 1)
 
     def fresh_pass(self) -> None:
         previous = Moment(old=True)

@@ -79,7 +79,7 @@ async def proven(
     for _ in range(_ROUNDS_MAX):
         state, rules = _ProvenState(values), None
         with suppress_codes(Code.TWIN_NOT_FOUND):
-            rules = twin_rules(state, load_twin(state, checked), (), lambda _: True)
+            rules = twin_rules(state, load_twin(state, checked), (), with_progress=True)
         if not state.unproven:
             if rules is None:
                 raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)

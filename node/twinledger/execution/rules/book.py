@@ -48,6 +48,7 @@ class ActiveRule:
         full_name: That name without the version.
         member: The member that added it.
         definition: Its content.
+        has_terms: Whether it follows its twins, or has parties.
         work: The cost of reading it from the state.
         paid_by: The index of the last transaction that paid for that. Each pays once.
     """
@@ -58,6 +59,7 @@ class ActiveRule:
         "_relationships",
         "definition",
         "full_name",
+        "has_terms",
         "member",
         "name",
         "paid_by",
@@ -72,6 +74,9 @@ class ActiveRule:
         self._positions: Final[dict[str, int]] = {}
         self._relationships: list[str] | None = None
         self.definition: Final = definition
+        self.has_terms: Final[bool] = (
+            definition.second is not None and definition.second.terms.binds
+        )
         nodes = sum(len(each.to_canonical()) for each in definition.expressions) // 2
         self.work: Final[int] = size // _BYTES_PER_WORK + nodes * _NODE_WORK
         self.paid_by = -1
@@ -80,8 +85,7 @@ class ActiveRule:
         """Returns the position in the chain at which an owner accepted the rule, or 0."""
         position = self._positions.get(owner)
         if position is None:
-            record = records.find_acceptance(state, self.full_name, owner)
-            position = 0 if record is None else record.origin.height << 20 | record.origin.index
+            position = records.acceptance_position(state, self.full_name, owner)
             self._positions[owner] = position
         return position
 

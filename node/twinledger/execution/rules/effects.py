@@ -18,12 +18,14 @@ from twinledger.execution.rules.turn import (
     Firing,
     Turn,
     rule_error,
+    second_seed,
 )
 from twinledger.ledger import domains
 from twinledger.ledger.canonical import Timestamp, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import Event, EventKind, Refusal, firing_event, stored_detail
 from twinledger.ledger.state import Overlay
+from twinledger.ledger.values import to_wire
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.change import Detail, store_update
 from twinledger.twins.effects import EffectRecord
@@ -34,6 +36,7 @@ from twinledger.twins.policy import NO_POLICY
 from twinledger.twins.reading import find_twin, load_active_twin
 from twinledger.twins.rules import records
 from twinledger.twins.rules.deciding import (
+    NOTICE_FAILED,
     UNREADABLE,
     Budget,
     Read,
@@ -46,6 +49,7 @@ from twinledger.twins.rules.moments import NO_TIME, Moments, at_rest
 from twinledger.twins.rules.planning import Cause, charge_for_value, plan_derive
 from twinledger.twins.rules.watching import violation_us
 from twinledger.twins.tree import leaf_salt
+from twinledger.v1.operation_pb2 import Operation, RaiseEvent
 
 _RULE_WORK: Final = 10
 """The cost of an accepted rule for each twin, even if it is withdrawn."""
@@ -112,9 +116,15 @@ class Effects:
 
     def derive_all(self, state: Overlay, bound: Bound) -> None:
         """Brings the derived properties of a twin up to date."""
+        last: dict[str, ActiveRule] | None = None
         for rule in bound.rules:
             if rule.definition.kind is RuleKind.DERIVE:
                 self._derive(state, bound, rule)
+                last = {} if last is None else last
+                earlier, last[rule.definition.path] = last.get(rule.definition.path), rule
+                if earlier is not None and earlier.has_terms:
+                    error = LedgerError(Code.RULE_ERROR, f"{rule.name} derives the same property")
+                    self.record_failure(earlier, bound, error)
 
     def _derive(self, state: Overlay, bound: Bound, rule: ActiveRule) -> None:
         definition, inputs = rule.definition, self.inputs(state, bound, rule)
@@ -214,8 +224,13 @@ class Effects:
             self.record_failure(firing.rule, firing.bound, refusal, firing.related_id)
         return refusal is None
 
-    def notify(self, state: Overlay, firing: Firing) -> None:
-        """Applies a firing that only raises an event, unless the twin is retired."""
+    def notify(self, state: Overlay, bound: Bound, rule: ActiveRule, name: str) -> None:
+        """Has a rule with terms raise an event about itself, unless the twin is retired."""
+        self.budget.charge(FIRING_WORK)
+        seed = second_seed(rule, self._context, [bound.twin.history_head])
+        firing = Firing(rule, bound, self.cause(bound, self._context.time_us), seed)
+        event = RaiseEvent(twin_id=bound.twin.twin_id, name=name, value=to_wire(rule.name))
+        firing.operations = [Operation(raise_event=event)]
         mark = self._mark()
         refusal = self._own.attempt(self._apply_effects, state, firing)
         if refusal is not None:
@@ -241,10 +256,24 @@ class Effects:
         self.derive_all(state, bound)
         self.require_all(state, bound, earlier)
         for rule in bound.rules:
-            if (second := rule.definition.second) is not None and second.is_timed:
-                states = (earlier, state)
-                turn = Turn(self._own, self._context, self.budget, states, bound, rule, second)
-                turn.end_run_unless_true()
+            second = rule.definition.second
+            if second is not None and rule.definition.kind is RuleKind.WHEN:
+                self._follow_with_when((earlier, state), bound, rule, second)
+        for rule in bound.rules if bound.failed else ():
+            if rule in bound.failed:
+                self.notify(state, bound, rule, NOTICE_FAILED)
+
+    def _follow_with_when(
+        self, states: tuple[Overlay, Overlay], bound: Bound, rule: ActiveRule, second: Second
+    ) -> None:
+        """Shows an effect to a `when`, which it cannot fire. No trigger makes up for some."""
+        own, context = self._own, self._context
+        is_lost = rule.has_terms and (second.reads_before or not second.is_timed)
+        if is_lost and Turn(own, context, self.budget, states, bound, rule, second).became_true():
+            detail = "a rule's effect made its condition true, and effects fire no rule"
+            self.record_failure(rule, bound, LedgerError(Code.RULE_ERROR, detail))
+        if second.is_timed:
+            Turn(own, context, self.budget, states, bound, rule, second).end_run_unless_true()
 
     def _follow_effects_for_other(self, state: Overlay, changed: Changed, earlier: Overlay) -> None:
         """Gives another member's rules a share of the work, or they could reject the cause."""
@@ -297,7 +326,9 @@ class Effects:
         time_us = violation_us(condition, second, moments, self._context.time_us, self.budget)
         if time_us is None:
             return
-        if earlier is not None and not self.held(earlier, inputs, bound, rule, when_new=True):
+        # Terms excuse nothing, or an owner could break one part of them to get around the rest.
+        may_be_excused = earlier is not None and not rule.has_terms
+        if may_be_excused and not self.held(before, inputs, bound, rule, when_new=True):
             return
         detail = f"{rule.name} on {bound.twin.twin_id}"
         # Among many samples, the first that fails would betray a limit to one who may not read it.
@@ -308,7 +339,7 @@ class Effects:
         ):
             detail += f" at the sample of {Timestamp(time_us).isoformat()}"
         detail += f", which reads {', '.join(condition.paths) or 'nothing'}"
-        for name in second.relationships:
+        for name in second.relationships if self._reads_all(bound, condition.paths) else ():
             if fault := inputs.fault_of(name):
                 detail = f"{rule.name} on {bound.twin.twin_id}, {fault}"
         raise LedgerError(Code.RULE_VIOLATED, detail)
@@ -365,8 +396,7 @@ class Effects:
         detail = stored_detail(error.detail)
         self.refusals.append(Refusal(index, error.code.value, position, rule.name, detail))
         self._events.append(firing_event(rule.name, bound.twin.twin_id, related_id, failed=True))
-        second = rule.definition.second
-        if second is not None and second.terms.binds and rule not in bound.failed:
+        if rule.has_terms and rule not in bound.failed:
             bound.failed += (rule,)
 
     def _mark(self) -> tuple[int, int, int]:

@@ -19,11 +19,13 @@ from twinledger.twins.reading import find_twin, load_twin
 from twinledger.twins.records import (
     PROPERTY_FORM,
     SERIES_FORM,
+    Origin,
     SeriesSpan,
     TwinRecord,
     leaf_origin,
     relationship_origin,
 )
+from twinledger.twins.rules.binding import find_followed
 from twinledger.twins.rules.deciding import (
     UNREADABLE,
     Budget,
@@ -159,6 +161,8 @@ class Inputs:
             raise EvaluationError(f"{twin.twin_id} has more than one {name}")
         target_id = tallies.only_target(state, twin.twin_id, name)
         other = None if target_id is None else find_twin(state, target_id)
+        if target_id is not None and other is None:  # only a dry run hides a twin
+            raise LedgerError(Code.ACCESS_DENIED, f"a rule reads a hidden twin through {name}")
         target = None
         if other is not None:
             access = charged_access(state, other, self._access.time_us, self._budget)
@@ -167,10 +171,11 @@ class Inputs:
             target = Inputs(state, other, access, rule, self._budget)
             target._is_bound = False
             # Else whoever may relate the twin could aim the rule's rights at any other twin.
-            if (maker := self._maker(name, other.twin_id)) != rule.member:
-                second = rule.definition.second
-                follows = second is not None and second.terms.follows
-                target._relater = (maker, twin.owner) if follows else (maker,)
+            origin = self._origin(name, other.twin_id)
+            if (maker := tallies.maker_of(origin)) != rule.member:
+                followed = find_followed(state, twin.twin_id)
+                is_bought = followed is not None and origin.height <= followed.transferred
+                target._relater = (maker, twin.owner) if is_bought else (maker,)
         self._related[name] = target
         return target
 
@@ -182,9 +187,9 @@ class Inputs:
                 return f"{UNREADABLE} {path} at the target of {name}"
         return ""
 
-    def _maker(self, name: str, target_id: TwinId) -> str:
+    def _origin(self, name: str, target_id: TwinId) -> Origin:
         key = relationship_key(self._twin.twin_id, RelationshipName(name), target_id)
-        return tallies.maker_of(relationship_origin(self._state.get(key) or b""))
+        return relationship_origin(self._state.get(key) or b"")
 
     def written_us(self, paths: tuple[str, ...]) -> int:
         """Returns the last block time at which one of these paths was written; 0 if none was."""
@@ -226,7 +231,7 @@ class Inputs:
 
     def require_aim(self, name: str, target_id: TwinId) -> None:
         """Raises ACCESS_DENIED unless the rule may act through one relationship."""
-        twin, maker = self._twin, self._maker(name, target_id)
+        twin, maker = self._twin, tallies.maker_of(self._origin(name, target_id))
         # Else whoever may relate this one twin could aim the rule at any of its owner's.
         if maker not in (twin.owner, self._rule.member):
             detail = f"the relationship {name} of {twin.twin_id} was made by {maker}, not its owner"

@@ -52,7 +52,6 @@ from twinledger.twins.rules.evaluating import EvaluationError
 from twinledger.twins.rules.planning import plan_action
 from twinledger.twins.rules.progress import FanOut, fan_out_key
 from twinledger.twins.tree import leaf_salt
-from twinledger.v1.operation_pb2 import Operation, RaiseEvent
 
 _PAGE: Final = 512
 """The most related twins that one transaction reaches from one twin."""
@@ -193,7 +192,7 @@ class RulePass:
         for bound in twins:
             self.failed_operation = bound.last_operation
             for rule in bound.rules:
-                if (second := rule.definition.second) is not None and second.terms.binds:
+                if rule.has_terms:
                     self._notify(state, bound, rule)
 
     def _continue(
@@ -264,12 +263,7 @@ class RulePass:
         )
         for name, applies in notices:
             if applies:
-                self._budget.charge(FIRING_WORK)
-                seed = second_seed(rule, self._context, [bound.twin.history_head])
-                firing = Firing(rule, bound, self.done.cause(bound, self._context.time_us), seed)
-                event = RaiseEvent(twin_id=bound.twin.twin_id, name=name, value=to_wire(rule.name))
-                firing.operations = [Operation(raise_event=event)]
-                self.done.notify(state, firing)
+                self.done.notify(state, bound, rule, name)
 
 
 def _by_twin(details: list[Detail]) -> dict[str, list[Detail]]:

@@ -212,6 +212,14 @@ class Turn:
             watch.failing = error is not None
         return self._store() or len(self.firings) > 0
 
+    def became_true(self) -> bool:
+        """Returns whether the change of the twin would have begun a run."""
+        watcher = self._watcher()
+        if not watcher.holds(Moments(self._inputs.read, self._earlier.read, self._budget).read):
+            return False
+        past = self.past()
+        return past is None or not watcher.holds(past)
+
     def end_run_unless_true(self) -> None:
         """Ends the run of a timed rule after an effect. It begins none, so rules cannot loop."""
         watch = self.load_watch()
@@ -235,7 +243,7 @@ class Turn:
             watch.acceptance = position
             # Nothing has watched the twin in between, or another version has.
             if rule.name not in binding.load_followed(self._state, twin.twin_id):
-                watch.forget_waiting()
+                watch.run = watch.late = None
         return watch
 
     def _store(self) -> bool:

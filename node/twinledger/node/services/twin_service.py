@@ -285,8 +285,8 @@ class TwinService:
         with self.chain.snapshot() as state:
             visibility = visibility_of(caller, state)
             twin = visibility.load(names.twin_id(request.twin_id))
-            reads = partial(visibility.reads, twin.twin_id)
-            rules = twin_rules(state, twin, request.moves, reads)
+            reads_all = visibility.reads_all_of(twin.twin_id)
+            rules = twin_rules(state, twin, request.moves, with_progress=reads_all)
             height = state.applied_height or 0
             return serialized(pb.GetTwinRulesResponse(rules=rules, height=height))
 

@@ -40,7 +40,7 @@ _VERSION_WORK: Final = 20
 """The cost of finding the versions of a model in a table, and 1 more for each model there."""
 _TERMS_WORK: Final = 40
 _TERMS: Final = MapForm(follows=bool, parties=list)
-_FOLLOWED: Final = MapForm(owner=str, rules=list, salt=bytes)
+_FOLLOWED: Final = MapForm(owner=str, rules=list, salt=bytes, transferred=int)
 
 
 def families_key(member: str) -> bytes:
@@ -116,16 +116,22 @@ def store_terms(state: StateDraft, name: str, terms: Terms) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Followed:
-    """The versions that have followed a twin, ascending by their rules' names, and its owner."""
+    """The versions that have followed a twin, ascending by their rules' names.
+
+    Attributes:
+        owner: The twin's owner.
+        transferred: The height of the last transfer that they followed; 0 if there was none.
+    """
 
     owner: str
     rules: tuple[str, ...]
+    transferred: int
 
     @staticmethod
     def decode(raw: bytes) -> Followed:
         """Reads the record in the state, or raises DATA_DAMAGED."""
-        owner, rules, _ = split_leaf(_FOLLOWED, raw)
-        return Followed(owner, tuple([str(each) for each in rules]))
+        owner, rules, _, transferred = split_leaf(_FOLLOWED, raw)
+        return Followed(owner, tuple([str(each) for each in rules]), transferred)
 
 
 def followed_key(twin_id: str) -> bytes:
@@ -133,10 +139,16 @@ def followed_key(twin_id: str) -> bytes:
     return FOLLOWED + twin_id.encode()
 
 
+def find_followed(state: StateView, twin_id: str) -> Followed | None:
+    """Returns the record of the rules that have followed a twin, or None."""
+    raw = state.get(followed_key(twin_id))
+    return None if raw is None else Followed.decode(raw)
+
+
 def load_followed(state: StateView, twin_id: str) -> list[str]:
     """Returns the versions that have followed a twin."""
-    raw = state.get(followed_key(twin_id))
-    return [] if raw is None else list(Followed.decode(raw).rules)
+    followed = find_followed(state, twin_id)
+    return [] if followed is None else list(followed.rules)
 
 
 def count_followed(state: StateDraft, raw: bytes, by: int) -> None:
@@ -145,7 +157,12 @@ def count_followed(state: StateDraft, raw: bytes, by: int) -> None:
 
 
 def store_followed(
-    state: StateDraft, twin: TwinRecord, versions: list[str], context: Context
+    state: StateDraft,
+    twin: TwinRecord,
+    versions: list[str],
+    context: Context,
+    *,
+    is_transfer: bool = False,
 ) -> None:
     """Stores the versions that follow a twin, or raises TOO_MANY_ACCEPTED."""
     if len(versions) > FOLLOWED_MAX:
@@ -158,7 +175,9 @@ def store_followed(
         state.delete(key)
     if versions:
         ordered: list[CanonicalValue] = [*sorted(versions, key=records.split_version_name)]
-        raw = _FOLLOWED.encode(twin.owner, ordered, chained_salt(context, key, previous))
+        earlier = 0 if previous is None else Followed.decode(previous).transferred
+        salt, height = chained_salt(context, key, previous), context.height
+        raw = _FOLLOWED.encode(twin.owner, ordered, salt, height if is_transfer else earlier)
         state.put(key, raw)
         count_followed(state, raw, 1)
 
@@ -210,12 +229,7 @@ def binding_rules(state: StateView, twin: TwinRecord) -> list[str]:
     return with_followed(accepted, followed)
 
 
-def following_rules(state: StateView, twin: TwinRecord) -> list[str]:
-    """Returns the versions that would follow a twin to a new owner, as a transfer lists them."""
-    return sorted([name for name, terms in _with_terms(state, twin, None).items() if terms.follows])
-
-
-def _with_terms(state: StateView, twin: TwinRecord, budget: WorkBudget | None) -> dict[str, Terms]:
+def _with_terms(state: StateView, twin: TwinRecord, budget: WorkBudget) -> dict[str, Terms]:
     """Returns a twin's versions of the second edition that are in force, whoever its owner is."""
     followed = load_followed(state, twin.twin_id)
     in_force: dict[str, Terms] = {}
@@ -223,8 +237,7 @@ def _with_terms(state: StateView, twin: TwinRecord, budget: WorkBudget | None) -
     for name in dict.fromkeys([*accepted, *followed]):
         terms = find_terms(state, name)
         if terms is not None:
-            if budget is not None:
-                budget.charge(_TERMS_WORK)
+            budget.charge(_TERMS_WORK)
             if is_in_force(state, name):
                 in_force[name] = terms
     versions = with_followed(accepted, [each for each in followed if each in in_force])
@@ -248,17 +261,18 @@ def carry_over(
         return []
     accepted, kept = accepted_versions(state, after, context.budget), []
     for name, terms in rules.items():
-        if after.owner == twin.owner:
-            follows = name in followed or (terms.binds and name not in accepted)
-        else:
-            follows = terms.follows
-        if follows:
+        if goes_along(terms, after.owner != twin.owner, name in followed, name in accepted):
             kept.append(name)
         elif name not in accepted:
             require_parties(state, terms, context, f"this ends {name} for {twin.twin_id}")
             forget(state, twin.twin_id, name)
-    store_followed(state, after, kept, context)
+    store_followed(state, after, kept, context, is_transfer=after.owner != twin.owner)
     return sorted(kept)
+
+
+def goes_along(terms: Terms, is_transfer: bool, has_followed: bool, stays_accepted: bool) -> bool:
+    """Returns whether a version follows its twin through a transfer, or else a migration."""
+    return terms.follows if is_transfer else has_followed or (terms.binds and not stays_accepted)
 
 
 def forget(state: StateDraft, twin_id: str, name: str) -> None:

@@ -73,13 +73,6 @@ class Watch:
         self.fired_us: int | None = None
         self.late_fired_us: int | None = None
 
-    def forget_waiting(self) -> None:
-        """Drops the runs that have not fired yet. The others stay, so that none fires twice."""
-        if self.run is not None and self.run.acted_us == 0:
-            self.run = None
-        if self.late is not None and self.late.acted_us == 0:
-            self.late = None
-
     def content(self) -> list[CanonicalValue]:
         """Returns the values that decide whether it has changed; none if it needs no record."""
         has_fired = self.fired_us is not None or self.late_fired_us is not None

@@ -152,6 +152,12 @@ def find_acceptance(state: StateView, rule: str, member: str) -> Acceptance | No
     return None if raw is None else Acceptance.decode(raw)
 
 
+def acceptance_position(state: StateView, rule: str, member: str) -> int:
+    """Returns a number for the transaction in which a member accepted a rule, or 0."""
+    record = find_acceptance(state, rule, member)
+    return 0 if record is None else record.origin.height << 20 | record.origin.index
+
+
 def encode_version(definition: Definition, offered_to: list[str], origin: bytes) -> bytes:
     """Returns the record of a version. `origin` is encoded."""
     creates, scope = encode(definition.creates), encode(definition.scope)

@@ -232,7 +232,7 @@ class Watcher:
         read, watch, duration_us = moments.read, self._memory(), self._second.duration_us
         # The ledger cannot see the samples that it already has between two late ones.
         gap_us, recent_us = max(HOUR_US, duration_us), moments.latest_us - HOUR_US
-        run, is_begun = watch.late, False
+        run, later, is_begun = watch.late, watch.late, False
         while moments.next_us != NO_TIME:
             time_us = min(moments.next_us, self._now_us)
             is_present = self._is_in_present_run(time_us, recent_us)
@@ -241,22 +241,34 @@ class Watcher:
             if not is_begun:
                 moments.advance()
             if run is not None and self._has_lasted(run, time_us):
-                run.acted_us = self._now_us
-                self._fire(run.since_us + duration_us, read, True)
+                self._fire_late(run, read)
             if is_begun:
                 moments.advance()
             is_begun = True
-            if is_present or not self._is_true(read):
-                run = None
-                continue
-            if run is None:
-                run = Run(time_us, time_us, 0 if duration_us else self._now_us)
-                if duration_us == 0:
-                    self._fire(time_us, read, True)
-            run.until_us = time_us
-            if self._second.reads_before and not self._holds_at_rest(moments):
-                run = None
+            run = None if is_present else self._take_late(moments, read, run, time_us)
+        if run is not None and later is not None and 0 <= later.since_us - run.until_us <= gap_us:
+            self._join(run, later, read)
         watch.late = run
+
+    def _take_late(self, moments: Moments, read: Read, run: Run | None, time_us: int) -> Run | None:
+        if not self._is_true(read):
+            return None
+        if run is None:
+            run = Run(time_us, time_us)
+            if self._second.duration_us == 0:
+                self._fire_late(run, read)
+        run.until_us = time_us
+        return None if self._second.reads_before and not self._holds_at_rest(moments) else run
+
+    def _join(self, run: Run, later: Run, read: Read) -> None:
+        """Continues a late run with one that came before it, as when a logger is read backwards."""
+        run.until_us, run.acted_us = later.until_us, run.acted_us or later.acted_us
+        if self._has_lasted(run, run.until_us):
+            self._fire_late(run, read)
+
+    def _fire_late(self, run: Run, read: Read) -> None:
+        run.acted_us = self._now_us
+        self._fire(run.since_us + self._second.duration_us, read, True)
 
     def _is_in_present_run(self, time_us: int, recent_us: int) -> bool:
         if self._second.is_timed:

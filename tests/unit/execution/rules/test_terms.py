@@ -4,17 +4,27 @@ import pytest
 
 from tests.support.consortium.governed import join_of
 from tests.support.execution.chain import MAKER, UTILITY, Chain, signer
-from tests.support.execution.contracts import detail, raised, ruled
+from tests.support.execution.contracts import detail, following_rules, raised, ruled
 from tests.support.execution.protocol_2 import admitted, approving, asked, upgraded
-from tests.support.execution.ruling import adopt, definition
+from tests.support.execution.ruling import adopt, definition, fired
 from tests.support.execution.transactions import passing
-from tests.support.ledger.wire import create, migrate, relate, retire, set_, unrelate, update
+from tests.support.ledger.wire import (
+    create,
+    migrate,
+    put_rule,
+    relate,
+    retire,
+    set_,
+    unrelate,
+    update,
+)
 from tests.support.twins.build import component, model, prop
 from twinledger.client import operations as op
 from twinledger.consortium.governance.changes import AdmitMember, RemoveMember
 from twinledger.ledger.roles import Role
+from twinledger.twins.access_rules import Permission
 from twinledger.twins.reading import load_twin
-from twinledger.twins.rules.binding import binding_rules, following_rules
+from twinledger.twins.rules.binding import binding_rules
 
 PLANT = signer("plant/admin")
 POSITIVE = "require !has(x) || x > 0"
@@ -82,7 +92,7 @@ def test_a_migration_ends_a_rule_without_terms(packs):
 
 def test_a_rule_follows_its_twin_from_owner_to_owner():
     chain = three("follows the twin")
-    assert following_rules(chain.state, load_twin(chain.state, "pump")) == VERSION
+    assert following_rules(chain, "pump") == VERSION
     assert sold(chain) == "COMMITTED"
     assert is_bound(chain)
     chain.submit(op.disable_rule("maker/a"))
@@ -214,3 +224,52 @@ def test_a_rejected_model_frees_no_subtype_of_its_name_for_the_rest_of_its_block
     ]
     results = packs.append(packs.sign(*undone), packs.sign(*bad))
     assert [each.outcome for each in results] == ["RULE_NOT_DUE", "RULE_VIOLATED"]
+
+
+FAILED = ("rule-failed", None, "maker/a@1")
+
+
+@pytest.mark.parametrize("condition", ["cycles < before.cycles", "cycles < 10"])
+def test_an_effect_that_a_when_with_terms_would_have_fired_for_raises_an_alarm(condition):
+    chain = ruled(f"follows the twin when {condition} then raise fraud", by=MAKER)
+    chain.submit(update("pump", set_("cycles", 900)))
+    adopt(chain, "when has(wish) then set cycles = wish", "own")
+    assert raised(chain.submit(update("pump", set_("wish", 5)))) == [FAILED]
+
+
+def test_a_requirement_with_terms_that_is_broken_already_excuses_no_effect():
+    chain = ruled("follows the twin require cycles >= before.cycles && related(feeds).ok", by=MAKER)
+    tank = [create("tank", set_("ok", True)), put_rule("tank", "member:maker", Permission.READ)]
+    chain.submit(*tank, relate("pump", "feeds", "tank"), update("pump", set_("cycles", 900)))
+    adopt(chain, "when !ok then set cycles = 0 on back", "own", 'twin "tank"')
+    result = chain.submit(relate("tank", "back", "pump"), update("tank", set_("ok", False)))
+    assert fired(result) == ["utility/own@1 tank RULE_VIOLATED"]
+
+
+def test_a_derived_property_with_terms_is_not_overridden_without_an_alarm():
+    chain = ruled("follows the twin derive worn = cycles > 100", by=MAKER)
+    chain.submit(put_rule("pump", "member:maker", Permission.WRITE))
+    assert raised(chain.submit(update("pump", set_("cycles", 900)))) == []
+    adopt(chain, "derive worn = false", "zz")
+    assert raised(chain.submit(update("pump", set_("cycles", 901)))) == [FAILED]
+
+
+def test_a_buyer_answers_for_the_relationships_that_it_bought_and_for_no_later_one():
+    chain = three("follows the twin")
+    adopt(chain, "follows the twin when go then raise seen(related(feeds).x)", "b", by=MAKER)
+    shared = [put_rule(it, "member:maker", Permission.READ) for it in ("tank", "safe")]
+    chain.submit(create("tank", set_("x", 1)), shared[0], relate("pump", "feeds", "tank"))
+    chain.submit(create("safe", set_("x", 4711)), shared[1], by=[PLANT])
+    chain.submit(op.transfer_twin("tank", "plant"), by=[UTILITY, PLANT])
+    chain.submit(put_rule("pump", "member:utility", Permission.RELATE))
+    sold(chain, ["maker/a@1", "maker/b@1"])
+
+    def seen():
+        chain.submit(update("pump", set_("go", False)), by=[PLANT])
+        return raised(chain.submit(update("pump", set_("go", True)), by=[PLANT]))
+
+    assert seen() == [("seen", None, 1)]
+    assert chain.submit(
+        unrelate("pump", "feeds", "tank"), relate("pump", "feeds", "safe")
+    ).committed
+    assert seen() == [("rule-failed", None, "maker/b@1")]

@@ -208,11 +208,28 @@ def test_a_run_begins_anew_after_the_rule_was_disabled_but_not_when_it_is_accept
     assert triggered(chain, 32) == [("long", 31, 9)]
 
 
-def test_a_new_version_does_not_fire_again_for_the_same_run():
+def test_a_new_version_fires_although_the_old_one_has():
     chain = opened(ruled(OVERDUE))
     triggered(chain, 11)
     adopt(chain, f"edition 2 {OVERDUE}", "a", version=2)
-    assert triggered(chain, 12) == "RULE_NOT_DUE"
+    assert triggered(chain, 12) == [("overdue", None, None)]
+
+
+def test_a_late_excursion_fires_once_although_its_pages_come_newest_first():
+    chain = ruled(LONG)
+    chain.submit(samples(t={1_000: 5}))
+    pages = [{at: 9, at + 2: 9} for at in range(20, -1, -4)]
+    assert [it for page in pages for it in raised(chain.submit(samples(t=page)))] == [
+        ("long", 22, 9)
+    ]
+
+
+def test_a_rule_with_a_duration_fires_after_an_effect_by_a_trigger():
+    chain = ruled(
+        "when defective for 1s then raise broken", "when recalled then set defective = true"
+    )
+    at(chain, 1, update("pump", set_("recalled", True)))
+    assert [len(triggered(chain, minute)) for minute in (2, 3)] == [0, 1]
 
 
 def test_the_owner_cannot_keep_a_trigger_out_by_making_its_firing_costly():
