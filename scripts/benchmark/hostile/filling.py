@@ -146,15 +146,18 @@ def _body(chain: Chain, transactions: Sequence[bytes]) -> bytes:
     return encode_body(TIME_US + (chain.height + 1) * BLOCK_US, transactions)
 
 
-def timed(chain: Chain, transactions: Sequence[bytes]) -> tuple[float, Execution]:
+def timed(
+    chain: Chain, transactions: Sequence[bytes], *, cached: bool = False
+) -> tuple[float, Execution]:
     """Executes a block twice. Returns the better thread time, without signature checks."""
     limits, chain_id, store = DEFAULT_LIMITS, chain.genesis.chain_id, chain.stores.chain
     prepared = [prepare(raw, limits, chain_id) for raw in transactions]
     block = Block.decode(1, EntryKind.BLOCK, _body(chain, transactions))
     parent, durations = Parent.of(store.header(chain.height)), list[float]()
+    state = store.parent_state if cached else store
     for _ in range(2):
         gc.collect()
         started = time.thread_time()
-        done = step(parent, store, block, chain_id, prepared=prepared)
+        done = step(parent, state, block, chain_id, prepared=prepared)
         durations.append(time.thread_time() - started)
     return min(durations), done

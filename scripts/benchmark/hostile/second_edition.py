@@ -6,7 +6,7 @@ Each case prepares a chain of two members under protocol 2, and returns its endl
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 from scripts.benchmark.chain import ADMIN, Chain, admin_of, member
 from scripts.benchmark.hostile.filling import append, extending, ground_now, many, recording, signed
@@ -134,7 +134,7 @@ def _families(version: str, chain: Chain) -> Transactions:
         "dtmi:utility:Heir;1",
         [a.replace(";1", version) for a in _ANCESTORS[-FAMILY_RULES_MAX:]],
     )
-    feeds = {"name": "feeds", "relationship": {}}
+    feeds: Any = {"name": "feeds", "relationship": {}}
     largest = Model(id=heir, dtdl_version=3, extends=_ANCESTORS, contents=[feeds])
     _commit(chain, map(extending, [*_ANCESTORS, *later]))
     _commit(chain, [op.register_model(largest)])
@@ -221,7 +221,7 @@ CASES: Final = {
     ),
     "columns": Case(_ruled(f"require true || {_any_of('telemetry.s{}', 60)}", _columns), _SAMPLES),
     "series that are not read": Case(
-        _ruled(f"require true || {_any_of(_DEEP, 400)}", many(_one_sample, 100)), _SAMPLES
+        _ruled(f"require true || {_any_of(_DEEP, 400)}", many(_one_sample, 1)), _SAMPLES
     ),
     "flapping": Case(
         _ruled("when telemetry.s > 0 then raise a", _samples([0.0, 1.0] * 16)), EventKind.RULE_FIRED

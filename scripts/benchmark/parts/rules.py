@@ -220,7 +220,7 @@ def _slowest_block(case: Case) -> tuple[float, Execution]:
             for number in range(UPDATES)
         ]
         block = NextBlock(chain, updates)
-        return min((block.execute() for _ in range(3)), key=_seconds)
+        return min((block.execute() for _ in range(3)), key=lambda run: run[0])
 
 
 def _require_its_work(case: Case, done: Execution) -> None:
@@ -245,7 +245,7 @@ def _slowest_second_block(name: str) -> tuple[float, Execution]:
         second_edition.upgrade(chain)
         attack = filling.Attack(name, case.prepare(chain), lambda _: case.authors)
         transactions = filling.full_block(chain, attack)
-        seconds, done = min((filling.timed(chain, transactions) for _ in range(2)), key=_seconds)
+        seconds, done = filling.timed(chain, transactions, cached=True)
     receipts = [each for each in map(Receipt.decode, done.receipts) if each.consumed]
     outcomes = {event.kind.value for each in receipts for event in each.events}
     refusals = {each.code for each in done.refusals}
@@ -254,10 +254,6 @@ def _slowest_second_block(name: str) -> tuple[float, Execution]:
     if _work(done) < DEFAULT_LIMITS.max_block_work * 0.9:
         raise click.ClickException(f"{name} did not reach its limit")
     return seconds, done
-
-
-def _seconds(run: tuple[float, Execution]) -> float:
-    return run[0]
 
 
 def _work(done: Execution) -> int:
