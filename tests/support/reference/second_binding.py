@@ -145,15 +145,18 @@ class Binding(RuleOperations):
         need(not following or self.speaks(m.new_owner, 1, 5))
         return event
 
+    def old_rules(self, twin_id: str, twin: Map) -> list[str]:
+        self.pay_for_family(twin)
+        versions = {*self.accepted_for(twin_id, twin), *self.followed(twin_id)}
+        second = {each for each in versions if f"rule-terms/{each}" in self.state}
+        self.pay(40 * len(second))
+        listed = self.listed(twin_id, twin, self.remains)
+        return [each for each in listed if each in second and self.is_in_force(each, self.remains)]
+
     def carry(self, twin_id: str, old: Map, *, is_sold: bool) -> list[str]:
         """Carries a twin's rules over from its old record, and returns those that follow."""
         new, followed = get(self.state, f"twin/{twin_id}"), self.followed(twin_id)
-        self.pay_for_family(old)
-        versions = {*self.accepted_for(twin_id, old), *followed}
-        second = {each for each in versions if f"rule-terms/{each}" in self.state}
-        self.pay(40 * len(second))
-        listed = self.listed(twin_id, old, self.remains)
-        rules = [each for each in listed if each in second and self.is_in_force(each, self.remains)]
+        rules = self.old_rules(twin_id, old)
         if not rules and not followed:
             return []
         self.pay_for_family(new)

@@ -273,7 +273,15 @@ class Deciding(Turn):
             self.take(self.holds(Moment(old=True)), self.now, Moment(old=True))
             if self.silent:
                 self.settle(Moment(old=True))
-        if not self.silent:
+        if (
+            not self.silent
+            and self.duration
+            and any(self.columns[n].corrected for n in self.active)
+        ):
+            for moment in self.moments(late=True):
+                is_true = not self.is_covered(min(moment.time, self.now)) and self.truth(moment)
+                self.failed |= is_true
+        elif not self.silent:
             self.late_pass()
         self.fresh_pass()
         for moment in self.ends():
@@ -345,6 +353,7 @@ class Deciding(Turn):
             run, time = self.memory.load()["late"], min(moment.time, self.now)
             stored = stored if previous else run
             covered = self.is_covered(time)
+            is_cut = waits(run) and time - run[UNTIL] > max(HOUR_US, self.duration)
             if run and (covered or not 0 <= time - run[UNTIL] <= max(HOUR_US, self.duration)):
                 run = []
             self.act_if_over(run, time, previous or moment, 1)
@@ -353,7 +362,7 @@ class Deciding(Turn):
             elif run:
                 run[UNTIL] = time
             else:
-                run = [time, time, 0]
+                run, self.failed = [time, time, 0], self.failed or is_cut
                 self.act_if_over(run, time, moment, 1)
             self.memory.items["late"], previous = self.lasting(run, moment), moment
         run = previous and self.memory.items["late"]

@@ -268,7 +268,7 @@ class Effects:
     ) -> None:
         """Shows an effect to a `when`, which it cannot fire. No trigger makes up for some."""
         own, context = self._own, self._context
-        is_lost = rule.has_terms and (second.reads_before or not second.is_timed)
+        is_lost = second.reads_before or not second.is_timed
         if is_lost and Turn(own, context, self.budget, states, bound, rule, second).became_true():
             detail = "a rule's effect made its condition true, and effects fire no rule"
             self.record_failure(rule, bound, LedgerError(Code.RULE_ERROR, detail))

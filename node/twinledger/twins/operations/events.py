@@ -24,6 +24,8 @@ from twinledger.twins.change import store_update
 from twinledger.twins.operations.guard import Guard, rules_work
 from twinledger.twins.operations.kind import TwinOperationKind, Viewer
 from twinledger.twins.reading import load_active_twin, load_twin
+from twinledger.twins.rules.binding import require_all_parties
+from twinledger.twins.rules.deciding import NOTICES
 from twinledger.v1 import operation_pb2
 
 VALUE_BYTES_MAX: Final = 8_192
@@ -73,13 +75,16 @@ def close_alarm(state: StateDraft, operation: operation_pb2.CloseAlarm, context:
     """Adds to a twin's history that its events of a name are closed, up to a version.
 
     Raises:
-        LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING or VERSION_MISMATCH.
+        LedgerError: TWIN_NOT_FOUND, ACCESS_DENIED, SIGN_OFF_MISSING, VERSION_MISMATCH or
+            PARTY_MISSING.
     """
     twin = load_twin(state, TwinId(operation.twin_id))
     Guard.of(state, twin, context).require(Permission.WRITE, (f"{EVENTS}/{operation.name}",), None)
     if not 1 <= operation.through_version <= twin.version:  # or it would close future alarms
         detail = f"{twin.twin_id} has had no version {operation.through_version}"
         raise LedgerError(Code.VERSION_MISMATCH, detail)
+    if operation.name in NOTICES and not context.rebuilding:  # or no party might ever see them
+        require_all_parties(state, twin, context, f"this closes {operation.name} of {twin.twin_id}")
     return store_update(state, twin, context, EventKind.ALARM_CLOSED)
 
 

@@ -282,6 +282,12 @@ def forget(state: StateDraft, twin_id: str, name: str) -> None:
         state.delete(key)
 
 
+def require_all_parties(state: StateView, twin: TwinRecord, context: Context, action: str) -> None:
+    """Raises PARTY_MISSING unless the parties of all rules of a twin agree."""
+    for name, terms in _with_terms(state, twin, context.budget).items():
+        require_parties(state, terms, context, f"{action} while {name} binds it")
+
+
 def require_parties(state: StateView, terms: Terms | None, context: Context, action: str) -> None:
     """Raises PARTY_MISSING unless an admin or a delegate of each remaining party is an author."""
     signed = {each.member for each in context.authors if each.role in VOTERS}

@@ -42,6 +42,7 @@ UNREADABLE: Final = "which lacks the right to read"
 NOTICE_MIGRATED: Final = "rule-migrated"
 NOTICE_UNRELATED: Final = "rule-unrelated"
 NOTICE_FAILED: Final = "rule-failed"
+NOTICES: Final = (NOTICE_FAILED, NOTICE_MIGRATED, NOTICE_UNRELATED)
 """The events that a rule with terms raises by itself. Their value is the rule's version."""
 
 Read: TypeAlias = Callable[[str], object]

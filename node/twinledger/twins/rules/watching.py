@@ -126,7 +126,10 @@ class Watcher:
                 self._fire_if_due(past, True)
         moments.begin_late()
         if moments.next_us != NO_TIME and not second.silent:
-            self._watch_late(moments)
+            if second.duration_us and moments.is_corrected:
+                self._watch_corrected(moments)
+            else:
+                self._watch_late(moments)
         moments.begin_fresh()
         self._watch_fresh(moments)
         if moments.is_first or moments.is_corrected:
@@ -227,6 +230,17 @@ class Watcher:
         else:
             self._fire_run(read)
 
+    def _watch_corrected(self, moments: Moments) -> None:
+        """Fails if a corrected value begins a run: the samples around it decide on its length."""
+        while moments.next_us != NO_TIME:
+            is_present = self._is_in_present_run(min(moments.next_us, self._now_us), 0)
+            moments.advance()
+            if not is_present and self._is_true(moments.read):
+                self._doubt("a corrected value makes the condition true")
+
+    def _doubt(self, reason: str) -> None:
+        self.error = self.error or EvaluationError(f"{reason}, but it is not known for how long")
+
     def _watch_late(self, moments: Moments) -> None:
         """Finds runs among late samples. None of them changes the present run."""
         read, watch, duration_us = moments.read, self._memory(), self._second.duration_us
@@ -236,6 +250,7 @@ class Watcher:
         while moments.next_us != NO_TIME:
             time_us = min(moments.next_us, self._now_us)
             is_present = self._is_in_present_run(time_us, recent_us)
+            is_cut = run is not None and run.acted_us == 0 and time_us - run.until_us > gap_us
             if run is not None and (is_present or not 0 <= time_us - run.until_us <= gap_us):
                 run = None
             if not is_begun:
@@ -246,6 +261,8 @@ class Watcher:
                 moments.advance()
             is_begun = True
             run = None if is_present else self._take_late(moments, read, run, time_us)
+            if is_cut and run is not None:
+                self._doubt("late samples that lie far apart make the condition true")
         if run is not None and later is not None and 0 <= later.since_us - run.until_us <= gap_us:
             self._join(run, later, read)
         watch.late = run

@@ -107,7 +107,9 @@ def test_a_cycle_of_relationships_ends_because_an_effect_starts_no_other_firing(
     links = [("pump", "pump"), ("pump", "b"), ("b", "pump"), ("b", "c")]
     twins = [create(each, model="Machine") for each in "bc"]
     chain.submit(*twins, *[relate(source, "includes", target) for source, target in links])
-    assert reached(recall(chain)) == ["b", "pump"]
+    result = recall(chain)
+    assert reached(result) == ["b", "pump"]
+    assert [each.twin_id for each in result.firings if each.failed] == ["b"]
     assert reported(chain, "c") == {}
 
 

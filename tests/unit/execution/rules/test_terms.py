@@ -273,3 +273,13 @@ def test_a_buyer_answers_for_the_relationships_that_it_bought_and_for_no_later_o
         unrelate("pump", "feeds", "tank"), relate("pump", "feeds", "safe")
     ).committed
     assert seen() == [("rule-failed", None, "maker/b@1")]
+
+
+def test_the_owner_cannot_close_the_alarm_of_a_rule_without_its_party():
+    chain = three("ends only with maker")
+    chain.submit(op.raise_event("pump", "rule-failed"))
+    close = op.close_alarm("pump", "rule-failed", 2)
+    assert [chain.outcome(close), chain.outcome(close, by=[UTILITY, MAKER])] == [
+        "PARTY_MISSING",
+        "COMMITTED",
+    ]

@@ -3,14 +3,15 @@
 import pytest
 
 from tests.support.execution.chain import MAKER, START_US
-from tests.support.execution.contracts import MINUTE_US, at, raised, ruled, samples
-from tests.support.execution.protocol_2 import admitted
+from tests.support.execution.contracts import MINUTE_US, PAST_US, at, raised, ruled, samples
+from tests.support.execution.protocol_2 import admitted, correcting
 from tests.support.execution.ruling import adopt, fired
 from tests.support.ledger.wire import create as create_twin
 from tests.support.ledger.wire import relate, retire, set_, update
 from twinledger.client.operations import accept_rule, disable_rule, trigger_rule
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.roles import Role
+from twinledger.twins.series.corrections import SampleChange
 
 LONG = "when telemetry.t > 8 for 10m then raise long(telemetry.t)"
 SILENT = "when silent(telemetry.t) for 1h then raise offline"
@@ -39,6 +40,21 @@ def test_a_late_excursion_lasts_across_transactions_but_not_across_a_gap():
     parts = [{0: 9}, {200: 9, 205: 9}, {210: 9}, {215: 9}]
     fires = [raised(chain.submit(samples(t=each))) for each in parts]
     assert fires == [[], [], [("long", 210, 9)], []]
+
+
+def test_a_duration_fails_for_late_samples_that_lie_too_far_apart_to_tell():
+    chain = ruled(LONG)
+    chain.submit(samples(t={1_000: 5}))
+    assert fired(chain.submit(samples(t={0: 15, 120: 15}))) == ["utility/a@1 pump RULE_ERROR"]
+
+
+def test_two_corrected_spikes_make_no_excursion_but_a_failure():
+    chain, minutes = ruled(LONG), range(0, 60, 5)
+    chain.submit(samples(t=dict.fromkeys(minutes, 5)))
+    hour = [(PAST_US + minute * MINUTE_US, 5) for minute in minutes]
+    changes = [SampleChange(hour[at][0], 5, 9) for at in (1, 8)]
+    result = chain.submit(*correcting("pump", "t", hour, *changes))
+    assert fired(result) == ["utility/a@1 pump RULE_ERROR"]
 
 
 def test_a_trigger_fires_a_duration_once_and_only_when_it_is_due():
