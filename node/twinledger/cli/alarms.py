@@ -60,7 +60,11 @@ twinledger alarm close pump-7 overheated --through 12 --reason "fan replaced" --
 def close(
     twin_id: str, name: str, through: int | None, reason: str, connection: Connection
 ) -> None:
-    """Closes a twin's alarms of one name. It needs the right to write event/NAME."""
+    """Closes a twin's alarms of one name. It needs the right to write event/NAME.
+
+    To close rule-failed, rule-migrated or rule-unrelated, the parties of the twin's rules must
+    agree: use --ask or --also-sign.
+    """
     closed = connection.run_up_to_date(
         lambda ledger: ledger.twins.close_alarm(
             twin_id, name, through_version=through, reason=reason

@@ -24,7 +24,7 @@ from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.rules import FanOutProgress, RuleRecord, TriggeredRule, TwinRule
 from twinledger.client.rule_rights import RuleRights, missing_rights, sampled_twins, visible_policy
 from twinledger.client.rule_warnings import rule_checking
-from twinledger.client.rule_warnings.firings import failures
+from twinledger.client.rule_warnings.firings import REFUSED_TWINS, failures
 from twinledger.client.rule_warnings.lookout import Lookout
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.sender import Sender, receipt_of
@@ -237,8 +237,12 @@ class RuleRegistry:
                     signed = await self._sender.sign([operation], (), seconds)
                     status = await self._sender.submit(signed, timeout_seconds=seconds)
                     receipts.append(receipt_of(status))
-                except Rejected as error:  # a mirror may have finished it first
-                    if error.code is not Code.RULE_NOT_DUE or not earlier or earlier.finished:
+                except Rejected as error:
+                    if error.code is not Code.RULE_NOT_DUE or not earlier:
+                        raise
+                    if earlier.finished:  # else a mirror has finished it first
+                        if earlier.failed:
+                            error.detail += f". It has finished with {earlier}. {REFUSED_TWINS}"
                         raise
                 rule = await read()
                 if rule.progress and progress:

@@ -232,6 +232,15 @@ def _from_pairs(pairs: Iterable[Any]) -> Samples:
     return Samples(times, values)
 
 
+def in_order_of_time(samples: Samples) -> Samples:
+    """Returns samples sorted by time. Those of one time keep their order, as the last counts."""
+    times_us, values = samples.times_us, samples.values
+    if not any(map(gt, times_us, times_us[1:])):
+        return samples
+    order = sorted(range(len(times_us)), key=times_us.__getitem__)
+    return checked_samples([times_us[each] for each in order], [values[each] for each in order])
+
+
 def cut_into_batches(samples: Samples) -> Iterator[Samples]:
     """Cuts at each full hour, where time steps back, and where values need another column."""
     times_us = samples.times_us

@@ -218,7 +218,9 @@ class Twins:
         one_by_one: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Sequence[TransactionReceipt]:
-        """Records any number of samples in their order, and returns each transaction's receipt.
+        """Records any number of samples, oldest first, and returns each transaction's receipt.
+
+        Samples of one series with one time keep their order.
 
         Args:
             twin_id: The twin.
@@ -473,19 +475,23 @@ class Twins:
         *,
         through_version: Count | None = None,
         reason: str = "",
+        authors: Sequence[Identity] = (),
         timeout_seconds: Seconds | None = None,
     ) -> ClosedAlarms:
         """Closes a twin's events of one name, each of which is an open alarm until then.
 
         `through_version` is that of the newest one that you have seen; later ones stay open.
         Without it, all are closed, with a warning. It needs protocol 2, and write at event/NAME.
+        For `rule-failed`, `rule-migrated` and `rule-unrelated`, the parties of the twin's rules
+        must sign too: `authors` then lists all signers; or use `Approvals.ask_for`.
 
         Raises:
-            LedgerError: NO_OPEN_ALARM if the twin's history shows that there is none.
+            LedgerError: NO_OPEN_ALARM if the twin's history shows that there is none, or
+                PARTY_MISSING.
         """
         request = (twin_id, name, through_version, reason)
         return await alarms.close(
-            self._session, self._sender, self._reads, request, timeout_seconds
+            self._session, self._sender, self._reads, request, timeout_seconds, authors=authors
         )
 
     async def get(

@@ -37,6 +37,7 @@ from twinledger.twins.operations.exposure import path_of
 from twinledger.twins.operations.kind import TwinOperationKind
 from twinledger.twins.operations.registry import KINDS
 from twinledger.twins.rules import binding, records
+from twinledger.twins.rules.deciding import NOTICES
 from twinledger.twins.state_keys import series_leaf_key
 from twinledger.twins.visibility import Visibility
 from twinledger.v1.operation_pb2 import Operation
@@ -165,6 +166,8 @@ def _demands(
                 )
                 continue
             yield from _twin_demands(visibility.access(twin), asker, kind, message)
+            if operation.close_alarm.name in NOTICES:
+                yield from _consents(state, bindings(state, twin).versions)
             if kind == "transfer_twin" and twin_id not in transferred:
                 transferred.add(twin_id)
                 ended = bindings(state, twin, moves_of(twin_id, operations)).ended
@@ -182,9 +185,9 @@ def _ended_for_member(state: SortedState, member: str, operation: Operation) -> 
     return ended
 
 
-def _consents(state: SortedState, ended: Iterable[str]) -> Iterator[SignOff]:
-    """Yields a demand for each remaining party of the rules that end."""
-    for terms in filter(None, (binding.find_terms(state, each) for each in ended)):
+def _consents(state: SortedState, rules: Iterable[str]) -> Iterator[SignOff]:
+    """Yields a demand for each remaining party of some rules."""
+    for terms in filter(None, (binding.find_terms(state, each) for each in rules)):
         yield from (_voter_of(it) for it in terms.parties if not is_removed(state, MemberName(it)))
 
 

@@ -112,6 +112,7 @@ def check_rule(
     properties: Collection[str] = (),
     members: Collection[str] | None = None,
     default_edition: int | None = None,
+    is_stored: bool = False,
 ) -> Checked:
     """Resolves, types and explains a rule. Without a model, only constants have known types.
 
@@ -128,6 +129,8 @@ def check_rule(
         default_edition: The edition of a text that names none: the ledger's protocol version, if
             the rule is to be added. With None it is the first, unless the text uses the second.
             With 1 also `before` is a property; the caller refuses a rule of the second edition.
+        is_stored: Whether the text is that of a version on the ledger. Otherwise a dateTime that
+            the second edition uses as a time is wrapped in ``timestamp(...)``.
 
     Raises:
         InvalidRule: for an error of syntax or form, as `parse_rule` does.
@@ -140,11 +143,12 @@ def check_rule(
 
     definition, positions = parse_with_positions(text, default_edition, has_before)
     report = Report(text, positions)
-    checker = _Checker(definition, report, models, definition.model or twin_model)
+    model_id = definition.model or twin_model
+    checker = _Checker(definition, report, models, model_id, is_stored=is_stored)
     _resolve(definition, positions, checker.model, series)
     checker.check(positions, members)
     if parents is None:
-        parents = {model_id: each.extends for model_id, each in models.items()}
+        parents = {key: each.extends for key, each in models.items()}
     others = list(others)
     traps = Traps(definition, positions, report, checker.model)
     traps.warn(series, properties)
@@ -202,13 +206,21 @@ def _warn_of_scope(
 
 class _Checker:
     def __init__(
-        self, definition: RuleDefinition, report: Report, models: Mapping[str, Model], model_id: str
+        self,
+        definition: RuleDefinition,
+        report: Report,
+        models: Mapping[str, Model],
+        model_id: str,
+        *,
+        is_stored: bool,
     ) -> None:
         self._definition = definition
         self._report = report
         self._models = models
         self.model = self._model(model_id, definition)
-        self.inference = Inference(self.model, report, is_second=definition.HasField("second"))
+        is_second = definition.HasField("second")
+        converts = is_second and not is_stored  # the ledger runs a stored rule as it is
+        self.inference = Inference(self.model, report, is_second=is_second, converts=converts)
 
     def check(self, positions: Positions, members: Collection[str] | None) -> None:
         definition = self._definition

@@ -111,8 +111,7 @@ def _inputs(definition: RuleDefinition) -> Iterator[str]:
     condition = definition.require if definition.HasField("require") else definition.when.condition
     tested = [each.read for each in nodes_of(condition)]
     if any(each.removeprefix(BEFORE).startswith(_SERIES) for each in tested):
-        late = "" if definition.when.silent else ", and also when it arrives late"
-        yield f"Every sample counts, also inside a batch{late}."
+        yield from _samples(definition.when)
     if any(each.startswith(BEFORE) for each in reads):
         yield "Where there is no previous value, the present one stands for it."
     for name in sorted({relationship_of(each) for each in reads} - {""}):
@@ -125,6 +124,17 @@ def _inputs(definition: RuleDefinition) -> Iterator[str]:
     raises = any(each.HasField("raise_event") for each in definition.when.actions)
     also = " and to raise these events" if raises else ""
     yield f"It needs no grant to read what it names of the twin{also}."
+
+
+def _samples(when: When) -> Iterator[str]:
+    late = "" if when.duration_us else ", and also when it arrives late"
+    yield f"Every sample counts, also inside a batch{late}."
+    if when.duration_us and not when.silent:
+        yield (
+            "The duration is exact only for samples that arrive in the order of time. Late ones up"
+            " to an hour apart count as consecutive, so it may fire falsely or miss a run. It fails"
+            " if a corrected value makes the condition true, or late samples lie too far apart."
+        )
 
 
 def _terms(definition: RuleDefinition) -> Iterator[str]:
@@ -181,6 +191,8 @@ class _Words:
     def _value(self, message: Expression) -> str:
         if message.call == "now":
             return "the ledger's time"
+        if message.call == "timestamp" and message.arguments[0].read:
+            return self._value(message.arguments[0])
         if not message.read:
             text = print_expression(message)
             return f"({text})" if message.arguments else text

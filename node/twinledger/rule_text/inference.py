@@ -111,6 +111,16 @@ class Report:
             self._pitfalls.append(self._warnings[-1])
         del self.errors[count:]
 
+    def wrap(self, part: Expression, call: str) -> None:
+        """Makes a part the argument of a call. All that it holds keeps its position in the text."""
+        positions, old = self._positions, [*nodes_of(part)]
+        offsets = [positions.of(each) for each in old]
+        part.CopyFrom(Expression(call=call, arguments=[part]))
+        moved = dict(zip(map(id, old), nodes_of(part.arguments[0]), strict=True))
+        for node, offset in zip(moved.values(), offsets, strict=True):
+            positions.mark(node, offset)
+        positions.bare_reads = [moved.get(id(each), each) for each in positions.bare_reads]
+
     def problems(self) -> tuple[Problem, ...]:
         """Returns the first errors in the text."""
         return self._first(self.errors)
@@ -138,7 +148,11 @@ class Inference:
         types: The type of each distinct part but the literals, by its text.
     """
 
-    def __init__(self, model: TwinModel | None, report: Report, *, is_second: bool) -> None:
+    def __init__(
+        self, model: TwinModel | None, report: Report, *, is_second: bool, converts: bool = False
+    ) -> None:
+        """With `converts`, a dateTime that is used as a time is wrapped in ``timestamp(...)``."""
+        self._converts = converts
         self._is_second = is_second
         self._model = model
         self._report = report
@@ -216,6 +230,8 @@ class Inference:
             if name in ("exists", "all") and len(arguments) == 1:
                 variables = {**variables, argument.variable: _element(arguments[0])}
             arguments.append(self._type(argument, variables))
+        if self._converts and name in _ON_INSTANTS and all(map(_is_about_time, arguments)):
+            arguments = [*map(self._as_instant, message.arguments, arguments)]
         self._check_times(message, arguments)
         if name == ".":
             result = part_type(arguments[0], message.arguments[1].literal.string_value)
@@ -230,6 +246,12 @@ class Inference:
         is_fixed = not any(node.read or node.call == "now" for node in nodes_of(message))
         # A field alone may fail where has() around it does not.
         return self._evaluated(message, result) if is_fixed and name != "." else result
+
+    def _as_instant(self, part: Expression, given: Type) -> Type:
+        if given.schema_name != "dateTime":
+            return given
+        self._report.wrap(part, "timestamp")
+        return Type("timestamp")
 
     def _check_times(self, message: Expression, arguments: Sequence[Type]) -> None:
         """Warns of a dateTime that works in one of its stored forms only, and of texts as times."""
@@ -306,6 +328,10 @@ class Inference:
             return evaluate(read_expression(message), lambda _path: MISSING, 0, meter)
         finally:
             self._steps += meter.used
+
+
+def _is_about_time(given: Type) -> bool:
+    return given.kind in ("timestamp", "duration") or given.schema_name == "dateTime"
 
 
 def _element(collection: Type) -> Type:

@@ -179,12 +179,40 @@ def test_a_recall_says_how_far_it_came_and_is_finished_by_following_the_advice(w
     world.fail("TWIN_NOT_FOUND", "rule", "list", "--twin", parts[1], by="maintenance/ben")
 
     finished = User().follow(Step.TRIGGER_RULE, output)
-    assert "has finished with lot-1: 600 of 600 twins, 2 refused." in finished
+    assert "has finished with lot-1: 598 of 600 twins, 2 refused." in finished
     assert "part-599 (TWIN_RETIRED" in finished
     ledger.catch_up()
     assert ledger.rules.of_twin("lot-1")[0].progress == FanOutProgress(598, 2, 600, True)
-    world.fail("RULE_NOT_DUE", "rule", "trigger", "recall", "--twin", "lot-1")
+    again = world.fail("RULE_NOT_DUE", "rule", "trigger", "recall", "--twin", "lot-1")
+    for text in (again, world.type("rule", "show", "recall", "--twin", "lot-1")):
+        words = " ".join(text.split())
+        assert "598 of 600 twins, 2 refused" in words
+        assert "/firings?failed=true" in words
+        assert "make the condition false and then true again" in words
     assert "does not bind" in world.fail("RULE_NOT_DUE", "rule", "trigger", "x", "--twin", "lot-1")
+
+
+def test_a_notice_is_no_firing_and_is_closed_only_with_the_parties(world: World):
+    rule = "ends only with maintenance when telemetry.t > 8 then set n = 1 on feeds"
+    world.utility.rules.add(f'rule noted for model "Noted" {rule}', accept=True)
+    for twin_id in ("noted-1", "noted-2", "noted-3"):
+        world.utility.twins.create(twin_id, model="Noted")
+        output = world.type("twin", "record", twin_id, "t", "9")
+        assert "utility/noted@1 raised 1 alarm after failing." in output
+        assert ("failed 1 time" in output, "fired" in output) == (True, False)
+
+    assert "--ask" in world.fail("PARTY_MISSING", "alarm", "close", "noted-1", "rule-failed")
+    asked = world.json("alarm", "close", "noted-1", "rule-failed", *ASK)
+    assert asked["parties"] == ["member:maintenance:admin"]
+    assert "It was executed." in world.type("approval", "approve", asked["number"], by=BUYER)
+    world.utility.catch_up()
+    world.fail("NO_OPEN_ALARM", "alarm", "close", "noted-1", "rule-failed")
+
+    key = world.layout.key_file(BUYER)
+    closed = world.type("alarm", "close", "noted-2", "rule-failed", "--also-sign", key)
+    assert "Closed 1 alarm" in closed
+    world.utility.catch_up()
+    assert world.utility.twins.close_alarm("noted-3", "rule-failed", authors=world.both).count == 1
 
 
 def test_the_rules_of_a_twin_are_proven_to_an_admin_whatever_its_node_reports(

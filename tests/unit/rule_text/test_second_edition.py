@@ -162,6 +162,31 @@ def test_before_is_the_property_of_a_model_that_has_one_and_under_protocol_1():
     assert outline(f'rule a for model "{PHOTO}" derive n = before.size').model == PHOTO
 
 
+@pytest.mark.parametrize(
+    ("written", "meant"),
+    [
+        ('state == "open" && now > due', 'state == "open" && now > timestamp(due)'),
+        ('due + duration("1h") < now', 'timestamp(due) + duration("1h") < now'),
+        ("due > before.due", "timestamp(due) > timestamp(before.due)"),
+        ("now > (has(due) ? due : now)", "now > timestamp(has(due) ? due : now)"),
+        ("int(now - due) > cycles", "int(now - timestamp(due)) > cycles"),
+    ],
+)
+def test_a_date_time_that_is_used_as_a_time_is_converted(written: str, meant: str):
+    checked, by_hand = (check(f"when {each} then raise overdue") for each in (written, meant))
+    assert (checked.text, checked.problems, checked.pitfalls) == (by_hand.text, (), ())
+
+
+def test_a_date_time_stays_as_it_is_beside_a_text_in_the_first_edition_and_in_a_stored_rule():
+    for checked in (
+        check('when due == "2091-01-01T00:00:00Z" then raise a'),
+        check("edition 1 require !has(due) || now < due"),
+        check("edition 2 when now > due then raise a", is_stored=True),
+    ):
+        assert "timestamp" not in checked.text
+        assert "write timestamp(reported.due)" in checked.pitfalls[0].message
+
+
 def test_a_rule_is_told_that_a_derived_property_hides_samples():
     body = "when heat > 8 for 1m then raise a"
 
@@ -217,9 +242,11 @@ EXPLAINED = {
     ),
     "when temperature > 8 for 10m then raise warm": (
         "is above 8, and that has been so for 10 minutes without a break.",
-        "Every sample counts, also inside a batch, and also when it arrives late.",
+        "Every sample counts, also inside a batch.",
+        "The duration is exact only for samples that arrive in the order of time.",
         "any member's mirror triggers it",
     ),
+    "when temperature > 8 then raise warm": ("inside a batch, and also when it arrives late.",),
     "when silent(temperature) && recalled for 1h then raise offline": (
         "nothing has been written to telemetry.temperature for 1 hour, and all that time",
     ),

@@ -23,6 +23,7 @@ from twinledger.cli.shell.output import (
 from twinledger.client import Ledger, RuleRecord, TwinRule
 from twinledger.client.records.rules import RuleVersion
 from twinledger.client.rule_rights import Need, implied_rights, needs_of
+from twinledger.client.rule_warnings.firings import REFUSED_TWINS
 from twinledger.client.rule_warnings.terms import coming_with, commitments
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.escapes import escape_twin_id
@@ -146,6 +147,9 @@ def show(name: str, twin_id: str | None, connection: Connection) -> None:
     )
     click.echo()
     print_text_and_needs(record)
+    if binding and binding.progress and binding.progress.failed:
+        click.echo()
+        print_sentence(f"{REFUSED_TWINS}.")
     if binding and binding.progress and not binding.progress.finished:
         trigger = next_command(Step.TRIGGER_RULE, rule=binding.name, twin=twin_id)
         click.echo(f"\nThe members' mirrors continue it. So can an admin or auditor: {trigger}")

@@ -8,6 +8,7 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_json, print_sentence, wants_json, warnings_json
 from twinledger.cli.shell.rendering import event_lines
 from twinledger.client import FanOutProgress
+from twinledger.client.rule_warnings.firings import REFUSED_TWINS
 from twinledger.ledger.json_form import to_json
 from twinledger.proofs.wording.phrases import plural
 
@@ -26,7 +27,7 @@ def trigger(name: str, twin_id: str, connection: Connection) -> None:
 
     def report(progress: FanOutProgress) -> None:
         if not (is_quiet or progress.finished):
-            click.echo(f"Reached {progress}.", err=True)
+            click.echo(f"Acted on {progress}.", err=True)
 
     outcome = connection.run_up_to_date(
         lambda ledger: ledger.rules.trigger(name, twin_id, progress=report)
@@ -46,5 +47,8 @@ def trigger(name: str, twin_id: str, connection: Connection) -> None:
     if progress and not is_quiet:
         state = "has finished" if progress.finished else "is NOT finished"
         print_sentence(f"{outcome.id} {state} with {twin_id}: {progress}.")
+        is_explained = any(it.failed and it.related_id for each in receipts for it in each.firings)
+        if progress.failed and not is_explained:  # else a warning has said it
+            print_sentence(f"{REFUSED_TWINS}.")
     if progress and not progress.finished:
         raise click.exceptions.Exit(1)

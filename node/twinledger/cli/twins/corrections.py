@@ -28,6 +28,7 @@ from twinledger.cli.twins.model_values import as_meant, fitted_to_model
 from twinledger.cli.twins.sample_types import fitted_file
 from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
 from twinledger.client import Corrected, Ledger, SampleChange, Samples, Timestamp
+from twinledger.client.records.receipts import possible_notices, without_notices
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.escapes import escape_path, path_name, twin_name
 from twinledger.ledger.json_form import to_json
@@ -125,9 +126,12 @@ def print_corrected(subject: str, result: Corrected) -> None:
             click.echo(line)
         click.echo(f"in block {last.height}, transaction {last.transaction_id.hex()}")
         return
-    for firing in result.simulation.receipt.firings if result.simulation else ():
-        print_sentence(f"The rule {firing.rule} would {'fail' if firing.failed else 'fire'}.")
-    if result.simulation is None:
+    if result.simulation:
+        for firing in without_notices(result.simulation.receipt):
+            print_sentence(f"The rule {firing.rule} would {'fail' if firing.failed else 'fire'}.")
+        for firing in possible_notices(result.simulation.receipt):
+            print_sentence(f"The rule {firing.rule} would raise an alarm after failing.")
+    else:
         click.echo("Its hour takes several transactions, so rules were not tried.")
     click.echo("Nothing was changed. This is one node's unproven answer.")
 

@@ -52,6 +52,7 @@ from twinledger.client import (
     TransactionReceipt,
     operations,
 )
+from twinledger.client.records.receipts import possible_notices, without_notices
 from twinledger.client.samples import check_not_ahead
 from twinledger.client.sending.asking import asking_terms, refuse_if_asking
 from twinledger.client.sending.dividing import refused_row
@@ -145,6 +146,7 @@ def record(
     A line of the file looks like 2027-03-01 08:00:00,73.9 and the first may be a header. Times
     without a zone are UTC, unless --zone says otherwise. Of several columns, the one that is named
     like SERIES is taken. Gaps are left out. Nothing is sent unless every other line is valid.
+    The lines are sent in the order of their times.
 
     Samples that the series already has are skipped, so an import can be repeated or resumed.
     Another value for a recorded time stops the command, unless --correct makes it a correction.
@@ -250,7 +252,7 @@ def _print_reading(content: SampleFile) -> None:
 
 
 def _print_firings(receipts: Sequence[TransactionReceipt]) -> None:
-    firings = [each for receipt in receipts for each in receipt.firings if not each.related_id]
+    firings = [it for each in receipts for it in without_notices(each) if not it.related_id]
     counts = Counter((each.rule, each.failed, each.code) for each in firings)
     last_details = {(each.rule, each.code): each.detail for each in firings}
     for (rule, failed, code), count in sorted(counts.items()):
@@ -260,6 +262,9 @@ def _print_firings(receipts: Sequence[TransactionReceipt]) -> None:
         )
         outcome = f"failed {times} ({': '.join(reason)})" if failed else f"fired {times}"
         click.echo(printable(f"The rule {rule} {outcome}."))
+    alarms = Counter(it.rule for each in receipts for it in possible_notices(each))
+    for rule, count in sorted(alarms.items()):
+        click.echo(printable(f"The rule {rule} raised {plural(count, 'alarm')} after failing."))
     acted = (it for each in receipts for it in each.firings if it.related_id and not it.failed)
     for rule, count in sorted(Counter(each.rule for each in acted).items()):
         click.echo(printable(f"The rule {rule} acted on {plural(count, 'related twin')}."))
@@ -283,6 +288,7 @@ async def _import(
     file, indexes, changes, left_out = await _lacking(
         ledger, twin_id, series, source, file, sending
     )
+    indexes.sort(key=file.times_us.__getitem__)  # as they are sent, so that an error finds its line
     samples = Samples([file.times_us[i] for i in indexes], [file.values[i] for i in indexes])
     corrected = None
     if changes and samples:
@@ -332,7 +338,9 @@ def _account(error: RecordingError, file: SampleFile, left: Sequence[int]) -> st
     if error.uncertain:
         text += f" Wait until that transaction is in a block or has expired. {_RESUME}"
     elif len(left) < len(file.lines):
-        text += f" The lines before it are recorded. {_RESUME}"
+        is_sorted = file.times_us == sorted(file.times_us)
+        earlier = "before it" if is_sorted else "with earlier times"
+        text += f" The lines {earlier} are recorded. {_RESUME}"
     elif refused:
         text += " No line is recorded."
     return text

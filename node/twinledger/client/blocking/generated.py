@@ -287,7 +287,7 @@ class SyncTwins:
         one_by_one: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Sequence[TransactionReceipt]:
-        """Records any number of samples in their order, and returns each transaction's receipt.
+        """Records any number of samples, oldest first, and returns each transaction's receipt.
 
         See `Twins.record`.
         """
@@ -538,6 +538,7 @@ class SyncTwins:
         *,
         through_version: Count | None = None,
         reason: str = "",
+        authors: Sequence[Identity] = (),
         timeout_seconds: Seconds | None = None,
     ) -> ClosedAlarms:
         """Closes a twin's events of one name, each of which is an open alarm until then.
@@ -550,6 +551,7 @@ class SyncTwins:
                 name,
                 through_version=through_version,
                 reason=reason,
+                authors=authors,
                 timeout_seconds=timeout_seconds,
             )
         )

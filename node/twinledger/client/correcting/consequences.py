@@ -12,6 +12,7 @@ from twinledger.client.models import Models
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import best_effort, some
 from twinledger.client.reading.plain_reads import PlainReads, get_transaction
+from twinledger.client.records.receipts import without_notices
 from twinledger.client.records.twins import Twin
 from twinledger.ledger.receipt import EventKind, Firing
 from twinledger.ledger.untrusted import printable
@@ -36,7 +37,7 @@ async def firings_after(
             )
             if status.receipt is not None:
                 read += 1
-                firings += (it for it in status.receipt.firings if it.twin_id == twin_id)
+                firings += (it for it in without_notices(status.receipt) if it.twin_id == twin_id)
     return [each for each in firings if not each.failed], read == len(wanted)
 
 

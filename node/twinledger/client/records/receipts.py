@@ -1,5 +1,6 @@
 """The result of a transaction: its receipt, its stage and its position in the chain."""
 
+from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
@@ -28,6 +29,7 @@ from twinledger.v1 import block_pb2, ledger_service_pb2, twin_service_pb2
 
 _RULE_KINDS: Final = frozenset(RULE_KINDS)
 _APPROVAL_KINDS: Final = frozenset(APPROVAL_KINDS)
+_NOTICED_KINDS: Final = frozenset({EventKind.TWIN_MIGRATED, EventKind.UNRELATED})
 _DIGITS_MAX: Final = 20
 # Calling an enum is slow. An unknown name raises, so no node can make these caches grow.
 _outcome: Final = cache(Outcome)
@@ -185,6 +187,31 @@ def approval_runs(events: Sequence[Event], refusals: Iterable[Refusal]) -> tuple
             reason = ("", "") if executed else reasons.get(position, ("", ""))
             runs.append(ApprovalRun(position, int(event.subject), executed, effects, *reason))
     return tuple(runs)
+
+
+def possible_notices(receipt: TransactionReceipt) -> list[Firing]:
+    """Returns the firings that look like the alarms which a rule with terms raises about itself.
+
+    A receipt names neither an event nor a rule's terms. So it is only certain that each of these
+    raised one alarm, after its rule failed or its twin was migrated or lost a relationship.
+    """
+    causes = {(each.kind, each.subject) for each in receipt.events if each.kind in _NOTICED_KINDS}
+    of_twin = Counter(subject for _, subject in causes)
+    failed = {(each.rule, each.twin_id) for each in receipt.firings if each.failed}
+    notices, seen = list[Firing](), Counter[tuple[str, str]]()
+    for each in reversed(receipt.firings):  # they are the last of their rule and twin
+        key = each.rule, each.twin_id
+        seen[key] += 1
+        is_alarm = [it.kind for it in each.events] == [EventKind.EVENT_RAISED]
+        if is_alarm and seen[key] <= of_twin[each.twin_id] + (key in failed):
+            notices.append(each)
+    return notices[::-1]
+
+
+def without_notices(receipt: TransactionReceipt) -> list[Firing]:
+    """Returns the other firings of a receipt."""
+    notices = {each.position for each in possible_notices(receipt)}
+    return [each for each in receipt.firings if each.position not in notices]
 
 
 def _event_refusals(message: block_pb2.Receipt) -> list[Refusal]:

@@ -124,7 +124,7 @@ class FanOutProgress:
     def __str__(self) -> str:
         total = self.reached if self.finished else max(self.total, self.reached)
         refused = f", {self.failed:,} refused" if self.failed else ""
-        return f"{self.reached:,} of {total:,} {'twin' if total == 1 else 'twins'}{refused}"
+        return f"{self.done:,} of {total:,} {'twin' if total == 1 else 'twins'}{refused}"
 
 
 @dataclass(frozen=True, slots=True)

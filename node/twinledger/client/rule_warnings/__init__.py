@@ -9,5 +9,6 @@ Read in this order: ``lookout`` (which operations are examined, and what that ma
 (what it reads and remembers), then ``twin_changes``, ``rule_changes``, ``targets`` and
 ``new_data``, which find the warnings, and ``rights``, which the first three share.
 ``rule_checking`` compares the text of a rule with models, twins and other rules. ``terms`` says
-what an owner agrees to, and ``firings`` what rules left undone after a transaction.
+what an owner agrees to, ``chains`` which rule waits in vain for another's effect, and ``firings``
+what rules left undone after a transaction.
 """

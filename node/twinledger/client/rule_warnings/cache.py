@@ -57,9 +57,11 @@ class RuleCache:
         models: Reads models in the same way.
         rules: The versions that some member has accepted or that can have followed a twin, as
             `refresh` last read them.
+        offered: The listed versions that are not disabled, also those that nobody has accepted.
         has_unlisted: Whether older versions exist, one of which may have followed a twin too.
         fanning_out: The ids of those that act on each related twin.
         on_series: Each `require` and `when` of the first edition, with each series that it reads.
+        on_durations: Each `when` with a duration, with each series that its condition reads.
         on_properties: Each rule with each property that it reads, by section and path.
         following: Those that read or act along a relationship, by its name.
         target_reads_left: How many more twins may be examined for those, until the next `refresh`.
@@ -72,9 +74,11 @@ class RuleCache:
         self.reads = reads
         self.models = models
         self.rules: Sequence[RuleRecord] = ()
+        self.offered: Sequence[RuleRecord] = ()
         self.has_unlisted: bool = False
         self.fanning_out: set[str] = set()
         self.on_series: Sequence[tuple[RuleRecord, str]] = ()
+        self.on_durations: Sequence[tuple[RuleRecord, str]] = ()
         self.on_properties: Sequence[tuple[RuleRecord, str]] = ()
         self.following: Mapping[str, Sequence[RuleRecord]] = {}
         self.target_reads_left: int = 0
@@ -100,6 +104,7 @@ class RuleCache:
             started = time.monotonic()
             listed = await all_rules(self.reads, None)
             rules = [it for it in listed if it.accepted_by or (it.has_terms and not it.disabled)]
+            self.offered = [each for each in listed if not each.disabled]
             newest = {each.name: each.latest for each in listed}
             self.has_unlisted = sum(newest.values()) > len(listed)
             self._read_at, self.target_reads_left = started, _TARGET_READS_MAX
@@ -114,6 +119,13 @@ class RuleCache:
             for each, definition in definitions
             if each.kind != "derive" and each.edition == 1
             for path in definition.expression.paths
+            if path.startswith(_SERIES)
+        ]
+        self.on_durations = [
+            (each, path.removeprefix(_SERIES))
+            for each, definition in definitions
+            if each.definition.when.duration_us and not each.definition.when.silent
+            for path in own_paths(definition.expression.paths)
             if path.startswith(_SERIES)
         ]
         self.on_properties = [

@@ -20,6 +20,11 @@ _SPELLED_OUT_MAX: Final = 5
 _FULL_PARTS_MIN: Final = 50
 """A transaction that reached fewer related twins is unlikely to have run out of work."""
 _CONTINUED: Final = "The members' mirrors continue it. An admin or auditor can do that too"
+REFUSED_TWINS: Final = (
+    "The refused twins are listed on the twin's page in a mirror's explorer, and by its REST API at"
+    " /firings?failed=true. They are not tried again, also not after a grant. To repeat the action,"
+    " make the condition false and then true again, which acts on every related twin anew"
+)
 
 
 def failures(firings: Iterable[Firing], *, simulated: bool = False) -> Iterator[str]:
@@ -40,7 +45,9 @@ def failures(firings: Iterable[Firing], *, simulated: bool = False) -> Iterator[
         for twins, each in by_twin.items():
             reason = ": ".join(filter(None, (each.code, each.detail))) or "no reason given"
             text = f"The rule {rule} {fails} on {twins} ({reason})."
-            yield printable(f"{text} The transaction itself {takes} effect.".replace("`", "'"))
+            text += f" The transaction itself {takes} effect."
+            advice = f" {REFUSED_TWINS}." if origin and not simulated else ""
+            yield printable(text.replace("`", "'")) + advice
 
 
 async def unfinished(session: Session, receipt: TransactionReceipt, known: set[str]) -> list[str]:

@@ -84,7 +84,8 @@ class Lookout:
         if kinds <= _IN_STREAMS:
             age, seconds = _STREAM_AGE_SECONDS, _STREAM_SECONDS_MAX
             is_fresh = cache.is_fresh(age)
-            if is_fresh and not (cache.on_series if kinds == {"record"} else cache.rules):
+            on_samples = cache.on_series or cache.on_durations
+            if is_fresh and not (on_samples if kinds == {"record"} else cache.rules):
                 return
         try:
             async with asyncio.timeout(min(seconds, self._session.seconds(timeout_seconds))):
@@ -129,6 +130,7 @@ class Lookout:
         puts = [each.put_content for each in examined if each.HasField("put_content")]
         warnings += await new_data.of_private_values(cache, puts)
         records = [each.record for each in examined if each.HasField("record")]
+        warnings += await new_data.of_late_samples(cache, records, now_us)
         return warnings + await new_data.of_samples(cache, records, now_us)
 
     def after(self, receipt: TransactionReceipt, *, simulated: bool = False) -> None:

@@ -5,7 +5,7 @@ display each once. A model is read once, and a twin again only if its samples go
 """
 
 from collections.abc import Mapping, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.rule_warnings.cache import RuleCache
@@ -22,6 +22,20 @@ _RECENT_US: Final = 60_000_000
 _SECOND_EDITION: Final = (
     ' A new version of the rule with "edition 2" after its scope sees every sample, also late ones.'
 )
+_LATE: Final = (
+    "The rule {rule} has a duration, and some of these samples are older than the latest of"
+    " {series}. The ledger does not know their neighbours: it takes late samples up to an hour"
+    " apart as consecutive, so the rule may fire falsely or miss a run. For the exact answer, try"
+    " the rule on a mirror with --each-sample."
+)
+
+
+class _Span(NamedTuple):
+    """The samples that one transaction has for one series."""
+
+    size: int
+    oldest_us: int
+    newest_us: int
 
 
 async def of_models(cache: RuleCache, models: Sequence[Model]) -> list[str]:
@@ -78,21 +92,10 @@ async def of_private_values(cache: RuleCache, puts: Sequence[PutContent]) -> lis
 
 async def of_samples(cache: RuleCache, records: Sequence[Record], now_us: int) -> list[str]:
     """Returns a warning for each rule that will not see some of a transaction's samples."""
-    spans: dict[tuple[str, str], tuple[int, int]] = {}
-    for record in records:
-        for batch in record.batches:
-            if times_us := batch.times_us:
-                key = (record.twin_id, batch.series)
-                count, newest_us = spans.get(key, (0, times_us[-1]))
-                spans[key] = (count + len(times_us), max(newest_us, times_us[-1]))
     warnings: dict[tuple[str, str], str] = {}
     reads_left = _TWINS_READ_MAX
-    for (twin_id, series), (count, newest_us) in spans.items():
-        rules = [
-            rule
-            for rule, path in cache.on_series
-            if overlap(series, path) and rule.definition.twin_id in ("", twin_id)
-        ]
+    for (twin_id, series), (count, _, newest_us) in _spans(records).items():
+        rules = _reading(cache.on_series, twin_id, series)
         writing = cache.writing.get(twin_id)
         if writing is None:
             is_doubtful = count > 1 or newest_us < now_us - _RECENT_US
@@ -112,6 +115,52 @@ async def of_samples(cache: RuleCache, records: Sequence[Record], now_us: int) -
         writing.sent_us[series] = max(newest_us, writing.sent_us.get(series, newest_us))
     advice = _SECOND_EDITION if warnings and await cache.has_second_edition() else ""
     return [each + advice for each in warnings.values()]
+
+
+async def of_late_samples(cache: RuleCache, records: Sequence[Record], now_us: int) -> list[str]:
+    """Returns a warning for each rule with a duration that gets samples older than the latest.
+
+    `of_samples` must follow, since it notes what was sent.
+    """
+    warnings: dict[tuple[str, str], str] = {}
+    reads_left = _TWINS_READ_MAX
+    for (twin_id, series), span in _spans(records).items() if cache.on_durations else ():
+        rules = _reading(cache.on_durations, twin_id, series)
+        writing, oldest_us = cache.writing.get(twin_id), span.oldest_us
+        if writing is None or not writing.is_whole:
+            is_doubtful = oldest_us < now_us - _RECENT_US
+        else:
+            sent_us = writing.sent_us.get(series, oldest_us)
+            is_doubtful = writing.latest_us.get(series, oldest_us) <= oldest_us < sent_us
+        if is_doubtful and reads_left and any((it.id, series) not in warnings for it in rules):
+            reads_left -= 1
+            writing = await cache.start_writing(twin_id, is_whole=True)
+        if writing and oldest_us < writing.latest_us.get(series, oldest_us):
+            for rule in (each for each in rules if each.id in writing.rules):
+                warnings[rule.id, series] = _LATE.format(rule=rule.id, series=series)
+    return [*warnings.values()]
+
+
+def _spans(records: Sequence[Record]) -> dict[tuple[str, str], _Span]:
+    spans: dict[tuple[str, str], _Span] = {}
+    for record in records:
+        for batch in record.batches:
+            if times_us := batch.times_us:
+                key, first_us, last_us = (record.twin_id, batch.series), times_us[0], times_us[-1]
+                count, oldest_us, newest_us = spans.get(key, (0, first_us, last_us))
+                count += len(times_us)
+                spans[key] = _Span(count, min(oldest_us, first_us), max(newest_us, last_us))
+    return spans
+
+
+def _reading(
+    rules: Sequence[tuple[RuleRecord, str]], twin_id: str, series: str
+) -> list[RuleRecord]:
+    return [
+        rule
+        for rule, path in rules
+        if overlap(series, path) and rule.definition.twin_id in ("", twin_id)
+    ]
 
 
 def _unseen_text(rule: RuleRecord, series: str, *, is_backdated: bool) -> str:

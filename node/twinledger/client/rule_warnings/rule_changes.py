@@ -6,7 +6,7 @@ from typing import Final
 from twinledger.client.operations import Operation
 from twinledger.client.records.rules import RuleRecord
 from twinledger.client.rule_rights import SAMPLED_TWINS, sampled_twins
-from twinledger.client.rule_warnings import rule_checking
+from twinledger.client.rule_warnings import chains, rule_checking
 from twinledger.client.rule_warnings.cache import RuleCache, harmless
 from twinledger.client.rule_warnings.rights import Outlook, first_few, fleet_advice
 from twinledger.ledger.catalogue.steps import Step
@@ -43,6 +43,8 @@ async def of_rules(
                 page = await cache.reads.rule_page(request, None)
                 accepted += [version for version in page.versions if version.version == number]
     warnings = [text for rule in added.values() for text in await _pitfalls(cache, rule, None)]
+    for rule in added.values():
+        warnings += await chains.of_rule(cache, rule, [*added.values(), *accepted])
     outlook = Outlook(cache, now_us, operations, member)
     for rule in accepted:
         warnings += await of_acceptance(cache, member, rule, outlook, accepted)
@@ -61,7 +63,7 @@ async def of_acceptance(
         return [f"{rule.id} has ended and binds no twin, because all its parties were removed."]
     own = [each for each in cache.rules if member in each.accepted_by]
     others = [*(each for each in own if each.name != rule.name), *along]
-    warnings = await _pitfalls(cache, rule, others)
+    warnings = await _pitfalls(cache, rule, others) + await chains.of_rule(cache, rule, along)
     for old in own:
         if old.name == rule.name and not await _covers(cache, rule, old):
             copies = [each.definition for each in others if _scope(each) == _scope(old)]

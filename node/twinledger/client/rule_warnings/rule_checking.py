@@ -76,6 +76,7 @@ async def check(
         properties={name for twin in twins for name in twin.reported},
         members=members,
         default_edition=default_edition,
+        is_stored=default_edition is None,
     )
 
 

@@ -1,5 +1,6 @@
 """Closes alarms, and counts them from the end of the twin's history: no state lists them."""
 
+from collections.abc import Sequence
 from contextlib import aclosing
 from dataclasses import dataclass, field
 from typing import Final
@@ -13,6 +14,7 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import TwinUpdate
 from twinledger.client.sending.sender import Sender
+from twinledger.credentials.identity import Identity
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.wording.phrases import moment
 
@@ -101,6 +103,8 @@ async def close(
     reads: Reads,
     request: tuple[str, str, int | None, str],
     timeout_seconds: float | None,
+    *,
+    authors: Sequence[Identity] = (),
 ) -> ClosedAlarms:
     """Does the work of `Twins.close_alarm`, given its twin, name, version and reason."""
     twin_id, name, given, reason = request
@@ -116,7 +120,7 @@ async def close(
         detail = f"{name} of {twin_id}" + ("" if given is None else f" up to version {given}")
         raise LedgerError(Code.NO_OPEN_ALARM, detail)
     operation = operations.close_alarm(twin_id, name, through, reason)
-    receipt = await sender.commit(operation, timeout_seconds)
+    receipt = await sender.commit(operation, timeout_seconds, authors)
     is_exact, previous = False, receipt.events[0].version - 1
     async with best_effort(session, timeout_seconds):
         if version and previous > version:  # somebody else may have closed them meanwhile

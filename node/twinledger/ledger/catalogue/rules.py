@@ -11,10 +11,11 @@ RULES: dict[Code, Entry] = {
         INVALID,
     ),
     Code.RULE_VIOLATED: Entry(
-        "The change would break a rule that the twin's owner has accepted",
+        "The change would break a rule that binds the twin",
         f"Read the rule with {Step.SHOW_RULE}, and send values that meet it. A value that it reads"
-        " breaks it too if it is missing, has the wrong type, or may not be read by the rule's"
-        " member. If the rule is wrong, the twin's owner can disable it.",
+        " breaks it too if it is missing or has the wrong type. Read rights matter only for a rule"
+        " of edition 1, and for the values of a related twin. If the rule is wrong, the twin's"
+        " owner can end it, with the consent of its parties if it has any.",
         STATE,
     ),
     Code.UNKNOWN_RULE: Entry(
@@ -53,13 +54,15 @@ RULES: dict[Code, Entry] = {
     Code.RULE_TOO_COSTLY: Entry(
         "The rules of the changed twins would take too much work",
         "Change fewer twins in one transaction, or keep the lists that rules go through shorter."
-        " The twin's owner can also disable a rule.",
+        " The twin's owner can also end a rule, with the consent of its parties if it has any.",
         STATE,
     ),
     Code.RULE_ERROR: Entry(
-        "An expression of a rule has no value for this twin",
+        "A rule could not be evaluated for this twin, or could not fire",
         "The change that caused it stands. Correct the twin's values or the rule, or let the"
-        " rule's member read what the rule needs.",
+        " rule's member read what the rule needs. To fire after another rule's effect, a rule needs"
+        " a duration, such as 'for 1s'. After late or corrected samples, try the rule on a mirror"
+        " with --each-sample.",
         STATE,
     ),
     Code.NO_RELATED_TWIN: Entry(
@@ -87,7 +90,7 @@ RULES: dict[Code, Entry] = {
         STATE,
     ),
     Code.PARTY_MISSING: Entry(
-        "The rule ends only with the consent of its parties",
+        "This needs the consent of the parties of a rule",
         "Repeat it with --ask --reason TEXT, which puts it up for their approval. Or have an admin"
         " or a delegate of each of them sign it too. The twin's owner can always retire the twin.",
         STATE,

@@ -11,6 +11,7 @@ import click
 from twinledger.cli.shell.rendering import print_differences
 from twinledger.client import ApprovalPreview, Operation
 from twinledger.client.correcting.recounting import RECOUNT_NEEDED
+from twinledger.client.records.receipts import possible_notices, without_notices
 from twinledger.ledger.escapes import twin_name
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import printable
@@ -63,13 +64,15 @@ def print_preview(preview: ApprovalPreview, *, full: bool) -> None:
             if differences:
                 click.echo(f"\nIt would change {printable(twin_name(twin_id))}:")
                 print_differences(differences, full=full)
-        firings = simulation.receipt.firings
+        firings = without_notices(simulation.receipt)
         counts = Counter((it.rule, it.twin_id, it.failed, bool(it.related_id)) for it in firings)
         for (rule, twin_id, failed, is_part), count in counts.items():
             twins = f"{plural(count, 'twin')} related to " * is_part + name(twin_id)
             click.echo(
                 f"The rule {name(rule)} would then {'fail' if failed else 'fire'} on {twins}."
             )
+        for it in possible_notices(simulation.receipt):
+            click.echo(f"The rule {name(it.rule)} would then raise an alarm on {name(it.twin_id)}.")
     for change in preview.binding_changes:
         verb = "END for" if change.ends else "BEGIN to bind"
         twin = without_escapes(name(change.twin_id))
