@@ -111,6 +111,10 @@ class Report:
                 "It assumes that the rule was accepted when the period began, and that a mirror"
                 " triggered it without delay, up to the period's end or now."
             )
+        if rule.kind is RuleKind.DERIVE and second.terms.binds:
+            yield "It assumes that no later rule derives the same property, which makes this fail."
+        if rule.kind is RuleKind.WHEN and self.by_own_times and not second.is_timed:
+            yield "Values that rules set count as readings here. On the ledger they fire no rule."
         if rule.kind is RuleKind.REQUIRE and self.count and self.by_own_times < self.twins:
             yield "Of each rejected transaction, it names the first sample that breaks the rule."
         if any(each.relationship and each.kind is not ActionKind.CREATE for each in rule.actions):

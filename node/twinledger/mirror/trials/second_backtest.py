@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.receipt import EventKind
 from twinledger.ledger.state import decode_leaf
@@ -43,6 +43,7 @@ EACH_ID: Final = "TWIN"
 """Stands for the target in the operations of an action on each related twin."""
 _TURN_WORK: Final = 20
 _FIRING_WORK: Final = 50
+_MADE_TRUE: Final = "a rule's effect made its condition true, and effects fire no rule"
 
 _Twins = Mapping[str, Values]
 
@@ -137,13 +138,41 @@ class SecondBacktest:
         before, own = self._twins, step.writes.get(self.twin_id, ())
         self.take(step.writes)
         is_relinked = any(each.key.startswith(RELATIONSHIP_PREFIX) for each in own)
+        if not step.is_written:  # only the effects of rules change values then
+            yield from self._after_effects(step, before, own)
         if step.is_written or is_relinked:
             yield from self._turn(step, before)
         else:
             yield from self.trigger(step.now_us)
         if step.effects:
+            before = self._twins
             self.take({self.twin_id: step.effects})
+            yield from self._after_effects(step, before, step.effects)
             yield from self.trigger(step.now_us)
+
+    def _after_effects(self, step: Step, before: _Twins, writes: Sequence[Write]) -> list[Act]:
+        """Returns the failure of a `when` whose condition a real rule's effects have made true."""
+        has_values = any(not each.key.startswith(RELATIONSHIP_PREFIX) for each in writes)
+        if self.definition.kind is not RuleKind.WHEN or not has_values or not self._can_judge():
+            return []
+        self._step, self._acts, self._budget = step, [], Budget(self.work_left())
+        if _is_known(before) and _is_known(self._twins):
+            with suppress_codes(Code.RULE_TOO_COSTLY):
+                self._fail_if_made_true(before)
+        self.counts.work += self._budget.used
+        return [each for each in self._acts if self._is_in_period(each.time_us)]
+
+    def _fail_if_made_true(self, before: _Twins) -> None:
+        """Effects fire no rule. The ledger says so unless a trigger can make up for it."""
+        if self.second.is_timed and not self.second.reads_before:
+            return
+        self._before, step = before, self._step
+        watcher = Watcher(self.definition, self.second, self, step.now_us, self._budget)
+        read = Moments(self._reader(self._twins), self._reader(before), self._budget).read
+        past = self.past()
+        if watcher.holds(read) and (past is None or not watcher.holds(past)):
+            failure = Judgement(Verdict.FAILED, reason=_MADE_TRUE)
+            self._add(failure, step.time_us if step.version else step.now_us, read)
 
     def trigger(self, now_us: int) -> list[Act]:
         """Returns what a trigger would have done, which is nothing unless the rule is timed."""
@@ -274,9 +303,11 @@ class SecondBacktest:
             time_us = step.time_us if step.is_written else step.now_us
             self._add(Judgement(Verdict.FAILED, reason=watcher.error.reason), time_us, moments.read)
         watch.failing = self.second.is_timed and watcher.error is not None
-        for act in self._acts:
+        for act in [*self._acts]:
             if writes := own_writes(act.judgement.operations, self._cause(act.time_us)):
+                before = self._twins
                 self.take({self.twin_id: writes})
+                self._fail_if_made_true(before)
                 read = at_rest(self._reader(self._twins), self._budget)
                 if not holds(self.definition.expression, read, step.now_us, self._budget):
                     watch.run = None

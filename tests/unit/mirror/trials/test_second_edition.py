@@ -40,6 +40,8 @@ WHENS = {
     "over": "when telemetry.heat > related(feeds).limit then raise e(related(feeds).limit)",
     "fail": "when 6 / level > 2 then raise e(6 / (level - 1))",
     "self": "when telemetry.heat > 6 && !has(seen) then set seen = true raise e",
+    "echo": "when telemetry.flow > before.telemetry.flow || tick != before.tick"
+    " then set tick = telemetry.flow raise e",
 }
 REQUIRES = (
     "require !has(telemetry.heat) || telemetry.heat != 7",
@@ -258,3 +260,23 @@ def test_subtypes_are_tried_with_their_model_until_they_are_retired(tmp_path):
 def test_a_condition_that_only_the_time_makes_true_for_a_second_is_not_missed(imported):
     body = "when heat >= 0 && now >= timestamp(due) && now < timestamp(due + 1) then raise now_due"
     assert minutes_of(tried(imported, body)) == [120]
+
+
+def test_a_trial_fails_where_a_real_rules_effect_makes_the_condition_true(tmp_path):
+    body = "when shut > 0 then raise closed"
+    causes = {
+        "own": "when telemetry.heat > 8 then set shut = 1",
+        "fed": "when telemetry.flow > 8 then set shut = 2 on feeds",
+        "real": body,
+    }
+    with Correcting(tmp_path / "effects.sqlite") as world:
+        for name, each in causes.items():
+            world.run(*adopted(definition(f"edition 2 {each}", name)))
+        twins = [op.create_twin(each, model=MODEL, set={"shut": 0}) for each in "ab"]
+        world.run(*twins, op.relate("a", "feeds", "b"))
+        for series in ("heat", "flow"):
+            world.record("a", series, [(FIRST_US, 9.0)])
+        real = world.rows("SELECT twin_id, height, detail FROM firings WHERE failed ORDER BY 1")
+        outcomes = tried(world, body).outcomes
+        assert [(it.twin_id, it.height, *it.sentences) for it in outcomes] == real
+        assert [(it.inputs[0].before, it.inputs[0].after) for it in outcomes] == [(0, 1), (0, 2)]
