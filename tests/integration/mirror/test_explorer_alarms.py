@@ -21,6 +21,7 @@ from tests.support.mirror.browser import (  # noqa: F401 - fixtures
 )
 from tests.support.mirror.mirror_run import MirrorRun
 from tests.support.nodes.devnets import running_devnet
+from tests.support.twins.build import model
 from twinledger.client import connect_sync
 from twinledger.client import operations as op
 from twinledger.ledger.catalogue.steps import Step
@@ -32,6 +33,7 @@ pytestmark = [
 ]
 
 MARKUP = "<img src=x onerror=hit()>"
+BASE = "dtmi:utility:Lift;1"
 RULES = {
     "warm": "edition 2 when telemetry.t > 8 then raise warm(telemetry.t)",
     "quiet": "when silent(telemetry.t) for 1h then raise offline",
@@ -48,6 +50,7 @@ PAGES = {
     "/alarms?name=wram": "No event that you may read is named",
     "/twins/lot": "Finished: 2 of 3, 1 refused",
     "/twins/lot?at=now": "True since",
+    "/twins/part-3": "now, whatever time the slider shows",
     "/rules/utility/warm": "t went from 1 to 9.5",
     "/rules/utility/over": "most of the twin at “feeds” was 10",
     "/rules/utility/recall?failed=true": "failed for lot, on the related twin part-2",
@@ -63,6 +66,8 @@ def fill(mirror: MirrorRun) -> None:
     with connect_sync(profile=layout.profile, identity=layout.identity("utility/admin")) as ledger:
         for name, body in RULES.items():
             ledger.submit(*adopted(definition(body, name, 'model "Lot"')))
+        ledger.submit(op.register_model(model(BASE)))
+        ledger.submit(*adopted(definition("require true", "all", f'model "{BASE}" and subtypes')))
         ledger.submit(
             *(op.create_twin("lot", model="Lot"), op.create_twin(MARKUP, set={"most": 10})),
             *(*map(op.create_twin, parts), *(op.relate("lot", "includes", it) for it in parts)),
@@ -104,6 +109,16 @@ def test_every_page_says_what_happened_shows_markup_as_text_and_fits_a_phone(mir
         expect(tab.get_by_role("main")).to_contain_text(text)
         assert not tab.locator("main img").count(), path
         assert not scrolls_sideways(tab), path
+
+
+def test_a_phone_shows_whom_a_rule_applies_to_as_one_text(mirror, tab: Page):  # noqa: F811
+    tab.set_viewport_size(PHONE)
+    visit(tab, f"{mirror.url}/rules")
+    cell = tab.locator("td[data-label='Applies to']", has_text="with subtypes")
+    link, rest = cell.get_by_role("link"), cell.get_by_text(", with subtypes").last
+    line_y, rest_box = link.bounding_box()["y"], rest.bounding_box()
+    assert rest_box["y"] == pytest.approx(line_y, abs=2)
+    assert rest_box["x"] <= link.bounding_box()["x"] + link.bounding_box()["width"] + 1
 
 
 def test_the_command_on_the_page_closes_the_alarms_of_its_row(mirror, tab: Page, tmp_path):  # noqa: F811

@@ -89,7 +89,7 @@ def _table(visit: Visit, listed: _Rows) -> None:
                 elements.rule_link(rule.name, "name")
             with cell():
                 elements.text(version.kind, "listing")
-            with cell():
+            with cell(), elements.text(""):  # on a phone, each child of a cell is a column
                 _scope(version, subjects)
             with cell():
                 members = sorted({name for each in rule.versions for name in each.accepted_by})

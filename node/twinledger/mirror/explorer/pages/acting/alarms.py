@@ -180,7 +180,7 @@ def twin_card(visit: Visit, twin_id: str, listed: Listed) -> None:
     """Adds a twin's open alarms, if it has any."""
     if not listed.groups:
         return
-    with elements.card("Open alarms", "now"):
+    with elements.card("Open alarms", "now, whatever time the slider shows"):
         for each in listed.groups:
             _entry(visit, each, listed, names_twin=False)
         if listed.cursor:
