@@ -80,7 +80,7 @@ class ApprovalSummary:
 
 @dataclass(frozen=True, slots=True)
 class RuleChanges:
-    """The rules that a twin would lose and gain with its new owner or model.
+    """The rules that a twin would lose and gain with its new owner or model, or by `end_rule`.
 
     Attributes:
         known: False if the twin does not exist, or is hidden and nobody who sees it asks you.

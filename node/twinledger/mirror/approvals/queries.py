@@ -213,6 +213,7 @@ def _rule_changes(
     view: View, record: ApprovalRecord, operations: tuple[Operation, ...]
 ) -> Iterator[RuleChanges]:
     moved = {each.migrate_twin.twin_id or each.transfer_twin.twin_id for each in operations}
+    moved |= {each.end_rule.twin_id for each in operations}
     listed = {each.transfer_twin.twin_id: tuple(each.transfer_twin.rules) for each in operations}
     for twin_id in sorted(moved - {""}):
         following = listed.get(twin_id, ())

@@ -234,5 +234,83 @@ def test_a_rule_binds_subtypes_and_follows_a_sold_twin_whose_buyer_sees_it(plant
     assert f"another model. The rule {name} still binds it" in alarm.explanation
     assert [each.notice for each in plant.firings("terms")] == ["rule-migrated"]
     assert plant.firings("terms", only_own=True) == ()
-    plant.run(op.end_rule("utility/terms", "pack"), by=[MAKER])
+    end = op.end_rule("utility/terms", "pack")
+    plant.run(op.ask_approval([end], ["member:utility"], "done"), by=[MAKER])
+    assert [it.ending for it in plant.ask(approvals.get, 2).rule_changes] == [(name,)]
+    plant.run(end, by=[MAKER])
     assert plant.ask(bindings.of_twin, "pack") == []
+
+
+def test_late_samples_that_arrive_singly_show_the_one_that_fired(plant):
+    plant.adopt("single", "when telemetry.t > 8 for 10m then raise warm")
+    for minute, value in ((100, 5), (0, 11), (15, 12)):
+        plant.record("single", minute, value)
+    assert plant.readings("single") == [(10, (12, 12))]
+
+
+def test_a_related_value_that_the_rule_could_not_read_is_not_shown(plant):
+    plant.run(op.create_twin("crane", set={"most": 10}), by=[MAKER])
+    rights = op.rule("member:utility", [Permission.READ, Permission.RELATE])
+    plant.run(op.put_rule("crane", rights), by=[MAKER])
+    plant.adopt("hook", "when telemetry.t > related(on).most then raise over")
+    plant.run(op.relate("hook", "on", "crane"))
+    plant.run(op.put_rule("crane", op.rule("member:utility", [Permission.RELATE])), by=[MAKER])
+    for minute, value in enumerate((1, 5001, 5002)):
+        plant.record("hook", minute, value)
+    inputs = [[(x.known, x.after) for x in it.inputs] for it in plant.firings("hook")]
+    unknown = (False, None)  # the last could also be a firing for 5001 that failed
+    assert inputs == [[unknown, (True, 1)], [unknown, (True, 5001)], [unknown, unknown]]
+
+
+def test_a_failure_after_another_rules_effect_shows_that_effect(plant):
+    plant.adopt("valve", "when shut > 0 then raise closed")
+    plant.adopt("boiler", "when telemetry.t > 8 then set shut = 2 on feeds")
+    plant.run(op.relate("boiler", "feeds", "valve"), op.update_twin("valve", set={"shut": 0}))
+    plant.record("boiler", 0, 9)
+    (failure,) = plant.firings("valve")
+    assert (failure.failed, failure.triggered) == (True, False)
+    assert [(each.before, each.after) for each in failure.inputs] == [(0, 2)]
+
+
+def test_a_duration_that_fails_on_a_correction_shows_the_new_value(plant):
+    plant.adopt("doubt", "when telemetry.t > 8 for 10m then raise warm")
+    samples = plant.record("doubt", 0, 1, 2, 3)
+    plant.run(*correcting("doubt", "t", samples, SampleChange(at(1), 2, 20)))
+    assert plant.readings("doubt") == [(1, (20, 20))]
+
+
+def test_a_reader_of_one_path_learns_only_what_that_path_says(plant):
+    plant.adopt("hoist", "follows the twin when telemetry.t > 8 then raise hot set x = 1 on holds")
+    plant.run(op.create_twin("secret"), op.relate("hoist", "holds", "secret"))
+    plant.record("hoist", 0, 9)
+    plant.run(op.unrelate("hoist", "holds", "secret"))
+    where = alarms.AlarmFilter(rule="utility/hoist")
+
+    def learnt():
+        firings = plant.firings("hoist", by=GUEST)
+        listed = plant.ask(alarms.page, where, by=GUEST).items
+        groups = plant.ask(alarms.groups, where, by=GUEST).items
+        assert [each.newest for each in groups] == [*listed]
+        assert plant.ask(alarms.open_count, by=GUEST) == (others + len(listed), False)
+        assert "secret" not in repr((firings, listed))
+        return [each.notice for each in firings], [each.name for each in listed]
+
+    others, _ = plant.ask(alarms.open_count, by=GUEST)
+    assert learnt() == ([], [])
+    with refused(Code.TWIN_NOT_FOUND):
+        plant.ask(bindings.of_twin, "hoist", by=GUEST)
+    plant.grant("hoist", "event/hot")
+    assert learnt() == ([], ["hot"])
+    plant.grant("hoist", "telemetry/t")
+    assert learnt() == ([None], ["hot"])
+    plant.grant("hoist", "event/rule-unrelated")
+    assert learnt() == ([None, "rule-unrelated"], ["rule-unrelated", "hot"])
+
+
+def test_a_derive_that_a_later_one_overwrites_shows_no_value_derived_since(plant):
+    plant.adopt("dup-a", "follows the twin derive y = x + z")
+    for name, body in (("dup-b", "derive z = 5 * x"), ("dup-c", "derive y = 0")):
+        plant.adopt(name, body, 'model "dup-a"')
+    plant.run(op.update_twin("dup-a", set={"x": 2, "z": 1}))
+    failure = plant.firings("dup-a", failed=True)[-1]
+    assert [(each.known, each.after) for each in failure.inputs][1] == (False, None)

@@ -21,7 +21,7 @@ from twinledger.twins.rules.expressions import RELATED, related_path
 
 _CONDITION_MAX: Final = 240
 _SENTENCE_MAX: Final = 240
-_UNKNOWN: Final = "is too large or pruned, or the mirror cannot tell which sample was read"
+_UNKNOWN: Final = "is not known: too large or pruned, or the history does not tell what was read"
 _INPUTS_MAX: Final = 6
 _EFFECTS_MAX: Final = 6
 

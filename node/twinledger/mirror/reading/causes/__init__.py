@@ -1,4 +1,5 @@
 """The causes of firings.
 
-Read `answers`, `disclosure` (who may learn of a firing), then `explaining` with `readings`.
+Read `answers`, `disclosure` (who may learn of a firing), then `explaining` with `readings`,
+`occasions` and `scenes`.
 """

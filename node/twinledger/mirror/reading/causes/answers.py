@@ -21,7 +21,8 @@ class RuleInput:
         key: The path that the rule reads. A series stands for its latest sample.
         had_value: Whether there was a value before. If not, `before` is None.
         has_value: Whether there was one afterwards. If not, `after` is None.
-        known: False if the value is too large, in a pruned block, or one of too many inputs.
+        known: False if the value is too large, in a pruned block, or one of too many inputs; or if
+            the history does not settle which value the rule read, or whether it could read it.
     """
 
     key: str

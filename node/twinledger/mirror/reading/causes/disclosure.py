@@ -9,6 +9,7 @@ from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX
 from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.view import View
+from twinledger.twins.access_rules import EVENTS
 from twinledger.twins.rules.deciding import NOTICE_FAILED, NOTICE_MIGRATED, NOTICE_UNRELATED
 from twinledger.twins.rules.expressions import RELATED
 
@@ -43,8 +44,10 @@ def is_readable(view: View) -> Sql:
         ~rights.reads(view, _FIRINGS.twin_id, link),
     )
     follows = and_(rights.sees(view, _FIRINGS.related_id), ~hidden_link.exists())
+    hidden_notice = _NOTICE.where(~rights.reads(view, _ALARMS.twin_id, f"{EVENTS}/" + _ALARMS.name))
     return and_(
         rights.sees(view, _FIRINGS.twin_id),
+        ~hidden_notice.exists(),
         reads_inputs(view, _FIRINGS.twin_id, _FIRINGS.rule, _FIRINGS.version, _FIRINGS.height),
         or_(_FIRINGS.related_id.is_(None), follows),
     )

@@ -2,8 +2,8 @@
 
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
-from functools import cache
+from dataclasses import dataclass, replace
+from functools import cache, partial
 from itertools import groupby, takewhile
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
@@ -20,6 +20,8 @@ from twinledger.mirror.reading import history
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.causes import disclosure, readings
 from twinledger.mirror.reading.causes.answers import ExplainedFiring, FiringEffect, RuleInput
+from twinledger.mirror.reading.causes.readings import Act, Reading
+from twinledger.mirror.reading.causes.scenes import Scene
 from twinledger.mirror.reading.series import corrected_causes
 from twinledger.mirror.reading.series.corrected_causes import CorrectedCause
 from twinledger.mirror.reading.series.past_values import (
@@ -68,6 +70,7 @@ class _Why(NamedTuple):
     time_us: int
     inputs: tuple[RuleInput, ...] = ()
     version: int = 0
+    by_effect: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,7 +123,7 @@ class _Transaction:
             corrections=corrections,
             corrected=corrected,
             edition=1 if definition.second is None else 2,
-            triggered=not earlier and definition.second is not None and not notice,
+            triggered=definition.second is not None and not (earlier or notice or why.by_effect),
             related_id=row.related_id,
             notice=notice,
             fans_out=is_own and not row.failed and definition.fan_out is not None,
@@ -156,13 +159,8 @@ class _Transaction:
         return None
 
     def _notice(self, row: Row[Any]) -> str | None:
-        for effect in self._effects(row) if self._definition(row).second else ():
-            event = effect.operation.raise_event
-            value = from_message(event.value) if event.HasField("value") else None
-            if event.name in disclosure.NOTICE_NAMES and value == effect.origin.authors[0]:
-                return event.name
-            break
-        return None
+        effects = self._effects(row) if self._definition(row).second else ()
+        return _notice_in(effects[0]) if effects else None
 
     def _why(self, row: Row[Any], earlier: Sequence[pb.TwinUpdate]) -> _Why:
         definition = self._definition(row)
@@ -172,35 +170,80 @@ class _Transaction:
             rest = (RuleInput(path, known=False) for path in paths[INPUTS_EXPLAINED:])
             return _Why(time_us, (*inputs, *rest), earlier[-1].version)
         paths = readings.listed_paths(definition, definition.second)
-        is_alone = definition.kind is RuleKind.DERIVE  # each of its firings sees another state
-        key = ("readings", self.position, row.twin_id, row.rule, row.position * is_alone)
-        by_position = self.view.once(key, lambda: self._readings(row, paths, is_alone=is_alone))
-        reading = by_position[row.position]
-        values = {} if reading is None else reading.values
+        if definition.kind is RuleKind.DERIVE:  # each of its firings sees another state
+            reading = self._derived(row, definition.second, paths[:INPUTS_EXPLAINED])
+        else:
+            key = ("readings", self.position, row.twin_id, row.rule, row.version)
+            find = partial(self._readings, row, definition.second, paths[:INPUTS_EXPLAINED])
+            reading = self.view.once(key, find)[row.position]
+        values = reading.values
         inputs = tuple(RuleInput.of(it, *values.get(it, (UNKNOWN, UNKNOWN))) for it in paths)
-        time_us = reading.time_us if reading else self._stated_us(row) or row.block_time_us
-        return _Why(time_us, inputs, self._scene(row).version(row.twin_id, is_past=False))
+        time_us = row.block_time_us if reading.time_us is None else reading.time_us
+        version = self._scene(row).version(row.twin_id, is_past=False)
+        return _Why(time_us, inputs, version, reading.by_effect)
 
-    def _scene(self, row: Row[Any]) -> readings.Scene:
-        updates = self._earlier(row)
-        return readings.Scene(self.view, row.twin_id, self.position, row.block_time_us, updates)
+    def _scene(self, row: Row[Any]) -> Scene:
+        return Scene(self.view, row.twin_id, self.position, row.block_time_us, self._earlier(row))
 
-    def _readings(
-        self, row: Row[Any], paths: list[str], *, is_alone: bool
-    ) -> dict[int, readings.Reading | None]:
-        """Returns, by position, what a rule read at each of its firings for a row's twin."""
+    def _derived(self, row: Row[Any], second: Second, paths: list[str]) -> Reading:
+        scene = self._scene(row)
+        values = readings.at_end(scene, paths)
+        if row.failed and second.terms.binds:  # it may fail after its turn, if it is overwritten
+            count = len([*takewhile(self._is_derived, reversed(scene.updates))])
+            first = replace(scene, updates=scene.updates[: len(scene.updates) - count])
+            before = readings.at_end(first, paths)
+            values = {path: pair for path, pair in values.items() if before[path] == pair}
+        return Reading(self._stated_us(row), values)
+
+    def _is_derived(self, update: pb.TwinUpdate) -> bool:
+        author = update.origin.authors[0]
+        return names.is_rule_version(author) and not is_when(author, self.definition_of)
+
+    def _readings(self, row: Row[Any], second: Second, paths: list[str]) -> dict[int, Reading]:
+        """Returns, by position, what a `when` read at each of its firings for a row's twin."""
         shared = ("height", "transaction_index", "twin_id", "rule")
         query = select(schema.firings).filter_by(**{each: getattr(row, each) for each in shared})
-        rows = [row] if is_alone else self.view.rows(query.order_by(_FIRINGS.position))
+        rows, definition = self.view.rows(query.order_by(_FIRINGS.position)), self._definition(row)
         own = [each for each in rows if not (each.related_id or self._notice(each))]
-        times_us = [self._stated_us(each) for each in own]
-        started = [position for position, each in enumerate(own) if not each.failed]
-        if started and times_us[started[-1]] is None:  # the parts state the last firing's time
+        results, seen = dict[int, Reading](), set[int]()
+        for each in own if second.reads_before or not second.is_timed else ():
+            scene = self._last_effects(each) if each.failed else None
+            if scene is not None and len(scene.settled) not in seen:
+                seen.add(len(scene.settled))  # such a failure follows at once, and only once
+                is_lost = readings.became_true(scene, definition, second)
+                if is_lost is None:
+                    return {each.position: Reading(self._stated_us(each)) for each in own}
+                if is_lost:
+                    results[each.position] = Reading(None, readings.at_end(scene, paths), True)
+        own = [each for each in own if each.position not in results]
+        acts = [Act(each.failed, self._stated_us(each)) for each in own]
+        started = [index for index, each in enumerate(acts) if not each.failed]
+        if started and acts[started[-1]].time_us is None:  # the parts state the last firing's time
             stated = (self._stated_us(each) for each in rows if each.related_id and each.effects)
-            times_us[started[-1]] = next(stated, None)
-        wanted = paths[:INPUTS_EXPLAINED]
-        results = readings.readings(self._scene(row), self._definition(row), wanted, times_us)
-        return dict(zip((each.position for each in own), results, strict=True))
+            acts[started[-1]] = Act(False, next(stated, None))
+        of_turn = readings.of_when(self._scene(row), definition, second, paths, acts)
+        return results | dict(zip((each.position for each in own), of_turn, strict=True))
+
+    def _last_effects(self, row: Row[Any]) -> Scene | None:
+        """Returns the last firing of a `when` before a row, if it changed the row's twin."""
+        updates = [each for each in self.updates if each.operation_index < row.position]
+        first = len(updates) - 1
+        while first >= 0 and (self._is_derived(updates[first]) or _notice_in(updates[first])):
+            first -= 1
+        if first < 0 or not is_when(updates[first].origin.authors[0], self.definition_of):
+            return None
+        while first and updates[first - 1].operation_index == updates[first].operation_index - 1:
+            first -= 1  # the event of a firing leaves a gap before its effects
+        if all(each.twin_id != row.twin_id for each in updates[first:]):
+            return None
+        return replace(self._scene(row), updates=updates[first:], settled=updates[:first])
+
+
+def _notice_in(update: pb.TwinUpdate) -> str | None:
+    event = update.operation.raise_event
+    if event.name in disclosure.NOTICE_NAMES and event.HasField("value"):
+        return event.name if from_message(event.value) == update.origin.authors[0] else None
+    return None
 
 
 def _condition(definition: Definition) -> str:
