@@ -130,7 +130,8 @@ def test_a_sold_pack_is_quarantined_once_its_buyer_allows_that_for_the_fleet(fir
     text = (
         f'rule bad-cell for model "{CELL}" when defective then set quarantine = true on builtInto'
     )
-    firms.packs.rules.add(text, accept=True)
+    with warnings():  # a recall's effect would not fire it
+        firms.packs.rules.add(text, accept=True)
     firms.packs.twins.create("pack-3", model=PACK)
     for cell in ("left", "right"):
         firms.packs.submit(op.create_twin(cell, model=CELL), op.relate(cell, "builtInto", "pack-3"))

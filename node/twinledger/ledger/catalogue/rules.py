@@ -42,7 +42,7 @@ RULES: dict[Code, Entry] = {
     Code.RULE_NOT_ACCEPTED: Entry(
         "Your member has not accepted this rule",
         "There is nothing to disable for your twins. If the rule is your member's, you can disable"
-        f" it everywhere. To free a twin that it has followed: {Step.END_RULE}",
+        f" it everywhere. To free a twin that it has followed, use {Step.END_RULE}.",
         STATE,
     ),
     Code.TOO_MANY_ACCEPTED: Entry(
