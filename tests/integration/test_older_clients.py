@@ -13,6 +13,7 @@ import pytest
 from tests.support.execution.new_kinds import HOUR_US, leaving_every_new_kind
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity, LedgerError, Profile, connect, connect_sync, operations
+from twinledger.client.connection.warning import redirected
 from twinledger.devnet.preview import vote_for_newest
 from twinledger.ledger.read_token import PROTOCOL_METADATA_KEY
 
@@ -40,7 +41,8 @@ def options(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Any]
                 await ledger.submit(operations.create_twin("plain"))
                 await ledger.submit(operations.record("plain", {"soh": [(HOUR_US, 7)]}))
                 for operation in leaving_every_new_kind():
-                    await ledger.submit(operation, certified=True)
+                    with redirected(lambda _: None):  # a migration under a rule with terms warns
+                        await ledger.submit(operation, certified=True)
 
         asyncio.run(fill())
         yield options

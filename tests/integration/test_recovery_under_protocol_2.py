@@ -10,6 +10,7 @@ from tests.support.execution.new_kinds import HOUR_US, leaving_every_new_kind
 from tests.support.nodes.devnets import running_devnet
 from tests.support.nodes.joining import make_join
 from twinledger.client import connect_sync
+from twinledger.client.connection.warning import redirected
 from twinledger.devnet.process import NodeProcess
 
 NEWER = (str(Path(__file__).with_name("newer_node.py")),)
@@ -23,7 +24,8 @@ def test_a_recovered_ledger_has_its_corrections_and_goes_on_under_protocol_2(tmp
             profile=devnet.layout.profile, identity=devnet.layout.identity()
         ) as ledger:
             for operation in leaving_every_new_kind():
-                ledger.submit(operation, certified=True)
+                with redirected(lambda _: None):  # a migration under a rule with terms warns
+                    ledger.submit(operation, certified=True)
         answer("node", "backup", "--node", "utility-1", "--devnet", tmp_path / "D", backup)
     answer("node", "restore", backup, "--id", "utility-9", "--dir", tmp_path / "restored")
     for folder in (tmp_path / "D/nodes/utility-1/data", tmp_path / "restored"):

@@ -23,6 +23,7 @@ from twinledger.client.reading.best_effort import warn_if_no_series
 from twinledger.client.reading.past import Moment, Past, if_created
 from twinledger.client.reading.series.recorded_samples import corrections_between, read_samples
 from twinledger.client.reading.twin_lists import Listing, whole_twins
+from twinledger.client.reading.twin_rules import in_order_for_rules
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.differences import TwinDiff, differences
 from twinledger.client.records.receipts import TransactionReceipt
@@ -218,9 +219,9 @@ class Twins:
         one_by_one: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Sequence[TransactionReceipt]:
-        """Records any number of samples, oldest first, and returns each transaction's receipt.
+        """Records any number of samples in their order, and returns each transaction's receipt.
 
-        Samples of one series with one time keep their order.
+        If a rule of the second edition binds the twin, they are sorted by time first.
 
         Args:
             twin_id: The twin.
@@ -234,7 +235,9 @@ class Twins:
             LedgerError: a sample is not valid, and nothing was sent.
         """
         recorder = Recorder(self._session, self._sender, timeout_seconds)
-        return await recorder.record(twin_id, samples_by_series(samples), one_by_one=one_by_one)
+        given = samples_by_series(samples)
+        ordered = await in_order_for_rules(self._session, twin_id, given, timeout_seconds)
+        return await recorder.record(twin_id, ordered, one_by_one=one_by_one)
 
     async def correct(
         self,

@@ -72,7 +72,7 @@ def shared_world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
         replace(trusting(other), key=folder / "key").save(folder / "profile.toml")
         with world.connected() as ledger, pytest.warns(LedgerWarning, match="both count"):  # noqa: PT031
             ledger.submit(*map(operations.create_twin, ("pump-7", "pump-8", "machine")))
-            for part in (FLOW[:4], FLOW[4:]):
+            for part in (FLOW[:3], FLOW[3:]):
                 with ledger.twins.batcher() as batcher:
                     batcher.record("pump-7", {"flow": part, "secret": part})
                     batcher.record("pump-8", {"flow": part})
@@ -101,8 +101,7 @@ def test_a_range_has_its_samples_in_the_order_of_recording(world: World, verify:
 def test_samples_that_lie_months_apart_are_all_read(world: World) -> None:
     samples = Samples([EIGHT_US, EIGHT_US - 4_000 * HOUR_US], ["on", "off"])
     with world.connected(verify=False) as ledger:
-        for part in (samples[:1], samples[1:]):
-            ledger.twins.record("machine", {"state": part})
+        ledger.twins.record("machine", {"state": samples})
         assert ledger.twins.samples("machine", "state") == samples
 
 
@@ -170,10 +169,6 @@ def readings(count: int) -> list[str]:
     return [f"{start + timedelta(minutes=each)},{chance.uniform(2, 108)}" for each in minutes]
 
 
-def by_time(lines: list[str]) -> list[str]:
-    return sorted(lines, key=lambda line: line.partition(",")[0])
-
-
 @pytest.mark.parametrize("count", [60, pytest.param(22_695, marks=pytest.mark.full)])
 def test_an_interrupted_import_is_resumed_and_comes_back_exactly(world: World, count: int) -> None:
     lines, record = readings(count), ("record", "machine", f"log-{count}", "--csv", "-")
@@ -183,7 +178,7 @@ def test_an_interrupted_import_is_resumed_and_comes_back_exactly(world: World, c
     assert f"Recorded {count - 7:,} samples" in resumed
     assert "Skipped 7 samples" in resumed
     printed = world.run("samples", "machine", f"log-{count}").stdout
-    assert printed.replace("T", " ").replace("Z", "").splitlines()[1:] == by_time(lines)
+    assert printed.replace("T", " ").replace("Z", "").splitlines()[1:] == lines
     assert world.run(*record, text=printed).stdout.startswith(f"Skipped {count:,} samples")
 
 
@@ -194,7 +189,7 @@ def test_the_file_of_a_real_machine_comes_back_exactly_and_in_order(world: World
     assert "Recorded 22,695 samples" in recorded.stdout
     printed = world.run("samples", "machine", "temperature").stdout
     lines = printed.replace("T", " ").replace("Z", "").splitlines()
-    assert lines[1:] == by_time(READINGS.read_text().splitlines()[1:])
+    assert lines[1:] == READINGS.read_text().splitlines()[1:]
 
 
 def test_one_value_is_dated_now_and_fills_one_line_of_the_history(world: World) -> None:

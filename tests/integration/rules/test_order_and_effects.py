@@ -84,21 +84,19 @@ def warned(call: Callable[..., object], *arguments: Any, **options: Any) -> str:
     return "\n".join(str(each.message) for each in caught)
 
 
-def send(how: str, ledger: SyncLedger, twin: str, samples: Samples) -> None:
-    if how == "batcher":
-        with ledger.twins.batcher() as batcher:
-            for time_us, value in samples:
-                batcher.add(twin, "t", value, time_us)
-    else:
-        ledger.twins.record(twin, {"t": samples}, one_by_one=how == "one by one")
-
-
-@pytest.mark.parametrize("how", ["record", "one by one", "batcher"])
+@pytest.mark.parametrize("how", ["record", "one by one"])
 def test_samples_that_are_given_newest_first_are_sent_oldest_first(ledger, twin, how):
     samples = trip(120, step=5) if how == "one by one" else trip()
-    assert LATE not in warned(send, how, ledger, twin, samples[::-1])
+    given, one_by_one = {"t": samples[::-1]}, how == "one by one"
+    assert LATE not in warned(ledger.twins.record, twin, given, one_by_one=one_by_one)
     assert alarms(ledger, twin) == ([25, 85] if how == "one by one" else [25, 85, 145, 205])
     assert ledger.twins.samples(twin, "t") == samples
+
+
+def test_samples_keep_their_order_where_no_rule_of_the_second_edition_needs_another(ledger):
+    ledger.twins.create("unruled")
+    ledger.twins.record("unruled", {"t": trip(30)[::-1]})
+    assert ledger.twins.samples("unruled", "t") == trip(30)[::-1]
 
 
 def test_of_samples_with_one_time_the_last_given_stays_last(ledger, twin):

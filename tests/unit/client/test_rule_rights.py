@@ -10,6 +10,7 @@ from twinledger.client.operations import rule as access_rule
 from twinledger.client.rule_rights import MissingRight, implied_rights, missing_rights, needs_of
 from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.twins.access_rules import read_rule
+from twinledger.twins.records import Origin
 
 READ, WRITE = Permission.READ, Permission.WRITE
 FOLLOWING = "follows the twin require flow < related(feeds).most"
@@ -18,7 +19,9 @@ FOLLOWING = "follows the twin require flow < related(feeds).most"
 def missing(body: str, targets: dict[str, str], *readers: str) -> list[MissingRight]:
     """For maker's rule on utility's pump, which feeds some pipes, each related by one member."""
     feeds = [
-        SimpleNamespace(name="feeds", target_id=key, origin=SimpleNamespace(authors=[f"{by}/a"]))
+        SimpleNamespace(
+            name="feeds", target_id=key, origin=Origin(b"", (f"{by}/a",), None, 0, 0, 0)
+        )
         for key, by in targets.items()
     ]
     pump: Any = SimpleNamespace(id="pump", owner="utility", relationships=feeds)

@@ -146,7 +146,6 @@ def record(
     A line of the file looks like 2027-03-01 08:00:00,73.9 and the first may be a header. Times
     without a zone are UTC, unless --zone says otherwise. Of several columns, the one that is named
     like SERIES is taken. Gaps are left out. Nothing is sent unless every other line is valid.
-    The lines are sent in the order of their times.
 
     Samples that the series already has are skipped, so an import can be repeated or resumed.
     Another value for a recorded time stops the command, unless --correct makes it a correction.
@@ -288,7 +287,6 @@ async def _import(
     file, indexes, changes, left_out = await _lacking(
         ledger, twin_id, series, source, file, sending
     )
-    indexes.sort(key=file.times_us.__getitem__)  # as they are sent, so that an error finds its line
     samples = Samples([file.times_us[i] for i in indexes], [file.values[i] for i in indexes])
     corrected = None
     if changes and samples:
@@ -306,14 +304,18 @@ async def _import(
             twin_id, {series: samples}, one_by_one=sending.one_by_one
         )
     except RecordingError as error:
-        left = sum(len(each.samples) for each in (*error.uncertain, *error.unrecorded))
-        plain = source.plain
+        left_us = [
+            it for each in (*error.uncertain, *error.unrecorded) for it in each.samples.times_us
+        ]
+        left, plain = len(left_us), source.plain
         is_refused = error.code is Code.MODEL_VIOLATION and left == len(file.lines)
         if is_refused and sending.force and plain and plain.words and not file.words:
             # Whoever may not read the twin learns only now that its model may want texts.
             with suppress_codes(Code.MODEL_VIOLATION):
                 return await _import(ledger, twin_id, series, source, plain, sending)
-        error.detail += _account(error, file, indexes[-left:])
+        if is_reordered := left_us != samples.times_us[-left:]:  # for a rule of the second edition
+            indexes.sort(key=file.times_us.__getitem__)
+        error.detail += _account(error, file, indexes[-left:], is_reordered=is_reordered)
         raise
     return _Recorded(samples, receipts, left_out, file, None, corrected)
 
@@ -329,7 +331,9 @@ async def _simulated(ledger: Ledger, twin_id: str, series: str, samples: Samples
     return await _simulated(ledger, twin_id, series, half)
 
 
-def _account(error: RecordingError, file: SampleFile, left: Sequence[int]) -> str:
+def _account(
+    error: RecordingError, file: SampleFile, left: Sequence[int], *, is_reordered: bool
+) -> str:
     """Returns the sentences that say which lines are recorded, given the indexes of the others."""
     row, text = refused_row(error), "."
     if refused := [file.lines[i] for i in left if row and file.times_us[i] == row[1]]:
@@ -338,8 +342,7 @@ def _account(error: RecordingError, file: SampleFile, left: Sequence[int]) -> st
     if error.uncertain:
         text += f" Wait until that transaction is in a block or has expired. {_RESUME}"
     elif len(left) < len(file.lines):
-        is_sorted = file.times_us == sorted(file.times_us)
-        earlier = "before it" if is_sorted else "with earlier times"
+        earlier = "with earlier times" if is_reordered else "before it"
         text += f" The lines {earlier} are recorded. {_RESUME}"
     elif refused:
         text += " No line is recorded."

@@ -287,7 +287,7 @@ class SyncTwins:
         one_by_one: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Sequence[TransactionReceipt]:
-        """Records any number of samples, oldest first, and returns each transaction's receipt.
+        """Records any number of samples in their order, and returns each transaction's receipt.
 
         See `Twins.record`.
         """

@@ -4,7 +4,7 @@ The answer rests on records that are absent, and callers with limited rights are
 proofs of absence. They get the node's word, once it is proven that they may not read everything.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -14,6 +14,7 @@ from twinledger.client.reading.light_client import LightClient
 from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.reading.verified_access import state_unless_denied
 from twinledger.client.records.rules import TwinRule
+from twinledger.client.samples import Samples, in_order_of_time
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.queries.twin_rules import twin_rules
@@ -52,6 +53,25 @@ async def following(
             )
             return [each for each in rules if each.followed]
     return []
+
+
+async def in_order_for_rules(
+    session: Session, twin_id: str, samples: Mapping[str, Samples], timeout_seconds: float | None
+) -> Mapping[str, Samples]:
+    """Sorts samples by time if a rule of the second edition binds their twin.
+
+    Such a rule cannot place a sample that comes after a newer one. Without one, the order of
+    recording is the caller's to choose.
+    """
+    ordered = {series: in_order_of_time(each) for series, each in samples.items()}
+    if all(ordered[series] is each for series, each in samples.items()):
+        return samples
+    if (await session.read(read_consortium, timeout_seconds)).protocol_in_force > 1:
+        with suppress_codes(Code.TWIN_NOT_FOUND):
+            rules = await reported(session, twin_id, timeout_seconds)
+            if any(each.definition.HasField("second") for each in rules):
+                return ordered
+    return samples
 
 
 class _ProvenState:

@@ -31,7 +31,7 @@ _HOUR_SECONDS: Final = HOUR_US // 1_000_000
 
 @checked_methods
 class Batcher:
-    """Records samples in batches, each sorted by time; made by `ledger.twins.batcher`.
+    """Records samples in batches, each series in its order; made by `ledger.twins.batcher`.
 
     Use it as a context manager, which flushes on exit. Each of its calls, and the exit, raises
     `RecordingError` with the samples that have failed since the previous call. A rejected sample,

@@ -4,8 +4,7 @@ Transactions are independent of each other, so order needs one in flight at a ti
 signed again only when it is certain that their first transaction has no effect: a block rejected
 it, or it expired.
 
-Each series is sorted by time, because rules cannot place a sample that comes after a newer one. A
-twin's series go forward in time together, so that a rule over several of them sees whole rows.
+A twin's series go forward in time together, so that a rule over several of them sees whole rows.
 """
 
 import heapq
@@ -26,7 +25,6 @@ from twinledger.client.samples import (
     check_not_ahead,
     checked_samples,
     cut_into_batches,
-    in_order_of_time,
 )
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.dividing import Divider, Part, Series, by_series, by_time
@@ -53,7 +51,7 @@ _FIXED_SHARE_MAX: Final = 0.85
 
 @dataclass(frozen=True, slots=True)
 class Unrecorded:
-    """Samples of one series that were not recorded, and the reason."""
+    """Samples of one series that were not recorded, in their order, and the reason."""
 
     twin_id: str
     series: str
@@ -143,13 +141,12 @@ class Recorder:
 
     def enqueue(self, samples: Mapping[str, Mapping[str, Samples]]) -> None:
         """Queues checked samples, by twin and series."""
-        ordered = {twin_id: _sorted(each) for twin_id, each in samples.items()}
-        self._queue += pack(ordered, self._session.limits)
+        self._queue += pack(samples, self._session.limits)
 
     def enqueue_readings(self, twin_id: str, samples: Mapping[str, Samples]) -> None:
         """Queues checked samples with one transaction for each reading, so that rules see each."""
         limits = self._session.limits
-        for reading in readings(_sorted(samples)):
+        for reading in readings(samples):
             self._queue += pack({twin_id: reading}, limits)
 
     async def record(
@@ -334,10 +331,6 @@ def operations_of(batches: Iterable[_Batch]) -> list[Operation]:
         _operation(twin_id, [each.message for each in group])
         for twin_id, group in groupby(batches, lambda batch: batch.twin_id)
     ]
-
-
-def _sorted(samples: Mapping[str, Samples]) -> dict[str, Samples]:
-    return {series: in_order_of_time(each) for series, each in samples.items()}
 
 
 def _operation(twin_id: str, batches: list[telemetry_pb2.Batch]) -> Operation:

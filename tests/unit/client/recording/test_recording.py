@@ -61,7 +61,7 @@ async def test_samples_arrive_once_and_in_order_although_answers_are_lost(
     async with connected(node) as ledger:
         receipts = await ledger.twins.record("pump-7", {"flow": samples})
     assert len(receipts) == len(chain.raws) > 2
-    assert chain.recorded() == counting(6_000)
+    assert chain.recorded() == samples
 
 
 @looped
@@ -127,7 +127,7 @@ async def test_nothing_is_sent_if_the_last_sample_lies_in_the_future(node: FakeN
 
 
 @looped
-async def test_one_by_one_each_time_has_a_transaction_and_the_oldest_is_first(
+async def test_one_by_one_each_time_has_a_transaction_and_each_series_keeps_its_order(
     node: FakeNode, chain: RecordingLedger
 ) -> None:
     flow = [(EIGHT_US + offset, float(offset)) for offset in (1, 3, 3, 2)]
@@ -138,7 +138,7 @@ async def test_one_by_one_each_time_has_a_transaction_and_the_oldest_is_first(
     assert [[(each[1], each[3]) for each in samples_in(raw)] for raw in chain.raws] == [
         [("level", 0.0)],
         [("flow", 1.0), ("level", 1.0)],
-        *([("flow", value)] for value in (2.0, 3.0, 3.0)),
+        *([("flow", value)] for value in (3.0, 3.0, 2.0)),
         [("level", 4.0)],
     ]
 

@@ -10,10 +10,8 @@ from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access_rules import EVENTS
-from twinledger.twins.rules.deciding import NOTICE_FAILED, NOTICE_MIGRATED, NOTICE_UNRELATED
+from twinledger.twins.rules.deciding import NOTICES
 from twinledger.twins.rules.expressions import RELATED
-
-NOTICE_NAMES: Final = (NOTICE_FAILED, NOTICE_MIGRATED, NOTICE_UNRELATED)
 
 _FIRINGS: Final = schema.firings.c
 _INPUTS: Final = schema.rule_inputs.c
@@ -25,7 +23,7 @@ _NOTICE: Final = select(_ALARMS.name).where(
     _UPDATES.operation_index == _FIRINGS.position + 1,
     _ALARMS.twin_id == _UPDATES.twin_id,
     _ALARMS.version == _UPDATES.version,
-    _ALARMS.name.in_(NOTICE_NAMES),
+    _ALARMS.name.in_(NOTICES),
     _ALARMS.text == _ALARMS.authors,
 )
 IS_OWN: Final = and_(_FIRINGS.related_id.is_(None), ~_NOTICE.exists())

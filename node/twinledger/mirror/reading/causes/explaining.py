@@ -18,7 +18,7 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.database.deriving.state_rows import own_inputs
 from twinledger.mirror.reading import history
 from twinledger.mirror.reading.answers import SERIES_PREFIX
-from twinledger.mirror.reading.causes import disclosure, readings
+from twinledger.mirror.reading.causes import readings
 from twinledger.mirror.reading.causes.answers import ExplainedFiring, FiringEffect, RuleInput
 from twinledger.mirror.reading.causes.readings import Act, Reading
 from twinledger.mirror.reading.causes.scenes import Scene
@@ -38,6 +38,7 @@ from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.operations import describe
 from twinledger.twins.operations.registry import observed_at_us
 from twinledger.twins.rules import records
+from twinledger.twins.rules.deciding import NOTICES
 from twinledger.twins.rules.definitions import (
     Definition,
     RuleKind,
@@ -241,7 +242,7 @@ class _Transaction:
 
 def _notice_in(update: pb.TwinUpdate) -> str | None:
     event = update.operation.raise_event
-    if event.name in disclosure.NOTICE_NAMES and event.HasField("value"):
+    if event.name in NOTICES and event.HasField("value"):
         return event.name if from_message(event.value) == update.origin.authors[0] else None
     return None
 
