@@ -1,4 +1,4 @@
-"""What rules do after one transaction: derived values, firings and requirements, with their events.
+"""Applies derived values, firings and requirements after one transaction, with their events.
 
 Each firing is all or nothing, together with the `derive`s and `require`s of the twins it changes.
 """
