@@ -92,9 +92,8 @@ def main(first_seed: int, transactions: int) -> None:
                 chain = copied(upgrading[seed % 2])
                 events |= kinds_of_events(chain, Protocol2Traffic(seed).blocks(chain, 6 * ROUNDS))
                 chain = copied(later)
-                events |= kinds_of_events(
-                    chain, SecondEditionTraffic(seed).blocks(chain, 3 * ROUNDS)
-                )
+                traffic = SecondEditionTraffic(seed + 3)  # the first seeds have no due trigger
+                events |= kinds_of_events(chain, traffic.blocks(chain, 5 * ROUNDS))
         except Exception as error:
             error.add_note(f"seed {seed}")
             raise

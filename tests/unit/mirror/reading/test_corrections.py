@@ -280,7 +280,8 @@ def test_a_reader_learns_only_of_the_corrections_of_series_that_it_may_read(flee
 
 
 def test_a_trial_replays_the_corrected_values_and_says_so(fleet):
-    trial = fleet.ask(replaying.try_rule, f'rule low for model "{MODEL}" {CLAIM}', since_us=0)
+    text = f'rule low for model "{MODEL}" edition 1 {CLAIM}'
+    trial = fleet.ask(replaying.try_rule, text, since_us=0)
     assert [each.twin_id for each in trial.outcomes] == ["b", "c"]
     assert any("include 2 corrections" in each for each in trial.notes)
 
