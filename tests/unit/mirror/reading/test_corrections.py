@@ -98,8 +98,8 @@ def test_every_height_has_the_samples_and_figures_that_it_had_then(story):
         chart = ledger.ask(samples.chart, "pack", "soh", steps=Steps(HOUR_US), at=height)
         assert (sum(b.sum for b in chart.buckets), chart.corrections) == (sum(numbers), count)
         unlisted = count - sum(each.corrections for each in chart.buckets)
-        said = [each for each in chart.warnings if "of the corrections" in each]
-        assert [f"with {unlisted} of" in each for each in said] == [True] * bool(unlisted)
+        notes = [each for each in chart.warnings if "of the corrections" in each]
+        assert [f"with {unlisted} of" in each for each in notes] == [True] * bool(unlisted)
         ranked = ledger.ask(ranking.rank, "soh", at=height).twins
         figures = [(each.count, each.sum, each.corrections) for each in ranked]
         assert figures == [(len(numbers), sum(numbers), count)] * bool(numbers)
