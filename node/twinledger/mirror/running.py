@@ -20,6 +20,7 @@ from twinledger.mirror import explorer, tiles
 from twinledger.mirror.aas import routes as aas
 from twinledger.mirror.api import routes
 from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.explorer.mounting import PAGES
 from twinledger.mirror.following.follower import Follower
 from twinledger.mirror.following.link import Source
 from twinledger.mirror.following.status_file import StatusFile
@@ -30,6 +31,17 @@ from twinledger.mirror.web import guard, server
 from twinledger.mirror.web.settings import Settings
 
 _REPORT_SECONDS: Final = 0.5
+_OWN_PATHS: Final = (
+    "/aas",
+    "/api",
+    "/healthz",
+    "/login",
+    "/logout",
+    "/metrics",
+    "/readyz",
+    "/tiles",
+)
+"""The beginnings of all paths beside the explorer's pages."""
 
 _logger = logging.getLogger(__name__)
 
@@ -70,13 +82,15 @@ async def run(
     Raises:
         LedgerError: it cannot start, and waiting would not help.
     """
+    if settings.public_url:
+        settings.public_url.require_unlike([*_OWN_PATHS, *(page.path for page in PAGES)])
     stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
     async with AsyncExitStack() as stack:
         port = stack.enter_context(server.Port(settings))
         listener = probes and stack.enter_context(plain_http.listening_socket(*probes, "--probes"))
-        status = stack.enter_context(StatusFile(folder, port.url))
+        status = stack.enter_context(StatusFile(folder, str(settings.public_url or port.url)))
         database = Database.open(database_url)
         stack.callback(database.close)
         follower = Follower(database, source, folder)

@@ -1,6 +1,8 @@
 """`twinledger mirror run`."""
 
 import asyncio
+from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import click
@@ -17,6 +19,7 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.web.public_url import PublicUrl
 from twinledger.mirror.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, Settings
 from twinledger.node.logs import configure_logs
 
@@ -38,6 +41,11 @@ from twinledger.node.logs import configure_logs
 @click.option(
     "--require-login", is_flag=True, help="Demand a login on this machine too, as behind a proxy."
 )
+@click.option(
+    "--public-url",
+    metavar="URL",
+    help="Its address behind a proxy, such as https://example.com/ledger. It demands a login.",
+)
 @logins_option
 @click.option(
     "--allow-origin",
@@ -58,6 +66,7 @@ def run(
     tls_certificate: Path | None,
     tls_key: Path | None,
     require_login: bool,
+    public_url: str | None,
     logins: Path | None,
     allow_origin: tuple[str, ...],
     no_triggers: bool,
@@ -78,14 +87,24 @@ def run(
         raise LedgerError(Code.CONFIG_INVALID, "--probes is HOST:PORT, such as 0.0.0.0:7481")
     logins = logins or files.folder / LOGINS_FILE
     settings = Settings(listen, logins, tls_certificate, tls_key, require_login, allow_origin)
+    if public_url is not None:
+        settings = replace(settings, public_url=PublicUrl.parse(public_url))
     source = source_of(connection)
     from twinledger.mirror import running  # slow to import
 
     configure_logs(source.identity.name, "info")
     address = names.host_and_port(probes) if probes else None
-    arguments = (source, files.folder, files.database, settings, _announce, address)
+    arguments = (
+        source,
+        files.folder,
+        files.database,
+        settings,
+        partial(_announce, settings),
+        address,
+    )
     asyncio.run(running.run(*arguments, sends_triggers=not no_triggers))
 
 
-def _announce(url: str) -> None:
-    click.echo(f"The mirror serves at {url}")
+def _announce(settings: Settings, url: str) -> None:
+    proxy = f" for the proxy at {settings.public_url}/" if settings.public_url else ""
+    click.echo(f"The mirror serves at {url}{proxy}")

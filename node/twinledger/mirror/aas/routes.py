@@ -20,10 +20,12 @@ from twinledger.mirror.aas import repository
 from twinledger.mirror.aas.forms import Content, Form
 from twinledger.mirror.aas.identifiers import Json, decoded
 from twinledger.mirror.aas.repository import Address, Window
+from twinledger.mirror.aas.shells import SUB_PATH
 from twinledger.mirror.api.contents import get_file
 from twinledger.mirror.api.dependencies import ApiRequest
 from twinledger.mirror.api.responses import JSON
 from twinledger.mirror.reading.view import View
+from twinledger.mirror.web.public_url import prefix_of
 from twinledger.mirror.web.settings import AAS_PREFIX
 
 router: Final = APIRouter(prefix=f"{AAS_PREFIX}v3.0", include_in_schema=False)
@@ -112,6 +114,7 @@ async def get_aas(request: Request, address: str) -> Response:
         return await get_file(asker, *await asker.ask(query))
 
     def answer(view: View) -> str:
+        SUB_PATH.set(prefix_of(request))
         return json.dumps(query(view), allow_nan=False, separators=(",", ":")) + "\n"
 
     return Response(await asker.ask(answer), media_type=JSON)

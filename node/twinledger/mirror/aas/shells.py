@@ -6,6 +6,7 @@ says nothing about the parts that the principal may not read.
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
+from contextvars import ContextVar
 from dataclasses import replace
 from functools import cache
 from typing import Final, NamedTuple
@@ -35,6 +36,8 @@ ELEMENTS_MAX: Final = 20_000
 """The most elements in one submodel."""
 TWIN_ID: Final = "twinId"
 """The name of the specific asset id that holds a twin's id."""
+SUB_PATH: Final = ContextVar("sub_path", default="")
+"""The mirror's sub-path behind a proxy, with which the address of a file begins."""
 _SECTIONS: Final = {
     "Properties": "reported",
     "Desired": "desired",
@@ -156,7 +159,7 @@ class Shells:
             if not content.erased and (path := path_of(content.path)):
                 name = content.path.partition("/")[2]
                 if outline.section == "file":
-                    address = f"/api/v1/twins/{twin.id}/files/{name}"
+                    address = f"{SUB_PATH.get()}/api/v1/twins/{twin.id}/files/{name}"
                     element = Element(
                         "File", value={"contentType": elements.BYTES, "value": address}
                     )

@@ -35,8 +35,8 @@ class Section(NamedTuple):
     html: str
 
 
-def page(document: Mapping[str, Any]) -> str:
-    """Returns the HTML of an OpenAPI description."""
+def page(document: Mapping[str, Any], prefix: str = "") -> str:
+    """Returns the HTML of an OpenAPI description, for a mirror under this sub-path."""
     title = f"REST API of the {escape(document['info']['title'])}"
     links = (
         f'<a href="#{each.anchor}"><code>{escape(each.title)}</code></a>'
@@ -47,7 +47,9 @@ def page(document: Mapping[str, Any]) -> str:
         '<meta name="viewport" content="width=device-width, initial-scale=1">',
         f"<title>{title}</title><style>{_STYLE}</style><main><h1>{title}</h1>",
         _paragraphs(document["info"]["description"]),
-        '<p><a href="/api/v1/openapi.json">This as OpenAPI</a> · <a href="/">Explorer</a></p>',
+        f'<p><a href="{prefix}/api/v1/openapi.json">This as OpenAPI</a> ·',
+        f'<a href="{prefix}/">Explorer</a></p>',
+        f"<p>Put <code>{prefix}</code> before each path.</p>" if prefix else "",
         f'<nav aria-label="Routes">{"".join(links)}</nav>',
     ]
     for topic, of_topic in sections(document).items():

@@ -16,6 +16,7 @@ from twinledger.mirror.api.tables import Csv, Parquet
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.web.headers import file_name
 from twinledger.mirror.web.origins import is_encrypted
+from twinledger.mirror.web.public_url import url_of
 
 JSON: Final = "application/json"
 BYTES: Final = "application/octet-stream"
@@ -90,7 +91,7 @@ async def page_answer(
     """
     if page.next is None:
         return await json_answer(page)
-    url = request.url.include_query_params(**(pinned or {}), after=page.next)
+    url = url_of(request).include_query_params(**(pinned or {}), after=page.next)
     url = url.remove_query_params("at")
     following = str(url.replace(scheme="https") if is_encrypted(request) else url)
     response = await json_answer(replace(page, next=following))

@@ -3,7 +3,7 @@
 from functools import cache
 from typing import Any, Final
 
-from fastapi import APIRouter, Response
+from fastapi import APIRouter, Request, Response
 from fastapi.responses import HTMLResponse, JSONResponse
 
 from twinledger.mirror.api import (
@@ -20,6 +20,7 @@ from twinledger.mirror.api import (
 )
 from twinledger.mirror.api.description import description
 from twinledger.mirror.api.page import page
+from twinledger.mirror.web.public_url import prefix_of
 from twinledger.mirror.web.settings import API_PREFIX
 
 router: Final = APIRouter(prefix=API_PREFIX, generate_unique_id_function=lambda route: route.name)
@@ -38,13 +39,14 @@ def document() -> dict[str, Any]:
 
 
 @router.get("/openapi.json", include_in_schema=False)
-def get_description() -> Response:
+def get_description(request: Request) -> Response:
     """Answers with the OpenAPI description."""
-    return JSONResponse(document())
+    prefix = prefix_of(request)
+    return JSONResponse(document() | ({"servers": [{"url": prefix}]} if prefix else {}))
 
 
 @router.get("", include_in_schema=False)
 @router.get("/", include_in_schema=False)
-def get_page() -> Response:
+def get_page(request: Request) -> Response:
     """Answers with the description for people."""
-    return HTMLResponse(page(document()))
+    return HTMLResponse(page(document(), prefix_of(request)))

@@ -17,10 +17,12 @@ from twinledger.ledger.escapes import with_own_names
 from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.explorer.words import authors as authors_in_words
+from twinledger.mirror.web.public_url import prefixed
 from twinledger.proofs.wording.phrases import without_escapes
 from twinledger.twins.models.records import CHECKED_PREFIX
 
 _UNBROKEN: Final = "\N{NO-BREAK SPACE}"
+_ADDRESSES: Final = ("href", "src", "action", "formaction")
 Tone = Literal["", "proven", "attention", "failed"]
 """The accent means certified or proven, amber means look at this, red means a failed proof."""
 ColumnHeading = str | Callable[[], object]
@@ -42,9 +44,11 @@ class Tag(Element):
         return self._text or ""
 
     def set(self, **attributes: Any) -> None:
-        """Sets attributes; None removes one."""
+        """Sets attributes; None removes one. A path such as /twins gets the mirror's sub-path."""
         for name, content in attributes.items():
-            self.props.set_optional(name.replace("_", "-"), content)
+            is_path = name in _ADDRESSES and isinstance(content, str) and content.startswith("/")
+            value = prefixed(self.client.request, content) if is_path else content
+            self.props.set_optional(name.replace("_", "-"), value)
 
     def write(self, text: str) -> None:
         """Replaces its text, and escapes characters that hide or reorder their neighbours.

@@ -21,6 +21,7 @@ from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.reading.filtering.filters import time_of
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.web.principals import identity_of, mirror_of
+from twinledger.mirror.web.public_url import prefixed
 
 Arguments = ParamSpec("Arguments")
 Answer = TypeVar("Answer")
@@ -114,11 +115,12 @@ class Visit:
         """Changes parameters in the browser's address bar, so that the page can be passed on."""
         self.parameters |= {name: each or "" for name, each in changes.items()}
         with self._client:
-            ui.navigate.history.replace(self.address())
+            ui.navigate.history.replace(prefixed(self.request, self.address()))
 
     def go_to(self, address: str) -> None:
         """Sends the browser to another page, and leaves this one out of its history."""
-        self._client.run_javascript(f"location.replace({json.dumps(address)})")
+        target = json.dumps(prefixed(self.request, address))
+        self._client.run_javascript(f"location.replace({target})")
 
     def age(self, time_us: int) -> Tag:
         """Adds `3 min ago`, which stays true while the page is open."""

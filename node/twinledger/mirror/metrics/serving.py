@@ -104,11 +104,11 @@ class _Counting:
         if scope["type"] != "http":
             await self.app(scope, receive, send)
             return
-        part = _PARTS.get(scope["path"].lstrip("/").partition("/")[0], "explorer")
         started = time.monotonic()
 
         async def send_and_count(message: Message) -> None:
-            if message["type"] == "http.response.start":
+            if message["type"] == "http.response.start":  # now the path has no prefix
+                part = _PARTS.get(scope["path"].lstrip("/").partition("/")[0], "explorer")
                 self._requests.answered.labels(part, message["status"]).inc()
                 self._requests.durations.labels(part).observe(time.monotonic() - started)
             await send(message)

@@ -23,6 +23,7 @@ from twinledger.mirror.web.logins import CurrentLogins, Login
 from twinledger.mirror.web.origins import is_encrypted
 from twinledger.mirror.web.passwords import Passwords
 from twinledger.mirror.web.principals import Principal
+from twinledger.mirror.web.public_url import prefix_of, public_url_of
 from twinledger.mirror.web.sessions import Sessions, key_of
 from twinledger.mirror.web.settings import Settings
 
@@ -33,9 +34,12 @@ _PATIENCE_S: Final = 2.0
 
 
 def cookie_name(request: HTTPConnection, purpose: str) -> str:
-    """Returns a cookie's name. It has the port, as all mirrors of a host share their cookies."""
-    prefix = "__Host-" if is_encrypted(request) else ""  # then no subdomain can set it
-    return f"{prefix}twinledger-{purpose}-{request.scope['server'][1]}"
+    """Returns a cookie's name. It differs between mirrors, as those of a host share cookies."""
+    public = public_url_of(request)
+    mirror = key_of(str(public)).hex()[:8] if public else request.scope["server"][1]
+    # No subdomain can set a cookie with __Host-, but browsers allow it only for the whole host.
+    kind = "__Secure-" if prefix_of(request) else "__Host-"
+    return f"{kind if is_encrypted(request) else ''}twinledger-{purpose}-{mirror}"
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,6 +20,7 @@ from twinledger.mirror.web import errors
 from twinledger.mirror.web.admission import Admission, cookie_name
 from twinledger.mirror.web.origins import is_encrypted
 from twinledger.mirror.web.passwords import browser_mark
+from twinledger.mirror.web.public_url import prefix_of
 from twinledger.mirror.web.sessions import key_of
 
 OPEN_REQUESTS: Final = frozenset(
@@ -28,6 +29,8 @@ OPEN_REQUESTS: Final = frozenset(
 )
 _OWN_TARGET: Final = re.compile(r"/(?!/)[!-\[\]-~]{0,2000}")
 """A path of this site. Browsers read a backslash as a slash and skip tabs, so neither may occur."""
+_STEP_UP: Final = re.compile(r"/(\.|%2e){2}(/|#|$)", re.IGNORECASE)
+"""With `..` a target could leave the mirror's sub-path."""
 _MARK_LIFETIME_S: Final = 365 * 86_400
 _PAGE: Final = Template(files(__package__).joinpath("login.html").read_text(encoding="utf-8"))
 
@@ -41,7 +44,7 @@ async def answer(request: Request, admission: Admission) -> Response:
     if not admission.demands_login:
         return RedirectResponse("/", HTTPStatus.SEE_OTHER)
     if request.method == "GET":
-        return _form(request.query_params.get("next", ""))
+        return _form(request, request.query_params.get("next", ""))
     if request.scope["path"] == "/login":
         return await _log_in(request, admission)
     _end_session(request, admission)
@@ -64,7 +67,7 @@ async def _log_in(request: Request, admission: Admission) -> Response:
     try:
         login = await admission.log_in(request, name, fields.get("password", ""))
     except LedgerError as error:
-        return _form(target, name, error)
+        return _form(request, target, name, error)
     logger.info("%s has logged in as %s", login.name, login.identity)
     _end_session(request, admission)
     response = RedirectResponse(_safe(target), HTTPStatus.SEE_OTHER)
@@ -82,20 +85,27 @@ def _set_cookie(
 ) -> None:
     # Lax and not Strict, so that a link from a dashboard opens without another login.
     name, secure = cookie_name(request, purpose), is_encrypted(request)
-    response.set_cookie(name, value, lifetime_s, secure=secure, httponly=True, samesite="lax")
+    path = prefix_of(request) or "/"
+    response.set_cookie(
+        name, value, lifetime_s, path=path, secure=secure, httponly=True, samesite="lax"
+    )
 
 
 def _safe(target: str) -> str:
-    return target if _OWN_TARGET.fullmatch(target) else "/"
+    is_own = _OWN_TARGET.fullmatch(target) and not _STEP_UP.search(target.partition("?")[0])
+    return target if is_own else "/"
 
 
-def _form(target: str, name: str = "", error: LedgerError | None = None) -> Response:
+def _form(
+    request: Request, target: str, name: str = "", error: LedgerError | None = None
+) -> Response:
     status, headers, problem = HTTPStatus.OK, {}, ""
     if error is not None:
         status, headers = errors.status_of(error), errors.retry_header(error)
         message, next_step = html.escape(error.message), html.escape(error.next_step)
         problem = f'<p id="problem" role="alert"><b>{message}</b> {next_step}</p>'
     page = _PAGE.substitute(
+        prefix=prefix_of(request),
         problem=problem,
         next=html.escape(_safe(target)),
         name=html.escape(name),

@@ -51,6 +51,7 @@ class Guard:
         self._messages = TokenBucket(*REQUESTS_OF_AN_ACCOUNT)
         self._open: Counter[str] = Counter()
         self._allowed_origins = settings.allowed_origins
+        self._public_url = settings.public_url
         self._answer_with_cors = origins.with_cors(self._answer, settings.allowed_origins)
         pages.guard_messages()
 
@@ -58,7 +59,10 @@ class Guard:
         """Handles one request or websocket."""
         if scope["type"] == "lifespan":
             await self.app(scope, receive, send)
-        elif origins.is_allowed_call(scope, self._allowed_origins):
+            return
+        if self._public_url:
+            self._public_url.adopt(scope)
+        if origins.is_allowed_call(scope, self._allowed_origins):
             # A session belongs to the explorer, but browsers send its cookie from other ports too.
             scope["headers"] = [each for each in scope["headers"] if each[0] != b"cookie"]
             await self._answer_with_cors(scope, receive, send)
@@ -96,8 +100,7 @@ class Guard:
             return
         pages.require_own_socket(request, principal)
         admit(scope, principal, self._mirror, partial(self._admission.check, principal))
-        # NiceGUI would put this header in front of the addresses of its scripts.
-        scope["headers"] = [each for each in scope["headers"] if each[0] != b"x-forwarded-prefix"]
+        pages.tell_prefix(request)
         if scope["type"] == "http":
             _escape_slashed_twin(scope)
             receive = _bounded_body(request, receive, *BODY)

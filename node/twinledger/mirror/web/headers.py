@@ -8,6 +8,7 @@ from starlette.requests import HTTPConnection
 from starlette.types import Message
 
 from twinledger.mirror.web.pages import is_page
+from twinledger.mirror.web.public_url import prefixed
 
 _FILE_STEM_MAX: Final = 100
 _NOTHING: Final = "default-src 'none'; base-uri 'none'; frame-ancestors 'none'"
@@ -43,6 +44,8 @@ def secure(start: Message, request: HTTPConnection) -> None:
     headers = MutableHeaders(scope=start)
     headers.update(_ALWAYS)
     headers.setdefault("Cache-Control", "no-store")
+    if "location" in headers:
+        headers["Location"] = prefixed(request, headers["location"])
     if "www-authenticate" in headers and "sec-fetch-site" in request.headers:
         # At Basic a browser opens a dialog, and keeps the password where no logout reaches it.
         headers["WWW-Authenticate"] = "Bearer"

@@ -4,7 +4,6 @@ The one exception is a page of an origin that the operator has allowed, when it 
 """
 
 import re
-from ipaddress import ip_address
 from typing import Final
 
 from starlette.middleware.cors import CORSMiddleware
@@ -12,6 +11,7 @@ from starlette.requests import HTTPConnection
 from starlette.types import ASGIApp, Scope
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.web.public_url import is_loopback_name, public_url_of
 from twinledger.mirror.web.settings import AAS_PREFIX, API_PREFIX
 
 _HOST: Final = re.compile(r"(?:\[([0-9a-f:.]+)\]|([a-z0-9.-]+))(?::[0-9]{1,5})?")
@@ -53,7 +53,8 @@ def require_same_origin(request: HTTPConnection) -> None:
     headers = request.headers
     origin = headers.get("origin")  # the only sign on a websocket, and in old browsers
     if origin is not None and origin.lower() not in _own_origins(request):
-        raise LedgerError(Code.CROSS_SITE)
+        public = public_url_of(request)
+        raise LedgerError(Code.CROSS_SITE, f"the mirror's address is {public}/" if public else "")
     if headers.get("sec-fetch-site", "none") in ("none", "same-origin"):
         return
     if request.scope.get("method") != "GET" or headers.get("sec-fetch-dest") != "document":
@@ -87,10 +88,4 @@ def _own_origins(request: HTTPConnection) -> list[str]:
 
 def _is_loopback(host_header: str) -> bool:
     parts = _HOST.fullmatch(host_header.lower())
-    if parts is None:
-        return False
-    name = parts[1] or parts[2]
-    try:
-        return name == "localhost" or ip_address(name).is_loopback
-    except ValueError:
-        return False
+    return parts is not None and is_loopback_name(parts[1] or parts[2])

@@ -15,9 +15,11 @@ from starlette.types import Scope
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.web.principals import Principal, principal_in
+from twinledger.mirror.web.public_url import prefix_of
 
 SOCKET_PATH: Final = "/_nicegui_ws/"
 PAGES_OF_AN_ACCOUNT_MAX: Final = 64
+_PREFIX_HEADER: Final = b"x-forwarded-prefix"
 
 
 def require_own_socket(request: HTTPConnection, principal: Principal) -> None:
@@ -30,6 +32,12 @@ def require_own_socket(request: HTTPConnection, principal: Principal) -> None:
     owners += [_owner(page) for page in pages if page is not None]
     if any(owner != principal for owner in owners):
         raise LedgerError(Code.ACCESS_DENIED, "the page belongs to another session")
+
+
+def tell_prefix(request: HTTPConnection) -> None:
+    """Sets the header that NiceGUI puts in front of its scripts' addresses. No client may."""
+    headers = [each for each in request.scope["headers"] if each[0] != _PREFIX_HEADER]
+    request.scope["headers"] = [*headers, (_PREFIX_HEADER, prefix_of(request).encode())]
 
 
 @cache

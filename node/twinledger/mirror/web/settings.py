@@ -9,6 +9,7 @@ from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror.web.public_url import PublicUrl
 
 DEFAULT_ADDRESS: Final = "127.0.0.1:7480"
 LOGINS_FILE: Final = "logins.json"
@@ -33,6 +34,7 @@ class Settings:
         key: The certificate's private key, in PEM.
         require_login: Demands a login on loopback too, as is needed behind a proxy.
         allowed_origins: The other sites whose pages may call REST and AAS.
+        public_url: The address at which people reach it through a proxy. It demands a login.
         host: The IP address that is bound. It is resolved once, so that the address which was
             judged to be loopback is also the one that is bound.
         port: The port of `address`.
@@ -44,6 +46,7 @@ class Settings:
     key: Path | None = None
     require_login: bool = False
     allowed_origins: tuple[str, ...] = ()
+    public_url: PublicUrl | None = field(default=None, kw_only=True)
     host: IPv4Address | IPv6Address = field(init=False)
     port: int = field(init=False)
 
@@ -67,7 +70,7 @@ class Settings:
     @property
     def demands_login(self) -> bool:
         """Whether every principal must log in. Otherwise the mirror acts as its own identity."""
-        return self.require_login or not self.host.is_loopback
+        return self.require_login or self.public_url is not None or not self.host.is_loopback
 
 
 def _resolve(address: str) -> tuple[IPv4Address | IPv6Address, int]:

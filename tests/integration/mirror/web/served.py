@@ -159,8 +159,10 @@ def _add_probes(app: FastAPI) -> None:
 
 
 @contextmanager
-def serving(folder: Path, *, with_logins: bool, origin: str = ALLOWED) -> Iterator[Served]:
-    """Serves with TLS and logins, or with neither. Only one may run at a time."""
+def serving(
+    folder: Path, *, with_logins: bool, origin: str = ALLOWED, **more: Any
+) -> Iterator[Served]:
+    """Serves with TLS and logins, or with neither, and with more settings. One at a time."""
     with ExitStack() as stack:
         patch = stack.enter_context(pytest.MonkeyPatch.context())
         patch.setattr(logins, "HASH_COST", (argon2id.OPSLIMIT_MIN, argon2id.MEMLIMIT_MIN))
@@ -172,7 +174,7 @@ def serving(folder: Path, *, with_logins: bool, origin: str = ALLOWED) -> Iterat
         if with_logins:
             logins.add(folder / "logins.json", "first", "utility/admin", PASSWORD)
             settings = Settings("127.0.0.1:0", settings.logins, *write_certificate(folder), True)
-        settings = replace(settings, allowed_origins=(origin,))
+        settings = replace(settings, allowed_origins=(origin,), **more)
         mirrored = stack.enter_context(Mirrored(folder / "mirror.sqlite"))
         own_key = signer(OWN_IDENTITY).key.public_key
         mirrored.run(admit_identity(OWN_IDENTITY, own_key, Role.AUDITOR))

@@ -21,6 +21,7 @@ from twinledger.mirror.reading import facets
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter, parse_search
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.web.headers import file_name
+from twinledger.mirror.web.public_url import prefix_of
 from twinledger.proofs.wording.phrases import plural
 
 _QUESTIONS: Final = {
@@ -75,7 +76,8 @@ async def show(visit: Visit) -> None:
         where = parse_search("" if question in queries.UNFILTERED else visit.parameter("q"))
         scope = _scope(visit, question)
         twins = {name: visit.twin(name) for name in ("twin", "target")}
-        return await visit.ask(_pictured, question, visit.parameters | twins, scope, where)
+        parameters, prefix = visit.parameters | twins, prefix_of(visit.request)
+        return await visit.ask(_pictured, question, parameters, scope, where, prefix)
 
     region = Region("the answer", load, partial(_draw, visit))
     span = await visit.ask(facets.span)
@@ -93,7 +95,12 @@ def _scope(visit: Visit, question: Question) -> Scope:
 
 
 def _pictured(
-    view: View, question: Question, parameters: dict[str, str], scope: Scope, where: Filter
+    view: View,
+    question: Question,
+    parameters: dict[str, str],
+    scope: Scope,
+    where: Filter,
+    prefix: str,
 ) -> _Answer:
     graph = queries.answer(
         view,
@@ -108,7 +115,8 @@ def _pictured(
         graph = queries.filtered(view, graph, replace(scope, time_us=None), where)
         notes.append("Only the twins that match the filter now are counted and drawn.")
     picture = formats.picture(
-        _with_display_names(view, graph), lambda twin: elements.address(f"/twins/{twin}", at)
+        _with_display_names(view, graph),
+        lambda twin: elements.address(f"{prefix}/twins/{twin}", at),
     )
     kinds = vocabulary.kinds(view, list(graph.models)[:_MODELS_MAX])
     return _Answer(graph, picture, [*notes, *formats.picture_notes(graph)], kinds)
