@@ -544,6 +544,11 @@ def writer_of(ledger: Ledger) -> Writer:
     return ledger._writer  # noqa: SLF001 - its own module
 
 
+def sender_of(ledger: Ledger) -> Sender:
+    """Returns a client's sender, for the parts of twinledger that sign for others."""
+    return ledger._sender  # noqa: SLF001 - its own module
+
+
 def session_of(ledger: Ledger) -> Session:
     """Returns a client's session, for the parts of twinledger that call RPCs outside the SDK."""
     return ledger._session  # noqa: SLF001 - its own module

@@ -57,7 +57,7 @@ class MirrorProcess:
             self.folder.mkdir(mode=0o700, exist_ok=True)
         node = layout.node_of(layout.default_member)
         arguments = [*_PROGRAM, "--devnet", str(self.devnet), "--node", node.client_address]
-        arguments += ["--dir", str(self.folder), "--listen", self._address()]
+        arguments += ["--dir", str(self.folder), "--listen", self._address(), "--sign"]
         start_detached(arguments, self.log, cwd=self.folder)
 
     def wait(self, seconds: float, *, caught_up: bool = False) -> str:

@@ -1,10 +1,10 @@
 """A member's mirror: certified blocks in an SQL database, with REST and an explorer on top.
 
-It follows one node, executes no transaction and holds no user's key. It can be rebuilt from the
-blocks that its node still has, and no query to it can slow consensus down (docs/design/mirror.md).
+It follows one node, executes no transaction, and holds users' keys only if it is told to. It can be
+rebuilt from its node's blocks, and no query to it can slow consensus down (docs/design/mirror.md).
 
 Read in this order: `database` (the tables), `following` (from the node into them), `reading` (from
 them to one identity), `graphs`, `proofs`, `trials` (of rules), `predictions`, `approvals`,
-`alarms`, `bindings` (a twin's rules), `triggers`, `web` (who is asking), then `api`, `aas`,
-`explorer`, `tiles` and `metrics`. `running` puts them together.
+`alarms`, `bindings` (a twin's rules), `triggers`, `signing`, `web` (who is asking), then `api`,
+`aas`, `explorer`, `tiles` and `metrics`. `running` puts them together.
 """

@@ -26,8 +26,10 @@ from twinledger.mirror.following.link import Source
 from twinledger.mirror.following.status_file import StatusFile
 from twinledger.mirror.metrics import serving as metrics
 from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.signing.keys import Keys
+from twinledger.mirror.signing.signer import Signer
 from twinledger.mirror.triggers.sending import Triggers
-from twinledger.mirror.web import guard, server
+from twinledger.mirror.web import guard, server, switch
 from twinledger.mirror.web.settings import Settings
 
 _REPORT_SECONDS: Final = 0.5
@@ -39,6 +41,7 @@ _OWN_PATHS: Final = (
     "/logout",
     "/metrics",
     "/readyz",
+    "/switch",
     "/tiles",
 )
 """The beginnings of all paths beside the explorer's pages."""
@@ -47,10 +50,13 @@ _logger = logging.getLogger(__name__)
 
 
 def whole_application(
-    mirror: Mirror, settings: Settings, triggers: Triggers | None = None
+    mirror: Mirror,
+    settings: Settings,
+    triggers: Triggers | None = None,
+    signer: Signer | None = None,
 ) -> FastAPI:
     """Returns the web application with every part."""
-    app = guard.guarded_application(mirror, settings)
+    app = guard.guarded_application(mirror, settings, signer)
     metrics.mount(app, mirror, lambda: triggers.report if triggers else None)
 
     @app.api_route("/readyz", methods=["GET", "HEAD"], include_in_schema=False)
@@ -61,6 +67,7 @@ def whole_application(
     app.include_router(routes.router)
     app.include_router(aas.router)
     app.include_router(tiles.router)
+    app.include_router(switch.router)
     explorer.mount(app)
     return app
 
@@ -74,10 +81,12 @@ async def run(
     probes: tuple[str, int] | None = None,
     *,
     sends_triggers: bool = True,
+    keys: Keys | None = None,
 ) -> None:
     """Runs a mirror until SIGTERM or SIGINT; `on_serving` receives its address.
 
-    `probes` is the host and port at which it answers health probes without TLS or a login.
+    `probes` is the host and port at which it answers health probes without TLS or a login. With
+    `keys` it signs.
 
     Raises:
         LedgerError: it cannot start, and waiting would not help.
@@ -99,15 +108,19 @@ async def run(
         mirror = Mirror(database, follower)
         stack.callback(mirror.close)
         triggers = Triggers(database, follower) if sends_triggers else None
+        signer = Signer(mirror, keys, folder) if keys else None
         parts = [
             follower.run(),
-            server.serve(whole_application(mirror, settings, triggers), port),
+            server.serve(whole_application(mirror, settings, triggers, signer), port),
             _keep_reporting(status, follower, triggers),
             stop.wait(),
         ]
         if triggers:
             stack.callback(triggers.close)
             parts.append(triggers.run())
+        if signer:
+            stack.push_async_callback(signer.close)
+            parts.append(signer.run())
         if listener:
             parts.append(plain_http.serve(listener, partial(_answer_probe, mirror)))
         tasks = [asyncio.create_task(part) for part in parts]

@@ -91,11 +91,15 @@ class MirrorRun:
             finally:
                 process.kill()
 
+    def headers(self) -> dict[str, str]:
+        """Returns the headers of `get`."""
+        return {}
+
     def get(self, path: str, method: str = "GET") -> tuple[int, str]:
         """Returns the status and the body of an answer over plain HTTP."""
         address = self.url.removeprefix("http://")
         with closing(http.client.HTTPConnection(address, timeout=WITHIN_S)) as connection:
-            connection.request(method, path)
+            connection.request(method, path, headers=self.headers())
             response = connection.getresponse()
             return response.status, response.read().decode()
 
@@ -106,7 +110,7 @@ class MirrorRun:
         return float(line[1]) if line else None
 
     def wait_for(self, height: int) -> None:
-        """Waits until it serves a height. It must not demand a login."""
+        """Waits until it serves a height."""
         until(lambda: (self.metric("mirror_height") or -1) >= height, f"{height}; see {self.log}")
 
     def logged(self) -> list[dict[str, Any]]:

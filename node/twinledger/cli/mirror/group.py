@@ -25,6 +25,9 @@ COMMANDS: Final = {
     "login": LazyCommand(
         f"{_HERE}.logins", "login", "mirror", "Say who may look from other machines."
     ),
+    "token": LazyCommand(
+        f"{_HERE}.tokens", "token", "mirror", "Say which applications may read and write."
+    ),
 }
 
 

@@ -2,7 +2,7 @@
 
 import functools
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -30,7 +30,12 @@ def login() -> None:
     """
 
 
-def _file_options(command: Callable[..., Any]) -> Callable[..., Any]:
+sign_option = click.option(
+    "--sign", is_flag=True, help="Let it write as that identity, at a mirror that runs with --sign."
+)
+
+
+def file_options(command: Callable[..., Any]) -> Callable[..., Any]:
     """Adds `--dir`, `--logins` and `--devnet`; the command gets `path`, the file of logins."""
 
     @with_variables
@@ -59,40 +64,42 @@ twinledger mirror login add grafana utility/dashboard --generate
 @click.argument("name")
 @click.argument("identity", metavar="MEMBER/NAME")
 @click.option("--generate", is_flag=True, help="Make up a password, and print it this once.")
+@sign_option
 @click.option("--replace", is_flag=True, help="Change a login that exists; its sessions end.")
-@_file_options
-def add(name: str, identity: str, generate: bool, replace: bool, path: Path) -> None:
+@file_options
+def add(name: str, identity: str, generate: bool, sign: bool, replace: bool, path: Path) -> None:
     """Adds the login NAME, which sees what the identity MEMBER/NAME may read.
 
     It asks for a password of at least 12 characters, or without a terminal takes the first line of
-    standard input. The identity's key is not needed, and the login cannot sign anything.
+    standard input. Without --sign the login only reads, and the identity's key is not needed.
     """
     logins.check_new(path, name, identity, replace=replace)
     password = logins.generate_password() if generate else _given_password(name)
-    logins.add(path, name, identity, password, replace=replace)
+    logins.add(path, name, identity, password, replace=replace, signs=sign)
     fields = {"name": name, "identity": identity, "file": str(path)}
-    _print(fields | {"password": password} if generate else fields)
+    print_entry(fields | {"password": password} if generate else fields)
 
 
 @login.command("list", example="twinledger mirror login list")
-@_file_options
+@file_options
 def list_logins(path: Path) -> None:
     """Lists the logins, and the identity that each stands for."""
-    rows = [(each.name, each.identity) for each in logins.read(path).values()]
+    rows = [each for each in logins.read(path).values() if not each.is_token]
     if wants_json():
-        print_json([{"name": name, "identity": identity} for name, identity in rows])
+        print_json([{"name": it.name, "identity": it.identity, "signs": it.signs} for it in rows])
     elif rows:
-        print_table(["name", "identity"], rows)
+        cells = [(it.name, it.identity, "yes" if it.signs else "no") for it in rows]
+        print_table(["name", "identity", "signs"], cells)
     else:
         click.echo(f"There are no logins in {path}.")
 
 
 @login.command(example="twinledger mirror login remove ana")
 @click.argument("name")
-@_file_options
+@file_options
 def remove(name: str, path: Path) -> None:
     """Removes a login. Its sessions, open pages and streams end."""
-    _print({"removed": name, "identity": logins.remove(path, name).identity})
+    print_entry({"removed": name, "identity": logins.remove(path, name).identity})
 
 
 def _given_password(name: str) -> str:
@@ -106,7 +113,8 @@ def _given_password(name: str) -> str:
         raise click.UsageError("the password on standard input is not UTF-8") from None
 
 
-def _print(fields: dict[str, str]) -> None:
+def print_entry(fields: Mapping[str, object]) -> None:
+    """Prints the fields of a login or token."""
     if wants_json():
         print_json(fields)
     else:

@@ -28,6 +28,7 @@ _VARIABLES: Final = {
         *("as", "node", "timeout", "dir", "database", "listen", "probes"),
         *("tls-certificate", "tls-key", "require-login", "logins", "allow-origin"),
         "public-url",
+        *("sign", "keys", "allow-admin-key"),
         "no-triggers",
     )
 }

@@ -16,9 +16,11 @@ from twinledger.cli.mirror.options import (
 )
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.options import FILE
+from twinledger.cli.shell.options import DIRECTORY, FILE
+from twinledger.files.user_files import errors_naming
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.signing.keys import DEFAULT_FOLDER, Keys
 from twinledger.mirror.web.public_url import PublicUrl
 from twinledger.mirror.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, Settings
 from twinledger.node.logs import configure_logs
@@ -54,6 +56,23 @@ from twinledger.node.logs import configure_logs
     help="Let pages of this origin, such as http://localhost:3000, call REST and AAS. Repeatable.",
 )
 @click.option(
+    "--sign",
+    is_flag=True,
+    help="Sign for the logins and tokens that were added with --sign. It demands a login. With"
+    " --devnet and without --keys, sign as any of its identities for anybody on this machine.",
+)
+@click.option(
+    "--keys",
+    type=DIRECTORY,
+    help=f"The folder of their key files. [default: {DEFAULT_FOLDER} in the mirror's folder]",
+)
+@click.option(
+    "--allow-admin-key",
+    multiple=True,
+    metavar="MEMBER/NAME",
+    help="Sign as this admin too, although it could take the member over. Repeatable.",
+)
+@click.option(
     "--no-triggers",
     is_flag=True,
     help="Send nothing: leave the rules that are due to other mirrors.",
@@ -69,6 +88,9 @@ def run(
     public_url: str | None,
     logins: Path | None,
     allow_origin: tuple[str, ...],
+    sign: bool,
+    keys: Path | None,
+    allow_admin_key: tuple[str, ...],
     no_triggers: bool,
 ) -> None:
     """Runs a mirror until it receives SIGTERM or Ctrl-C.
@@ -90,6 +112,11 @@ def run(
     if public_url is not None:
         settings = replace(settings, public_url=PublicUrl.parse(public_url))
     source = source_of(connection)
+    if not sign and (keys or allow_admin_key):
+        raise LedgerError(Code.CONFIG_INVALID, "--keys and --allow-admin-key need --sign")
+    signing = _keys(connection, files, keys, allow_admin_key) if sign else None
+    if signing and not signing.is_trial:
+        settings = replace(settings, require_login=True)
     from twinledger.mirror import running  # slow to import
 
     configure_logs(source.identity.name, "info")
@@ -102,7 +129,23 @@ def run(
         partial(_announce, settings),
         address,
     )
-    asyncio.run(running.run(*arguments, sends_triggers=not no_triggers))
+    asyncio.run(running.run(*arguments, sends_triggers=not no_triggers, keys=signing))
+
+
+def _keys(
+    connection: Connection, files: Files, folder: Path | None, admins: tuple[str, ...]
+) -> Keys:
+    member, devnet = source_of(connection).identity.member, connection.target.devnet
+    if devnet and folder is None:
+        return Keys(devnet.path / DEFAULT_FOLDER, member, is_trial=True)
+    if folder is None:
+        folder = files.folder / DEFAULT_FOLDER
+        with errors_naming(folder):
+            files.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+            folder.mkdir(mode=0o700, exist_ok=True)
+    if not folder.is_dir():
+        raise LedgerError(Code.CONFIG_INVALID, f"--keys: {folder} is not a folder")
+    return Keys(folder.absolute(), member, frozenset(map(names.identity, admins)))
 
 
 def _announce(settings: Settings, url: str) -> None:

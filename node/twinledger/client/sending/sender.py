@@ -40,6 +40,7 @@ from twinledger.v1 import ledger_service_pb2
 Result = TypeVar("Result")
 Attempt: TypeAlias = Callable[[Sequence[Operation]], Awaitable[Result]]
 """Submits or simulates the operations of one transaction."""
+Sign: TypeAlias = Callable[[Sequence[Operation]], Awaitable[SignedTransaction]]
 
 _UNTIMED_SECONDS_MAX: Final = SLOW_SECONDS + 2 * CHECK_SECONDS
 """The longest that a call waits on a stream before it is woken."""
@@ -122,6 +123,8 @@ class Sender:
     Attributes:
         disclosure: Decides which node may get a transaction; asked before every delivery.
         co_signers: Identities that sign every transaction after its authors.
+        around_sign: Gets the operations of `sign` and the function that signs them, so that a
+            program can refuse a transaction or store it.
         around_submit: Entered for each single submission, so that a program can account for them.
         rule_warnings: Sees the transactions of `sign` and `simulate`; None if nobody is warned.
         writer: Sees those of `write`; None if they are sent only as they are.
@@ -133,6 +136,8 @@ class Sender:
         self._signing = SigningQueue()
         self.disclosure: Disclosure = Disclosure(session)
         self.co_signers: Sequence[Identity] = ()
+        self.around_sign: Callable[[Sequence[Operation], Sign], Awaitable[SignedTransaction]] | None
+        self.around_sign = None
         self.around_submit: Callable[[SignedTransaction], AbstractContextManager[object]]
         self.around_submit = nullcontext
         self.rule_warnings: RuleWarnings | None = None
@@ -175,6 +180,10 @@ class Sender:
         streams.calls += 1
         try:
             await self.warn_before(operations, authors, timeout_seconds)
+            if self.around_sign:
+                return await self.around_sign(
+                    operations, lambda sent: self._signing.signed(self.draft(sent, authors))
+                )
             return await self._signing.signed(self.draft(operations, authors))
         finally:
             streams.calls -= 1

@@ -190,7 +190,7 @@ MIRROR: dict[Code, Entry] = {
     ),
     Code.LOGIN_REQUIRED: Entry(
         "This mirror answers only after a login",
-        "Log in at /login. A program sends its name and password by HTTP Basic.",
+        "Log in at /login. A program sends its token, or a name and password by HTTP Basic.",
         UNKNOWN_CALLER,
     ),
     Code.LOGIN_REFUSED: Entry(
@@ -219,6 +219,49 @@ MIRROR: dict[Code, Entry] = {
         "The mirror has no login of this name",
         "Check the name, and that the folder is the mirror's.",
         MISSING,
+    ),
+    Code.SIGNING_OFF: Entry(
+        "This mirror signs for nobody",
+        "Ask its operator to start it with --sign (docs/operations/signing.md), or post a"
+        " transaction that you have signed (docs/rest.md).",
+        DENIED,
+    ),
+    Code.LOGIN_CANNOT_SIGN: Entry(
+        "This login or token only reads",
+        "Ask the mirror's operator for one that was added with --sign.",
+        DENIED,
+    ),
+    Code.IDENTITY_SHARED: Entry(
+        "Another login or token signs as this identity, so the history could not tell them apart",
+        "Give each person and application an identity of their own (docs/operations/signing.md).",
+        EXISTS,
+    ),
+    Code.NO_SIGNING_KEY: Entry(
+        "The mirror has no usable key of your identity",
+        "Nothing was signed. Ask its operator to add the key (docs/operations/signing.md).",
+        DENIED,
+    ),
+    Code.ADMIN_KEY_REFUSED: Entry(
+        "The mirror does not sign as an admin",
+        "Use a delegate, who can vote and approve. Or its operator names this admin with"
+        " --allow-admin-key.",
+        DENIED,
+    ),
+    Code.CONFIRMATION_OUTDATED: Entry(
+        "The change is no longer the one that you confirmed",
+        "Nothing was changed. Begin again, and check what is shown.",
+        STATE,
+    ),
+    Code.IDEMPOTENCY_KEY_REUSED: Entry(
+        "This idempotency key was used for another request",
+        "Repeat a request exactly as it was, and give each new one a new key.",
+        INVALID,
+    ),
+    Code.IDEMPOTENCY_UNAVAILABLE: Entry(
+        "The mirror cannot keep track of this request",
+        "Repeat it later with the same key. Its operator should check the disk of its folder.",
+        DOWN,
+        waiting_helps=True,
     ),
     Code.URL_NOT_FOUND: Entry(
         "The mirror has nothing at this address",

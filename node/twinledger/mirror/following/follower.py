@@ -12,6 +12,7 @@ from typing import Final, NoReturn
 
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.ledger import Ledger
+from twinledger.credentials.profile import Profile
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
@@ -54,6 +55,11 @@ class Follower:
     def progress(self) -> Progress:
         """Its state now; any thread may read it."""
         return self._tracker.progress
+
+    @property
+    def profile(self) -> Profile:
+        """The nodes that it trusts now."""
+        return self._link.profile
 
     @property
     def ledger(self) -> Ledger:

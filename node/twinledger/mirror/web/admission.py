@@ -17,9 +17,10 @@ from twinledger.mirror.database.position import read_position
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.reading.concurrency_limiter import account_of
 from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.signing.signer import Signer
 from twinledger.mirror.web.connections import network_of
 from twinledger.mirror.web.limits import Recent, SingleFlight
-from twinledger.mirror.web.logins import CurrentLogins, Login
+from twinledger.mirror.web.logins import TOKEN_PREFIX, CurrentLogins, Login, token_hash
 from twinledger.mirror.web.origins import is_encrypted
 from twinledger.mirror.web.passwords import Passwords
 from twinledger.mirror.web.principals import Principal
@@ -27,6 +28,8 @@ from twinledger.mirror.web.public_url import prefix_of, public_url_of
 from twinledger.mirror.web.sessions import Sessions, key_of
 from twinledger.mirror.web.settings import Settings
 
+CHOICE_COOKIE: Final = "identity"
+"""The purpose of the cookie with the identity that the user of a devnet has switched to."""
 FRESH_S: Final = 1.0
 """How long an identity's record is used before it is read again."""
 _PATIENCE_S: Final = 2.0
@@ -56,10 +59,11 @@ class Admission:
         sessions: The sessions of browsers.
     """
 
-    def __init__(self, mirror: Mirror, settings: Settings) -> None:
+    def __init__(self, mirror: Mirror, settings: Settings, signer: Signer | None = None) -> None:
         self.demands_login = settings.demands_login
         self.sessions = Sessions()
         self._mirror, self._on_loopback = mirror, settings.host.is_loopback
+        self._signer = signer
         self._logins = CurrentLogins(settings.logins)
         self._passwords = Passwords(self._logins)
         self._identities: Recent[IdentityName, _Reading] = Recent()
@@ -75,13 +79,15 @@ class Admission:
         if headers := request.headers.getlist("authorization"):
             scheme, _, content = headers[0].partition(" ")
             if len(headers) == 1 and scheme.lower() == "bearer":
+                if content.strip().startswith(TOKEN_PREFIX):
+                    return await self._by_application(content.strip())
                 return await self._by_token(content, request.scope["path"])
             if len(headers) == 1 and scheme.lower() == "basic":
                 login = await self.log_in(request, *_name_and_password(content))
-                return Principal(login.identity, login.name, credential=login.password_hash)
+                return Principal.of(login)
             raise LedgerError(Code.LOGIN_REQUIRED, "send one Authorization, Basic or Bearer")
         if not self.demands_login:
-            return Principal(self._mirror.follower.identity)
+            return self._own_user(request)
         cookie = request.cookies.get(cookie_name(request, "session"), "")
         principal = self.sessions.use(key_of(cookie))
         if principal is None:
@@ -97,7 +103,7 @@ class Admission:
         """
         mark = request.cookies.get(cookie_name(request, "browser"), "")
         login = await self._passwords.check(name, password, self._address_of(request), mark)
-        await self.confirm(Principal(login.identity, login.name, credential=login.password_hash))
+        await self.confirm(Principal.of(login))
         return login
 
     async def confirm(self, principal: Principal) -> None:
@@ -123,11 +129,7 @@ class Admission:
         if principal.credential is None:
             return
         if principal.login is not None:
-            login = self._logins.all().get(principal.login)
-            if login != Login(principal.login, principal.identity, principal.credential):
-                raise LedgerError(Code.LOGIN_REQUIRED, "the login was changed or removed")
-            if principal.session and self.sessions.use(principal.session) is None:
-                raise LedgerError(Code.LOGIN_REQUIRED, "the session has ended")
+            self._check_login(principal.login, principal)
         if (reading := self._identities.get(principal.identity)) is None:
             return
         if reading.record is None:
@@ -138,6 +140,34 @@ class Admission:
             raise LedgerError(Code.IDENTITY_REVOKED, principal.identity)
         if not reading.record.valid_at(self._mirror.now_us()):
             raise LedgerError(Code.IDENTITY_NOT_VALID, principal.identity)
+
+    def _check_login(self, name: str, principal: Principal) -> None:
+        login = self._logins.all().get(name)
+        if login is None or Principal.of(login, principal.session) != principal:
+            raise LedgerError(Code.LOGIN_REQUIRED, "the login was changed or removed")
+        if 0 < login.expires_at_us <= self._mirror.now_us():
+            raise LedgerError(Code.LOGIN_REQUIRED, "the token has expired")
+        if principal.session and self.sessions.use(principal.session) is None:
+            raise LedgerError(Code.LOGIN_REQUIRED, "the session has ended")
+
+    def _own_user(self, request: HTTPConnection) -> Principal:
+        """Returns the machine's own user, for whom only a devnet's mirror signs."""
+        identity = self._mirror.follower.identity
+        if self._signer is None or not self._signer.is_trial:
+            return Principal(identity)
+        chosen = request.cookies.get(cookie_name(request, CHOICE_COOKIE))
+        if chosen and chosen in self._signer.identities():
+            identity = IdentityName(chosen)
+        return Principal(identity, may_sign=True)
+
+    async def _by_application(self, token: str) -> Principal:
+        wanted = token_hash(token)  # a hash, so the time of the search tells nothing of a token
+        login = next((it for it in self._logins.all().values() if it.password_hash == wanted), None)
+        if login is None:
+            raise LedgerError(Code.LOGIN_REQUIRED, "the token is unknown or was revoked")
+        principal = Principal.of(login)
+        await self.confirm(principal)
+        return principal
 
     async def _by_token(self, text: str, path: str) -> Principal:
         token, follower = ReadToken.parse(_token_bytes(text)), self._mirror.follower

@@ -49,7 +49,7 @@ async def answer(request: Request, admission: Admission) -> Response:
         return await _log_in(request, admission)
     _end_session(request, admission)
     response = RedirectResponse("/login", HTTPStatus.SEE_OTHER)
-    _set_cookie(request, response, "session", "", lifetime_s=0)
+    set_cookie(request, response, "session", "", lifetime_s=0)
     return response
 
 
@@ -70,9 +70,9 @@ async def _log_in(request: Request, admission: Admission) -> Response:
         return _form(request, target, name, error)
     logger.info("%s has logged in as %s", login.name, login.identity)
     _end_session(request, admission)
-    response = RedirectResponse(_safe(target), HTTPStatus.SEE_OTHER)
-    _set_cookie(request, response, "session", admission.sessions.start(login))
-    _set_cookie(request, response, "browser", browser_mark(login), _MARK_LIFETIME_S)
+    response = RedirectResponse(own_target(target), HTTPStatus.SEE_OTHER)
+    set_cookie(request, response, "session", admission.sessions.start(login))
+    set_cookie(request, response, "browser", browser_mark(login), _MARK_LIFETIME_S)
     return response
 
 
@@ -80,9 +80,10 @@ def _end_session(request: Request, admission: Admission) -> None:
     admission.sessions.end(key_of(request.cookies.get(cookie_name(request, "session"), "")))
 
 
-def _set_cookie(
+def set_cookie(
     request: Request, response: Response, purpose: str, value: str, lifetime_s: int | None = None
 ) -> None:
+    """Sets one of this mirror's cookies, which no script can read."""
     # Lax and not Strict, so that a link from a dashboard opens without another login.
     name, secure = cookie_name(request, purpose), is_encrypted(request)
     path = prefix_of(request) or "/"
@@ -91,7 +92,8 @@ def _set_cookie(
     )
 
 
-def _safe(target: str) -> str:
+def own_target(target: str) -> str:
+    """Returns a path of this mirror as it is, and for any other address the first page."""
     is_own = _OWN_TARGET.fullmatch(target) and not _STEP_UP.search(target.partition("?")[0])
     return target if is_own else "/"
 
@@ -107,7 +109,7 @@ def _form(
     page = _PAGE.substitute(
         prefix=prefix_of(request),
         problem=problem,
-        next=html.escape(_safe(target)),
+        next=html.escape(own_target(target)),
         name=html.escape(name),
         name_focus="" if name else "autofocus",
         password_focus='autofocus aria-describedby="problem"' if name else "",

@@ -41,6 +41,7 @@ _BY_CODE: Final = {
     Code.TOO_LARGE: HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
     Code.REQUEST_TIMEOUT: HTTPStatus.REQUEST_TIMEOUT,
     Code.PROPERTY_NOT_FOUND: HTTPStatus.NOT_FOUND,
+    Code.IDEMPOTENCY_KEY_REUSED: HTTPStatus.UNPROCESSABLE_ENTITY,
     Code.PRUNED: HTTPStatus.GONE,
     Code.CURSOR_CUT_OFF: HTTPStatus.GONE,
     # These are about a transaction that was sent. With 401 a browser would ask for a password.

@@ -18,6 +18,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_twin_id
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.signing.signer import Signer
 from twinledger.mirror.web import entrance, headers, origins, pages
 from twinledger.mirror.web.admission import Admission
 from twinledger.mirror.web.errors import answer_errors, error_response
@@ -44,9 +45,11 @@ _SLASHED_TWIN: Final = re.compile(rf"((?:{API_PREFIX})?/twins/)([^/?]*%2[Ff][^/?
 class Guard:
     """Admits or refuses each request, and ends it when its principal may no longer look."""
 
-    def __init__(self, app: ASGIApp, mirror: Mirror, settings: Settings) -> None:
-        self.app, self._mirror = app, mirror
-        self._admission = Admission(mirror, settings)
+    def __init__(
+        self, app: ASGIApp, mirror: Mirror, settings: Settings, signer: Signer | None
+    ) -> None:
+        self.app, self._mirror, self._signer = app, mirror, signer
+        self._admission = Admission(mirror, settings, signer)
         self._requests = TokenBucket(*REQUESTS_OF_AN_ACCOUNT)
         self._messages = TokenBucket(*REQUESTS_OF_AN_ACCOUNT)
         self._open: Counter[str] = Counter()
@@ -99,7 +102,8 @@ class Guard:
             await entrance.to_login(Request(scope))(scope, receive, answer.send)
             return
         pages.require_own_socket(request, principal)
-        admit(scope, principal, self._mirror, partial(self._admission.check, principal))
+        check = partial(self._admission.check, principal)
+        admit(scope, principal, self._mirror, check, self._signer)
         pages.tell_prefix(request)
         if scope["type"] == "http":
             _escape_slashed_twin(scope)
@@ -231,7 +235,9 @@ def _bounded_body(
     return bounded
 
 
-def guarded_application(mirror: Mirror, settings: Settings) -> FastAPI:
+def guarded_application(
+    mirror: Mirror, settings: Settings, signer: Signer | None = None
+) -> FastAPI:
     """Returns an application in which every route, also one added later, is behind the guard."""
     # FastAPI's own pages of documentation load their scripts from the internet.
     app = FastAPI(
@@ -243,5 +249,5 @@ def guarded_application(mirror: Mirror, settings: Settings) -> FastAPI:
         redirect_slashes=False,
     )
     answer_errors(app)
-    app.add_middleware(Guard, mirror=mirror, settings=settings)
+    app.add_middleware(Guard, mirror=mirror, settings=settings, signer=signer)
     return app

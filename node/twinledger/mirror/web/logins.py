@@ -1,8 +1,9 @@
-"""The file of logins: names, password hashes, and the ledger identity that each stands for.
+"""The file of logins and tokens: names, hashes, and the ledger identity that each stands for.
 
 It lies beside the database and not in it, so that a rebuild keeps it and SQL users do not see it.
 """
 
+import hashlib
 import json
 import logging
 import os
@@ -34,24 +35,35 @@ LOGINS_MAX: Final = 1000
 HASH_COST: Final = (argon2id.OPSLIMIT_INTERACTIVE, argon2id.MEMLIMIT_INTERACTIVE)
 """Two passes over 64 MiB: about a tenth of a second."""
 _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._@-]{0,63}")
-_HASH: Final = re.compile(r"\$argon2id\$[!-~]{1,117}")
+TOKEN_PREFIX: Final = "tlm_"  # noqa: S105 - scanners of secrets can look for it
+_OF_A_TOKEN: Final = b"$sha256$"
+_HASH: Final = re.compile(r"\$argon2id\$[!-~]{1,117}|\$sha256\$[0-9a-f]{64}")
 
 logger = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """One login.
+    """The login of a person, or the token of an application.
 
     Attributes:
         name: The name that is typed.
         identity: The ledger identity whose policies decide what it sees.
-        password_hash: The password's hash by argon2id, with its salt and cost.
+        password_hash: The password's hash by argon2id, with its salt and cost; or `token_hash`.
+        signs: Whether a mirror that holds the identity's key signs for it.
+        expires_at_us: The time at which a token ends; 0 for never.
     """
 
     name: str
     identity: IdentityName
     password_hash: bytes = field(repr=False)
+    signs: bool = False
+    expires_at_us: int = 0
+
+    @property
+    def is_token(self) -> bool:
+        """Whether it is a token, which opens no session in a browser."""
+        return self.password_hash.startswith(_OF_A_TOKEN)
 
     def has_password(self, password: str) -> bool:
         """Returns whether this is its password. It is slow on purpose."""
@@ -66,6 +78,11 @@ def generate_password() -> str:
     return secrets.token_hex(16)
 
 
+def token_hash(token: str) -> bytes:
+    """Returns a token's hash. A token has 256 random bits, so the hash need not be slow."""
+    return _OF_A_TOKEN + hashlib.sha256(token.encode()).hexdigest().encode()
+
+
 def check_new(path: Path, name: str, identity: str, *, replace: bool) -> None:
     """Raises the errors of `add` that can be known before somebody types a password."""
     if not _NAME.fullmatch(name):
@@ -76,23 +93,57 @@ def check_new(path: Path, name: str, identity: str, *, replace: bool) -> None:
         raise LedgerError(Code.LOGIN_EXISTS, name)
 
 
-def add(path: Path, name: str, identity: str, password: str, *, replace: bool = False) -> Login:
+def add(
+    path: Path,
+    name: str,
+    identity: str,
+    password: str,
+    *,
+    replace: bool = False,
+    signs: bool = False,
+) -> Login:
     """Adds a login, and makes the file if there is none.
 
     Raises:
-        LedgerError: BAD_REQUEST, BAD_IDENTITY, LOGIN_EXISTS or CONFIG_INVALID.
+        LedgerError: BAD_REQUEST, BAD_IDENTITY, LOGIN_EXISTS, IDENTITY_SHARED or CONFIG_INVALID.
     """
     check_new(path, name, identity, replace=replace)
     if not PASSWORD_LENGTH_MIN <= len(password) <= PASSWORD_LENGTH_MAX:
         detail = f"a password has {PASSWORD_LENGTH_MIN} to {PASSWORD_LENGTH_MAX} characters"
         raise LedgerError(Code.BAD_REQUEST, detail)
-    login = Login(name, names.identity(identity), argon2id.str(_normalized(password), *HASH_COST))
+    password_hash = argon2id.str(_normalized(password), *HASH_COST)
+    return _put(path, Login(name, names.identity(identity), password_hash, signs), replace=replace)
+
+
+def add_token(
+    path: Path,
+    name: str,
+    identity: str,
+    *,
+    signs: bool = False,
+    expires_at_us: int = 0,
+    replace: bool = False,
+) -> tuple[Login, str]:
+    """Adds a token, and returns its entry and its text. Raises like `add`."""
+    check_new(path, name, identity, replace=replace)
+    text = TOKEN_PREFIX + secrets.token_hex(32)
+    entry = Login(name, names.identity(identity), token_hash(text), signs, expires_at_us)
+    return _put(path, entry, replace=replace), text
+
+
+def _put(path: Path, login: Login, *, replace: bool) -> Login:
+    name = login.name
     with errors_naming(path.parent):
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     with _changing(path) as logins:
         if name in logins and not replace:
             raise LedgerError(Code.LOGIN_EXISTS, name)
         logins[name] = login
+        for other in logins.values():
+            is_rival = other is not login and other.identity == login.identity and other.signs
+            # An application may have two tokens, so that it can change them without a pause.
+            if is_rival and login.signs and not (other.is_token and login.is_token):
+                raise LedgerError(Code.IDENTITY_SHARED, f"{other.name} signs as {login.identity}")
         if len(logins) > LOGINS_MAX:
             raise LedgerError(Code.BAD_REQUEST, f"a mirror has at most {LOGINS_MAX} logins")
     return login
@@ -155,7 +206,10 @@ def _parsed(raw: bytes) -> dict[str, Login]:
         if not (_NAME.fullmatch(name) and _HASH.fullmatch(entry["password_hash"])):
             raise ValueError(name)
         identity = names.identity(entry["identity"])
-        logins[name] = Login(name, identity, entry["password_hash"].encode())
+        signs, expires_at_us = entry.get("signs", False), entry.get("expires_at_us", 0)
+        if not (isinstance(signs, bool) and isinstance(expires_at_us, int)):
+            raise TypeError(name)
+        logins[name] = Login(name, identity, entry["password_hash"].encode(), signs, expires_at_us)
     return logins
 
 
@@ -167,6 +221,8 @@ def _changing(path: Path) -> Iterator[dict[str, Login]]:
         yield logins
         entries = {
             name: {"identity": login.identity, "password_hash": login.password_hash.decode()}
+            | ({"signs": True} if login.signs else {})
+            | ({"expires_at_us": login.expires_at_us} if login.expires_at_us else {})
             for name, login in sorted(logins.items())
         }
         with suppress(FileExistsError):

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, Self
 
 from starlette.requests import HTTPConnection
 from starlette.types import Scope
@@ -10,10 +10,13 @@ from starlette.types import Scope
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.signing.signer import Actor, Signer
+from twinledger.mirror.web.logins import Login
 
 _PRINCIPAL: Final = "twinledger.visitor"
 _MIRROR: Final = "twinledger.mirror"
 _CHECK: Final = "twinledger.check"
+_SIGNER: Final = "twinledger.signer"
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,11 +25,12 @@ class Principal:
 
     Attributes:
         identity: The ledger identity whose policies decide every answer.
-        login: The name of the login; None for a token, and for the mirror's own identity.
+        login: The name of the login or token; None for a signed token, and for the machine's user.
         session: The key of the browser's session; None if there is none to log out of.
         credential: The password hash or public key that admitted it. If that changes, the visit
             ends. None for the mirror's own identity.
         token_account: The name to which a token is charged; see `concurrency_limiter.account_of`.
+        may_sign: Whether a mirror that holds its identity's key signs for it.
     """
 
     identity: IdentityName
@@ -34,6 +38,12 @@ class Principal:
     session: bytes | None = field(default=None, repr=False)
     credential: bytes | None = field(default=None, repr=False)
     token_account: str | None = None
+    may_sign: bool = False
+
+    @classmethod
+    def of(cls, login: Login, session: bytes | None = None) -> Self:
+        """Returns the principal of a login or of an application's token."""
+        return cls(login.identity, login.name, session, login.password_hash, may_sign=login.signs)
 
     @property
     def account(self) -> str:
@@ -41,9 +51,16 @@ class Principal:
         return self.login or self.token_account or self.identity  # only a login has no slash
 
 
-def admit(scope: Scope, principal: Principal, mirror: Mirror, check: Callable[[], None]) -> None:
+def admit(
+    scope: Scope,
+    principal: Principal,
+    mirror: Mirror,
+    check: Callable[[], None],
+    signer: Signer | None = None,
+) -> None:
     """Records the guard's decision in a request. `check` raises once the visit has ended."""
     scope[_PRINCIPAL], scope[_MIRROR], scope[_CHECK] = principal, mirror, check
+    scope[_SIGNER] = signer
 
 
 def principal_in(scope: Scope) -> Principal | None:
@@ -82,3 +99,30 @@ def mirror_of(request: HTTPConnection) -> Mirror:
     principal_of(request)
     mirror: Mirror = request.scope[_MIRROR]
     return mirror
+
+
+def signing_of(request: HTTPConnection) -> tuple[Signer, Actor]:
+    """Returns the mirror's signer, and a request's principal as its actor.
+
+    Raises:
+        LedgerError: SIGNING_OFF or LOGIN_CANNOT_SIGN.
+    """
+    principal = principal_of(request)
+    signer: Signer | None = request.scope[_SIGNER]
+    if signer is None:
+        raise LedgerError(Code.SIGNING_OFF)
+    if not principal.may_sign:
+        raise LedgerError(Code.LOGIN_CANNOT_SIGN, principal.account)
+    return signer, Actor(principal.identity, principal.account, request.scope[_CHECK])
+
+
+def can_sign(request: HTTPConnection) -> bool:
+    """Returns whether the mirror signs for a request's principal."""
+    return principal_of(request).may_sign and request.scope[_SIGNER] is not None
+
+
+def choices_of(request: HTTPConnection) -> list[str]:
+    """Returns the identities to which a principal may switch; none but on a devnet's mirror."""
+    signer: Signer | None = request.scope.get(_SIGNER)
+    is_open = principal_of(request).credential is None and signer is not None and signer.is_trial
+    return signer.identities() if signer and is_open else []

@@ -45,7 +45,7 @@ class Sessions:
         own = [key for key, each in self._open.items() if each.principal.login == login.name]
         if len(own) >= SESSIONS_OF_A_LOGIN_MAX:
             self.end(min(own, key=lambda key: self._open[key].used_s))
-        principal = Principal(login.identity, login.name, key_of(cookie), login.password_hash)
+        principal = Principal.of(login, key_of(cookie))
         self._open[key_of(cookie)] = _Session(principal, now_s, now_s)
         return cookie
 

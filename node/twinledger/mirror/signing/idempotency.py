@@ -1,0 +1,173 @@
+"""Stores the transaction of a request with an idempotency key, before it is sent.
+
+The file lies beside the mirror's database, so a rebuild keeps it. It holds neither the key nor the
+request, only hashes, and that of the request is keyed: an erased private value cannot be guessed
+from it.
+"""
+
+import asyncio
+import hashlib
+import hmac
+import sqlite3
+import time
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final, NamedTuple, TypeAlias
+
+from twinledger.client.sending.transactions import SignedTransaction
+from twinledger.files import durable
+from twinledger.files.user_files import errors_naming
+from twinledger.ledger.errors import Code, LedgerError
+
+FILE_NAME: Final = "idempotency.sqlite"
+FORMAT: Final = 1
+KEPT_S: Final = 7 * 86_400
+BYTES_MAX: Final = 4 << 30
+_PAGE_BYTES: Final = 4096
+_FORGOTTEN_AT_ONCE: Final = 10_000
+_SCHEMA: Final = f"""
+BEGIN;
+CREATE TABLE requests (
+    key BLOB NOT NULL UNIQUE,
+    fingerprint BLOB NOT NULL,
+    stored_s INTEGER NOT NULL,
+    height INTEGER NOT NULL,
+    transaction_id BLOB NOT NULL,
+    signed BLOB NOT NULL,
+    expires_at_us INTEGER NOT NULL
+);
+PRAGMA user_version = {FORMAT};
+COMMIT;
+"""
+_Statement: TypeAlias = tuple[str, Sequence[object]]
+
+
+@dataclass(frozen=True, slots=True)
+class Idempotency:
+    """A caller's promise that all requests with `key` are the one whose bytes are `request`."""
+
+    key: str
+    request: bytes
+
+    def name(self, identity: str) -> bytes:
+        """Returns the name under which it is stored. Each identity has keys of its own."""
+        return hashlib.sha256(f"{identity} {self.key}".encode(errors="surrogatepass")).digest()
+
+    @property
+    def fingerprint(self) -> bytes:
+        """A hash of the request that only somebody with the key can compute."""
+        return hmac.digest(self.key.encode(errors="surrogatepass"), self.request, "sha256")
+
+
+class Stored(NamedTuple):
+    """A request's transaction. It can be only in a block above `height`."""
+
+    fingerprint: bytes
+    height: int
+    transaction: SignedTransaction
+
+
+class Store:
+    """The stored requests of one mirror. Concurrent writes share one flush to the disk."""
+
+    def __init__(self, folder: Path, clock_s: Callable[[], float] = time.time) -> None:
+        """Opens or makes the file; raises CONFIG_INVALID if it cannot be used."""
+        path, self._clock_s = folder / FILE_NAME, clock_s
+        with errors_naming(path), suppress(FileExistsError):
+            durable.create(path, b"", 0o600)
+        self._writing = _open(path)
+        self._reading = sqlite3.connect(path, isolation_level=None, check_same_thread=False)
+        self._thread = ThreadPoolExecutor(1, thread_name_prefix="idempotency")
+        self._waiting: list[tuple[_Statement, asyncio.Future[None]]] = []
+        self._flushing: asyncio.Task[None] | None = None
+
+    def find(self, name: bytes) -> Stored | None:
+        """Returns the transaction that is stored under a name. Raises IDEMPOTENCY_UNAVAILABLE."""
+        query = "SELECT fingerprint, height, transaction_id, signed, expires_at_us FROM requests"
+        try:
+            rows = self._reading.execute(f"{query} WHERE key = ?", (name,)).fetchall()
+        except sqlite3.Error as error:
+            raise _unavailable(error) from error
+        return Stored(rows[0][0], rows[0][1], SignedTransaction(*rows[0][2:])) if rows else None
+
+    async def put(self, name: bytes, stored: Stored) -> None:
+        """Returns once a transaction is on the disk. Raises IDEMPOTENCY_UNAVAILABLE."""
+        fingerprint, height, signed = stored
+        row = name, fingerprint, int(self._clock_s()), height
+        statement = "INSERT OR REPLACE INTO requests VALUES (?, ?, ?, ?, ?, ?, ?)"
+        await self._write((statement, (*row, signed.id, signed.raw, signed.expires_at_us)))
+
+    async def remove(self, name: bytes) -> None:
+        """Frees a key whose transaction can have no effect. Raises IDEMPOTENCY_UNAVAILABLE."""
+        await self._write(("DELETE FROM requests WHERE key = ?", (name,)))
+
+    async def forget_old(self) -> None:
+        """Removes some requests that are older than `KEPT_S`. Raises IDEMPOTENCY_UNAVAILABLE."""
+        statement = (
+            "DELETE FROM requests WHERE stored_s < ?"
+            " AND rowid IN (SELECT rowid FROM requests ORDER BY rowid LIMIT ?)"
+        )
+        await self._write((statement, (self._clock_s() - KEPT_S, _FORGOTTEN_AT_ONCE)))
+
+    async def close(self) -> None:
+        """Finishes the writes that have begun, and closes the file."""
+        if self._flushing:
+            await self._flushing
+        self._thread.shutdown()
+        self._reading.close()
+        self._writing.close()
+
+    async def _write(self, statement: _Statement) -> None:
+        done = asyncio.get_running_loop().create_future()
+        self._waiting.append((statement, done))
+        if self._flushing is None or self._flushing.done():
+            self._flushing = asyncio.create_task(self._flush())
+        await done
+
+    async def _flush(self) -> None:
+        while self._waiting:
+            waiting, self._waiting = self._waiting, []
+            # The statement of a cancelled caller must not overtake a later lookup of its key.
+            statements = [statement for statement, done in waiting if not done.cancelled()]
+            loop = asyncio.get_running_loop()
+            failure = await loop.run_in_executor(self._thread, self._commit, statements)
+            for done in (each for _, each in waiting if not each.cancelled()):
+                if failure:
+                    done.set_exception(_unavailable(failure))
+                else:
+                    done.set_result(None)
+
+    def _commit(self, statements: Sequence[_Statement]) -> sqlite3.Error | None:
+        try:
+            with self._writing:
+                for statement in statements:
+                    self._writing.execute(*statement)
+        except sqlite3.Error as error:
+            return error
+        return None
+
+
+def _open(path: Path) -> sqlite3.Connection:
+    connection = sqlite3.connect(path, check_same_thread=False)
+    try:
+        for pragma in (
+            *(f"page_size = {_PAGE_BYTES}", "journal_mode = WAL", "synchronous = FULL"),
+            *("secure_delete = ON", f"max_page_count = {BYTES_MAX // _PAGE_BYTES}"),
+        ):
+            connection.execute(f"PRAGMA {pragma}")
+        (version,) = connection.execute("PRAGMA user_version").fetchone()
+        if version == 0:
+            connection.executescript(_SCHEMA)
+        elif version != FORMAT:
+            raise sqlite3.DatabaseError(f"its format {version} is that of a later version")
+    except sqlite3.Error as error:
+        connection.close()
+        raise LedgerError(Code.CONFIG_INVALID, f"{path}: {error}") from error
+    return connection
+
+
+def _unavailable(error: sqlite3.Error) -> LedgerError:
+    return LedgerError(Code.IDEMPOTENCY_UNAVAILABLE, f"{FILE_NAME}: {error}")

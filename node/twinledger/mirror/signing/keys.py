@@ -1,0 +1,75 @@
+"""The folder of keys, and which of them the mirror may use."""
+
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from twinledger.consortium.identities import IdentityRecord
+from twinledger.credentials.identity import Identity
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.roles import Role
+
+DEFAULT_FOLDER: Final = "keys"
+"""The name of the folder of keys, in the mirror's folder."""
+
+
+@dataclass(frozen=True, slots=True)
+class Keys:
+    """Key files with the names that `keygen` gives them. A change counts at once.
+
+    Attributes:
+        folder: Their folder.
+        member: The member whose identities may sign.
+        admins: The admins whose keys the operator has allowed.
+        is_trial: Whether they are a devnet's, all of which may sign.
+    """
+
+    folder: Path
+    member: str
+    admins: frozenset[str] = frozenset()
+    is_trial: bool = False
+
+    def file_of(self, identity: str) -> Path:
+        """Returns the file of an identity's key, whether or not it exists."""
+        return self.folder / f"{names.identity(identity).replace('/', '.')}.key"
+
+    def identities(self) -> list[str]:
+        """Returns the names of the identities that have a file."""
+        identities: list[str] = []
+        for file in sorted(self.folder.glob("*.key")):
+            with suppress_codes(Code.BAD_IDENTITY):
+                identities.append(names.identity(file.stem.replace(".", "/", 1)))
+        return identities
+
+    def stamp(self, identity: str) -> tuple[int, ...]:
+        """Returns numbers that change with an identity's file, or raises NO_SIGNING_KEY."""
+        if not self.is_trial and identity.partition("/")[0] != self.member:
+            detail = f"this mirror signs only for {self.member}, not for {identity}"
+            raise LedgerError(Code.NO_SIGNING_KEY, detail)
+        file = self.file_of(identity)
+        try:
+            status = file.stat()
+        except OSError as error:
+            detail = f"{file.name} in its folder of keys: {error.strerror}"
+            raise LedgerError(Code.NO_SIGNING_KEY, detail) from None
+        return status.st_ino, status.st_ctime_ns, status.st_size
+
+    def load(self, record: IdentityRecord) -> Identity:
+        """Returns an identity with its key. It blocks, since a sealed file is slow to open.
+
+        Raises:
+            LedgerError: ADMIN_KEY_REFUSED or NO_SIGNING_KEY.
+        """
+        name, file = record.identity, self.file_of(record.identity)
+        if record.role is Role.ADMIN and not (self.is_trial or name in self.admins):
+            raise LedgerError(Code.ADMIN_KEY_REFUSED, name)
+        try:
+            identity = Identity.load(file)
+        except LedgerError as error:
+            detail = error.summary.replace(str(file), file.name)
+            raise LedgerError(Code.NO_SIGNING_KEY, detail) from error
+        if (identity.name, identity.public_key) != (name, record.public_key):
+            detail = f"{file.name} is not the key that the ledger has for {name}"
+            raise LedgerError(Code.NO_SIGNING_KEY, detail)
+        return identity
