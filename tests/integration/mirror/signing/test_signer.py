@@ -228,7 +228,7 @@ def test_a_correction_a_command_and_a_photo_with_a_closing_are_confirmed(rig):
         kinds += [each.WhichOneof("kind") for each in draft.operations]
         assert rig.run(rig.signer.confirm(ana, draft)).receipt.committed
     assert kinds == ["correct_samples", "send_command", "put_content", "close_alarm"]
-    assert rig.read(twin_id).series[0].last_value == 19.0
+    assert rig.read(twin_id).series[0].value == 19.0
 
 
 def test_one_person_asks_for_approval_and_another_gives_it(rig):
