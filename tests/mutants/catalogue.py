@@ -2,6 +2,7 @@
 
 `scripts/mutants` applies them one at a time to a copy and shows which test kills each; all must
 die. A mutant whose `old` text is not found exactly once is out of date, which is a failure too.
+README.md explains the labels, such as S1.
 """
 
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""docs/consensus.md names files and tests that exist, and leaves no scenario out."""
+"""The table of features names files and tests that exist, and leaves no scenario out."""
 
 import re
 from pathlib import Path
@@ -9,13 +9,14 @@ from tests.mutants.catalogue import MUTANTS
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGE = (ROOT / "docs/consensus.md").read_text(encoding="utf-8")
+FEATURES = Path(__file__).with_name("README.md").read_text(encoding="utf-8")
 SOURCES = ("consensus/twinledger/consensus", "consensus/twinledger/simulation", "node/twinledger")
 WORD = re.compile(r"[a-z_0-9/]+")
 
 
 def features() -> list[list[str]]:
     """Return the rows of the table of features: what, files, tests."""
-    table = PAGE.split("| feature | file | test |\n|---|---|---|\n")[1].split("\n\n")[0]
+    table = FEATURES.split("| feature | file | test |\n|---|---|---|\n")[1].split("\n\n")[0]
     return [[cell.strip() for cell in row.strip("|").split("|")] for row in table.splitlines()]
 
 
