@@ -1,10 +1,10 @@
-"""The explorer: pages for people, made with NiceGUI. It only reads.
+"""The explorer: pages for people, made with NiceGUI. Only `acting` writes.
 
 Read in this order: `words`, `units` and `viewer_zone` (numbers and times for people), `vocabulary`
 (a model's words), `elements` (the few kinds of element, which take any text as text), `visit` (one
 open page: its queries, its address, its parts that reload), `frame` (the shell around every
-page), then `slider`, `charts` with `drawings`, `period_fields`, `listings`, `updates`, `claims` and
-`verifying`, and `pages`, which `mounting` lists. The look is in ``explorer.css``.
+page), then `dialogs`, `slider`, `charts` with `drawings`, `period_fields`, `listings`, `updates`,
+`claims` and `verifying`, and `pages`, which `mounting` lists. The look is in ``explorer.css``.
 """
 
 from twinledger.mirror.explorer.mounting import mount

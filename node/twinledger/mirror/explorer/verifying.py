@@ -10,6 +10,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.explorer import elements, words
 from twinledger.mirror.explorer.claims import Checked, Claim
+from twinledger.mirror.explorer.dialogs import Dialog
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.web.headers import file_name
@@ -18,15 +19,6 @@ from twinledger.proofs.wording.phrases import without_escapes
 _SENTENCES_MAX: Final = 6
 _SENTENCE_MAX: Final = 1_000
 _LIMITS_STATED: Final = 2
-_KEEP_FOCUS: Final = """(event) => {
-    // Or Tab would go on through the page behind the dialog.
-    const stops = [...event.currentTarget.querySelectorAll("summary, button, pre")];
-    if (event.shiftKey) stops.reverse();
-    const visible = stops.filter((each) => each.offsetParent), at = visible.indexOf(event.target);
-    if (event.key !== "Tab" || (at >= 0 && at < visible.length - 1)) return;
-    event.preventDefault();
-    visible[0].focus();
-}"""
 
 
 def button(visit: Visit, claim: Claim, label: str = "Verify", classes: str = "button") -> Tag:
@@ -42,13 +34,7 @@ async def _open(visit: Visit, claim: Claim) -> None:
 
 def dialog(visit: Visit, label: str) -> Tag:
     """Opens the page's one dialog, and returns its empty body."""
-    with visit.overlay.clear(), ui.dialog() as window, elements.line(classes="card"):
-        body = Tag("div", "proof", aria_live="polite")
-        elements.button("", window.close, "close-dialog", aria_label="Close")
-    window.props["aria-label"] = label
-    window.on("keydown", js_handler=_KEEP_FOCUS)
-    window.open()
-    return body
+    return Dialog(visit.overlay, label).body
 
 
 async def explain(visit: Visit, claim: Claim, box: Tag, *, brief: bool = False) -> None:

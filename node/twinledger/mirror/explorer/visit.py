@@ -4,6 +4,7 @@ import asyncio
 import json
 import time
 from collections.abc import Awaitable, Callable
+from contextvars import ContextVar
 from functools import partial
 from typing import Concatenate, Final, Generic, ParamSpec, TypeVar
 
@@ -37,6 +38,7 @@ _HOLDING: Final = {
     "pointerleave": ("mouse", False, "() => emit()"),
 }
 """The events with which a user begins or ends to hold a region still."""
+_is_refreshing: Final = ContextVar("is_refreshing", default=False)
 
 
 class Visit:
@@ -48,6 +50,7 @@ class Visit:
         parameters: The parameters of the page's address now.
         is_staff: Whether the principal is known to be one to whom a node would tell its status.
         overlay: Holds the one dialog, outside any list that may be drawn anew meanwhile.
+        confirmation: Holds the dialog of a confirmation, which may stand above that one.
     """
 
     def __init__(self, request: Request) -> None:
@@ -55,7 +58,7 @@ class Visit:
         self.mirror = mirror_of(request)
         self.parameters = dict(request.query_params)
         self.is_staff = self.identity == self.mirror.follower.identity
-        self.overlay = Tag("div")
+        self.overlay, self.confirmation = Tag("div"), Tag("div")
         self._client = ui.context.client
         self._ages: list[tuple[Tag, int]] = []
         self._live: list[Callable[[], Awaitable[object]]] = []
@@ -133,6 +136,16 @@ class Visit:
         """Calls a function from now on whenever the mirror has new blocks or another state."""
         self._live.append(reload)
 
+    async def refresh(self) -> None:
+        """Reloads all that follows the mirror, after the user's own change."""
+        self._seen = self._progress()
+        token = _is_refreshing.set(True)
+        try:
+            for reload in self._live:
+                await reload()
+        finally:
+            _is_refreshing.reset(token)
+
     def _progress(self) -> tuple[object, ...]:
         progress = self.mirror.follower.progress
         node = progress.node and (progress.node.leader_id, progress.node.warnings)
@@ -196,7 +209,7 @@ class Region(Generic[Answer]):
     async def keep_up(self) -> None:
         """Reloads, but not while somebody aims at something in it. For `Visit.follow`."""
         self._behind = True
-        if not self._held_by:
+        if not self._held_by or _is_refreshing.get():
             await self.reload()
 
     async def _hold(self, holder: str, begins: bool) -> None:

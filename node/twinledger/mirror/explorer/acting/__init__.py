@@ -1,0 +1,5 @@
+"""Lets people act: forms make an action, and only a confirmation has it signed.
+
+Read in this order: `forms` (fields, and their contents in one event), `confirmation`, `wording`
+(operations and their effects in a model's words) and `advice` (errors for somebody in a browser).
+"""

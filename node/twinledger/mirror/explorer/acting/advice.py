@@ -1,0 +1,44 @@
+"""Errors for somebody in a browser, who has no command line to follow the catalogue's advice."""
+
+import re
+from typing import Final
+
+from twinledger.client.connection.failures import RETRYABLE
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.explorer import elements
+
+_RELOAD: Final = "Reload the page to see how it stands now."
+_OPERATOR: Final = "Tell whoever runs this mirror."
+_ADVICE: Final = {
+    **dict.fromkeys(RETRYABLE, "The ledger cannot be reached, or is busy. Try again in a moment."),
+    **dict.fromkeys((Code.NO_SIGNING_KEY, Code.ADMIN_KEY_REFUSED, Code.INTERNAL), _OPERATOR),
+    **dict.fromkeys((Code.SIGNING_OFF, Code.LOGIN_CANNOT_SIGN), _OPERATOR),
+    **dict.fromkeys((Code.APPROVAL_CLOSED, Code.APPROVAL_DIFFERS), _RELOAD),
+    **dict.fromkeys(
+        (Code.APPROVAL_EXPIRED, Code.APPROVAL_OUTDATED), "Whoever asked for it can ask again."
+    ),
+    **dict.fromkeys(
+        (Code.SIGN_OFF_MISSING, Code.PARTY_MISSING), "Others must agree to this change."
+    ),
+    Code.ACCESS_DENIED: "Ask an admin of the twin's owner for the right to do this.",
+    Code.APPROVAL_NOT_NEEDED: "Make the change directly.",
+    Code.LOGIN_REQUIRED: "Reload the page, and log in again.",
+    Code.NOT_APPROVABLE: "Make this change without the private value or file.",
+    Code.PROTOCOL_TOO_OLD: "The members must first vote for the newer protocol.",
+    Code.VERSION_MISMATCH: f"Somebody else has changed it meanwhile. {_RELOAD}",
+}
+_FOR_PROGRAMMERS: Final = re.compile(r"`|(?<!\w)--\w|\bSDK\b|\.md\b|\w\(\)|command line")
+
+
+def next_step(error: LedgerError) -> str:
+    """Returns advice that can be followed in a browser."""
+    if error.code in _ADVICE:
+        return _ADVICE[error.code]
+    sentences = re.split(r"(?<=\.) (?=[A-Z])", error.next_step)
+    usable = [each for each in sentences if not _FOR_PROGRAMMERS.search(each)]
+    return " ".join(usable) or "Check what you entered, or ask an admin of your company."
+
+
+def problem(error: LedgerError) -> None:
+    """Adds an error with its next step."""
+    elements.alarm(error.message, f"{next_step(error)} ({error.code})")
