@@ -27,7 +27,7 @@ _VARIABLES: Final = {
     for name in (
         *("as", "node", "timeout", "dir", "database", "listen", "probes"),
         *("tls-certificate", "tls-key", "require-login", "logins", "allow-origin"),
-        "public-url",
+        *("public-url", "sso"),
         *("sign", "keys", "allow-admin-key"),
         "no-triggers",
     )

@@ -22,7 +22,7 @@ from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.signing.keys import DEFAULT_FOLDER, Keys
 from twinledger.mirror.web.public_url import PublicUrl
-from twinledger.mirror.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, Settings
+from twinledger.mirror.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, SSO_RETURN_PATH, Settings
 from twinledger.node.logs import configure_logs
 
 
@@ -48,6 +48,7 @@ from twinledger.node.logs import configure_logs
     metavar="URL",
     help="Its address behind a proxy, such as https://example.com/ledger. It demands a login.",
 )
+@click.option("--sso", type=FILE, help="Offer single sign-on as this TOML file says.")
 @logins_option
 @click.option(
     "--allow-origin",
@@ -86,6 +87,7 @@ def run(
     tls_key: Path | None,
     require_login: bool,
     public_url: str | None,
+    sso: Path | None,
     logins: Path | None,
     allow_origin: tuple[str, ...],
     sign: bool,
@@ -109,8 +111,8 @@ def run(
         raise LedgerError(Code.CONFIG_INVALID, "--probes is HOST:PORT, such as 0.0.0.0:7481")
     logins = logins or files.folder / LOGINS_FILE
     settings = Settings(listen, logins, tls_certificate, tls_key, require_login, allow_origin)
-    if public_url is not None:
-        settings = replace(settings, public_url=PublicUrl.parse(public_url))
+    public = None if public_url is None else PublicUrl.parse(public_url)
+    settings = replace(settings, public_url=public, sso=sso)
     source = source_of(connection)
     if not sign and (keys or allow_admin_key):
         raise LedgerError(Code.CONFIG_INVALID, "--keys and --allow-admin-key need --sign")
@@ -151,3 +153,5 @@ def _keys(
 def _announce(settings: Settings, url: str) -> None:
     proxy = f" for the proxy at {settings.public_url}/" if settings.public_url else ""
     click.echo(f"The mirror serves at {url}{proxy}")
+    if settings.sso:
+        click.echo(f"Its redirect address is {settings.public_url}{SSO_RETURN_PATH}")

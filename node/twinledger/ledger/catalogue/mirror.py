@@ -263,6 +263,22 @@ MIRROR: dict[Code, Entry] = {
         DOWN,
         waiting_helps=True,
     ),
+    Code.SSO_FAILED: Entry(
+        "The single sign-on did not succeed",
+        "Try again. If it fails again, tell the mirror's operator.",
+        UNKNOWN_CALLER,
+    ),
+    Code.SSO_NOT_MAPPED: Entry(
+        "This mirror has no identity for you",
+        "Send this message to the mirror's operator, or log in as somebody else.",
+        DENIED,
+    ),
+    Code.SSO_UNAVAILABLE: Entry(
+        "The mirror cannot use its provider of single sign-on",
+        "Try again later, or use a password. The mirror's log has the reason.",
+        DOWN,
+        waiting_helps=True,
+    ),
     Code.URL_NOT_FOUND: Entry(
         "The mirror has nothing at this address",
         "Check the address; /api/v1/openapi.json lists those of the REST interface.",

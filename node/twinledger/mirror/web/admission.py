@@ -13,6 +13,7 @@ from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.read_token import MIRROR_METHOD, TILES_METHOD, UNKNOWN_SIGNER, ReadToken
+from twinledger.ledger.roles import Role
 from twinledger.mirror.database.position import read_position
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.reading.concurrency_limiter import account_of
@@ -23,10 +24,17 @@ from twinledger.mirror.web.limits import Recent, SingleFlight
 from twinledger.mirror.web.logins import TOKEN_PREFIX, CurrentLogins, Login, token_hash
 from twinledger.mirror.web.origins import is_encrypted
 from twinledger.mirror.web.passwords import Passwords
-from twinledger.mirror.web.principals import Principal
+from twinledger.mirror.web.principals import SSO_PREFIX, Principal
 from twinledger.mirror.web.public_url import prefix_of, public_url_of
 from twinledger.mirror.web.sessions import Sessions, key_of
 from twinledger.mirror.web.settings import Settings
+from twinledger.mirror.web.sso.configuration import (
+    Configuration,
+    CurrentConfiguration,
+    Grant,
+    Person,
+    not_mapped,
+)
 
 CHOICE_COOKIE: Final = "identity"
 """The purpose of the cookie with the identity that the user of a devnet has switched to."""
@@ -57,11 +65,13 @@ class Admission:
     Attributes:
         demands_login: Whether a request without credentials is refused.
         sessions: The sessions of browsers.
+        sso: The file of single sign-on.
     """
 
     def __init__(self, mirror: Mirror, settings: Settings, signer: Signer | None = None) -> None:
         self.demands_login = settings.demands_login
         self.sessions = Sessions()
+        self.sso = CurrentConfiguration(settings.sso)
         self._mirror, self._on_loopback = mirror, settings.host.is_loopback
         self._signer = signer
         self._logins = CurrentLogins(settings.logins)
@@ -102,9 +112,23 @@ class Admission:
             LedgerError: what `Passwords.check` and `confirm` raise.
         """
         mark = request.cookies.get(cookie_name(request, "browser"), "")
-        login = await self._passwords.check(name, password, self._address_of(request), mark)
+        login = await self._passwords.check(name, password, self.address_of(request), mark)
         await self.confirm(Principal.of(login))
         return login
+
+    async def sign_on(self, configuration: Configuration, person: Person) -> Login:
+        """Returns the login of a person from single sign-on, if their identity may read.
+
+        Raises:
+            LedgerError: SSO_NOT_MAPPED, or what `confirm` raises.
+        """
+        login = _login_for(person.name, configuration.grant(person, self._taken_identities()))
+        await self.confirm(Principal.of(login))
+        return login
+
+    def has_passwords(self) -> bool:
+        """Returns whether anybody could log in with a password."""
+        return not all(each.is_token for each in self._logins.all().values())
 
     async def confirm(self, principal: Principal) -> None:
         """Does what `check` does, after reading the identity's record again if it is old.
@@ -142,13 +166,33 @@ class Admission:
             raise LedgerError(Code.IDENTITY_NOT_VALID, principal.identity)
 
     def _check_login(self, name: str, principal: Principal) -> None:
-        login = self._logins.all().get(name)
+        login = self._current_login(name, principal.credential or b"")
         if login is None or Principal.of(login, principal.session) != principal:
             raise LedgerError(Code.LOGIN_REQUIRED, "the login was changed or removed")
         if 0 < login.expires_at_us <= self._mirror.now_us():
             raise LedgerError(Code.LOGIN_REQUIRED, "the token has expired")
         if principal.session and self.sessions.use(principal.session) is None:
             raise LedgerError(Code.LOGIN_REQUIRED, "the session has ended")
+
+    def _current_login(self, name: str, credential: bytes) -> Login | None:
+        """Returns what the files now say of a login, or raises why a template cannot give it."""
+        if not name.startswith(SSO_PREFIX):
+            return self._logins.all().get(name)
+        name, sso = name.removeprefix(SSO_PREFIX), self.sso.get()
+        if not (sso and (grant := sso.grant_again(name, credential, self._taken_identities()))):
+            return None
+        if grant.mapping.is_template:  # then the name alone must not make an admin
+            if (reading := self._identities.get(grant.identity)) is None:
+                raise LedgerError(Code.MIRROR_NOT_READY)
+            if reading.record is None:
+                raise not_mapped(name, f"would be {grant.identity}, which the ledger does not have")
+            if reading.record.role == Role.ADMIN:
+                raise not_mapped(name, f"would be the admin {grant.identity}")
+        return _login_for(name, grant)
+
+    def _taken_identities(self) -> set[str]:
+        own = self._mirror.follower.identity
+        return {own, *(each.identity for each in self._logins.all().values())}
 
     def _own_user(self, request: HTTPConnection) -> Principal:
         """Returns the machine's own user, for whom only a devnet's mirror signs."""
@@ -227,7 +271,7 @@ class Admission:
         self._identities[identity] = _Reading(result, time.monotonic())
         return None
 
-    def _address_of(self, request: HTTPConnection) -> str:
+    def address_of(self, request: HTTPConnection) -> str:
         """Returns the principal's address. Only on loopback is a proxy's word for it believed."""
         address = request.client.host if request.client else ""
         if self._on_loopback and (forwarded := request.headers.getlist("x-forwarded-for")):
@@ -236,6 +280,10 @@ class Admission:
             return network_of(address)
         except ValueError:
             return "an unknown address"
+
+
+def _login_for(name: str, grant: Grant) -> Login:
+    return Login(SSO_PREFIX + name, grant.identity, grant.credential, grant.mapping.sign)
 
 
 def _name_and_password(content: str) -> tuple[str, str]:

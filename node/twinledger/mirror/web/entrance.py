@@ -1,4 +1,4 @@
-"""The only addresses that answer without a login: /login, /logout and /healthz.
+"""The only addresses that answer without a login: /login and below, /logout and /healthz.
 
 They are no routes of the application, so a request without a login never reaches that.
 """
@@ -15,16 +15,21 @@ from urllib.parse import parse_qsl, quote
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, PlainTextResponse, RedirectResponse, Response
 
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.web import errors
 from twinledger.mirror.web.admission import Admission, cookie_name
+from twinledger.mirror.web.logins import Login
 from twinledger.mirror.web.origins import is_encrypted
 from twinledger.mirror.web.passwords import browser_mark
 from twinledger.mirror.web.public_url import prefix_of
 from twinledger.mirror.web.sessions import key_of
+from twinledger.mirror.web.settings import SSO_PATH, SSO_RETURN_PATH, Settings
+from twinledger.mirror.web.sso.configuration import Configuration
+from twinledger.mirror.web.sso.flow import TRIP_S, Flow, target_of
 
 OPEN_REQUESTS: Final = frozenset(
     {("GET", "/login"), ("POST", "/login"), ("POST", "/logout")}
+    | {("GET", SSO_PATH), ("GET", SSO_RETURN_PATH)}
     | {("GET", "/healthz"), ("HEAD", "/healthz")}  # many uptime checks send HEAD
 )
 _OWN_TARGET: Final = re.compile(r"/(?!/)[!-\[\]-~]{0,2000}")
@@ -32,25 +37,123 @@ _OWN_TARGET: Final = re.compile(r"/(?!/)[!-\[\]-~]{0,2000}")
 _STEP_UP: Final = re.compile(r"/(\.|%2e){2}(/|#|$)", re.IGNORECASE)
 """With `..` a target could leave the mirror's sub-path."""
 _MARK_LIFETIME_S: Final = 365 * 86_400
+_TICKET: Final = "sso"
+_LEFT: Final = "left"
+"""A browser with this cookie has logged out or was refused. The provider must then ask who it is,
+or the next user of a shared tablet would get in as the last."""
 _PAGE: Final = Template(files(__package__).joinpath("login.html").read_text(encoding="utf-8"))
 
 logger = logging.getLogger(__name__)
 
 
-async def answer(request: Request, admission: Admission) -> Response:
-    """Answers one of `OPEN_REQUESTS`."""
-    if request.scope["path"] == "/healthz":
-        return PlainTextResponse("ok\n")
-    if not admission.demands_login:
-        return RedirectResponse("/", HTTPStatus.SEE_OTHER)
-    if request.method == "GET":
-        return _form(request, request.query_params.get("next", ""))
-    if request.scope["path"] == "/login":
-        return await _log_in(request, admission)
-    _end_session(request, admission)
-    response = RedirectResponse("/login", HTTPStatus.SEE_OTHER)
-    set_cookie(request, response, "session", "", lifetime_s=0)
-    return response
+class Entrance:
+    """Answers `OPEN_REQUESTS`."""
+
+    def __init__(self, admission: Admission, settings: Settings) -> None:
+        self._admission = admission
+        self._flow = Flow(f"{settings.public_url}{SSO_RETURN_PATH}") if settings.sso else None
+
+    async def answer(self, request: Request) -> Response:
+        """Answers one of them."""
+        path = request.scope["path"]
+        if path == "/healthz":
+            return PlainTextResponse("ok\n")
+        if not self._admission.demands_login:
+            return RedirectResponse("/", HTTPStatus.SEE_OTHER)
+        if path == "/logout":
+            return self._log_out(request)
+        if request.method == "POST":
+            return await self._log_in(request)
+        if self._flow and path != "/login":
+            step = self._go_to_provider if path == SSO_PATH else self._come_from_provider
+            return await step(request, self._flow)
+        return self._form(request, request.query_params.get("next", ""))
+
+    async def _log_in(self, request: Request) -> Response:
+        fields = dict(parse_qsl((await request.body()).decode(errors="replace")))
+        name, target = fields.get("name", "").strip(), fields.get("next", "")
+        try:
+            login = await self._admission.log_in(request, name, fields.get("password", ""))
+        except LedgerError as error:
+            return self._form(request, target, name, error)
+        response = self._start_session(request, login, target)
+        set_cookie(request, response, "browser", browser_mark(login), _MARK_LIFETIME_S)
+        return response
+
+    async def _go_to_provider(self, request: Request, flow: Flow) -> Response:
+        target = own_target(request.query_params.get("next", ""))
+        address, ask_again = self._admission.address_of(request), bool(_cookie(request, _LEFT))
+        try:
+            url, ticket = await flow.begin(self._sso(), address, target, ask_again=ask_again)
+        except LedgerError as error:
+            return self._form(request, target, error=error)
+        response = RedirectResponse(url, HTTPStatus.SEE_OTHER)
+        set_cookie(request, response, _TICKET, ticket, TRIP_S)
+        return response
+
+    async def _come_from_provider(self, request: Request, flow: Flow) -> Response:
+        ticket, address = _cookie(request, _TICKET), self._admission.address_of(request)
+        try:
+            configuration = self._sso()
+            person = await flow.finish(configuration, address, ticket, request.query_params)
+            login = await self._admission.sign_on(configuration, person)
+        except LedgerError as error:
+            response = self._form(request, target_of(ticket), error=error)
+            if error.code is Code.SSO_NOT_MAPPED:
+                logger.warning("refused a single sign-on from %s: %s", address, error.detail)
+                set_cookie(request, response, _LEFT, "yes", _MARK_LIFETIME_S)
+            return response
+        response = self._start_session(request, login, target_of(ticket))
+        for purpose in (_TICKET, _LEFT):
+            set_cookie(request, response, purpose, "", lifetime_s=0)
+        return response
+
+    def _sso(self) -> Configuration:
+        if (configuration := self._admission.sso.get()) is None:
+            raise LedgerError(Code.SSO_UNAVAILABLE)
+        return configuration
+
+    def _start_session(self, request: Request, login: Login, target: str) -> Response:
+        logger.info("%s has logged in as %s", login.name, login.identity)
+        self._admission.sessions.end(key_of(_cookie(request, "session")))
+        response = RedirectResponse(own_target(target), HTTPStatus.SEE_OTHER)
+        set_cookie(request, response, "session", self._admission.sessions.start(login))
+        return response
+
+    def _log_out(self, request: Request) -> Response:
+        self._admission.sessions.end(key_of(_cookie(request, "session")))
+        response = RedirectResponse("/login", HTTPStatus.SEE_OTHER)
+        set_cookie(request, response, "session", "", lifetime_s=0)
+        if self._flow:
+            set_cookie(request, response, _LEFT, "yes", _MARK_LIFETIME_S)
+        return response
+
+    def _form(
+        self, request: Request, target: str, name: str = "", error: LedgerError | None = None
+    ) -> Response:
+        status, headers, problem, button = HTTPStatus.OK, {}, "", ""
+        if error is not None:
+            status, headers = errors.status_of(error), errors.retry_header(error)
+            message, next_step = html.escape(error.message), html.escape(error.next_step)
+            problem = f'<p id="problem" role="alert"><b>{message}</b> {next_step}</p>'
+        if sso := self._admission.sso.get():
+            # A link, because the page's policy lets no form lead to another site.
+            start = f"{prefix_of(request)}{SSO_PATH}?next={quote(own_target(target))}"
+            button = f'<a id="sso" href="{start}">Log in with {html.escape(sso.label)}</a>'
+        page = _PAGE.substitute(
+            prefix=prefix_of(request),
+            problem=problem,
+            sso=button,
+            passwords="hidden" if sso and not self._admission.has_passwords() else "",
+            next=html.escape(own_target(target)),
+            name=html.escape(name),
+            name_focus="" if name or sso else "autofocus",
+            password_focus='autofocus aria-describedby="problem"' if name else "",
+        )
+        # 401 needs a challenge, at which a browser would open its own dialog.
+        return HTMLResponse(
+            page, HTTPStatus.FORBIDDEN if status is HTTPStatus.UNAUTHORIZED else status, headers
+        )
 
 
 def to_login(request: Request) -> Response:
@@ -61,23 +164,8 @@ def to_login(request: Request) -> Response:
     return RedirectResponse(url, HTTPStatus.SEE_OTHER)
 
 
-async def _log_in(request: Request, admission: Admission) -> Response:
-    fields = dict(parse_qsl((await request.body()).decode(errors="replace")))
-    name, target = fields.get("name", "").strip(), fields.get("next", "")
-    try:
-        login = await admission.log_in(request, name, fields.get("password", ""))
-    except LedgerError as error:
-        return _form(request, target, name, error)
-    logger.info("%s has logged in as %s", login.name, login.identity)
-    _end_session(request, admission)
-    response = RedirectResponse(own_target(target), HTTPStatus.SEE_OTHER)
-    set_cookie(request, response, "session", admission.sessions.start(login))
-    set_cookie(request, response, "browser", browser_mark(login), _MARK_LIFETIME_S)
-    return response
-
-
-def _end_session(request: Request, admission: Admission) -> None:
-    admission.sessions.end(key_of(request.cookies.get(cookie_name(request, "session"), "")))
+def _cookie(request: Request, purpose: str) -> str:
+    return request.cookies.get(cookie_name(request, purpose), "")
 
 
 def set_cookie(
@@ -96,25 +184,3 @@ def own_target(target: str) -> str:
     """Returns a path of this mirror as it is, and for any other address the first page."""
     is_own = _OWN_TARGET.fullmatch(target) and not _STEP_UP.search(target.partition("?")[0])
     return target if is_own else "/"
-
-
-def _form(
-    request: Request, target: str, name: str = "", error: LedgerError | None = None
-) -> Response:
-    status, headers, problem = HTTPStatus.OK, {}, ""
-    if error is not None:
-        status, headers = errors.status_of(error), errors.retry_header(error)
-        message, next_step = html.escape(error.message), html.escape(error.next_step)
-        problem = f'<p id="problem" role="alert"><b>{message}</b> {next_step}</p>'
-    page = _PAGE.substitute(
-        prefix=prefix_of(request),
-        problem=problem,
-        next=html.escape(own_target(target)),
-        name=html.escape(name),
-        name_focus="" if name else "autofocus",
-        password_focus='autofocus aria-describedby="problem"' if name else "",
-    )
-    # 401 needs a challenge, at which a browser would open its own dialog.
-    return HTMLResponse(
-        page, HTTPStatus.FORBIDDEN if status is HTTPStatus.UNAUTHORIZED else status, headers
-    )

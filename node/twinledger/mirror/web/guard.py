@@ -50,6 +50,7 @@ class Guard:
     ) -> None:
         self.app, self._mirror, self._signer = app, mirror, signer
         self._admission = Admission(mirror, settings, signer)
+        self._entrance = entrance.Entrance(self._admission, settings)
         self._requests = TokenBucket(*REQUESTS_OF_AN_ACCOUNT)
         self._messages = TokenBucket(*REQUESTS_OF_AN_ACCOUNT)
         self._open: Counter[str] = Counter()
@@ -92,7 +93,7 @@ class Guard:
             origins.require_same_origin(request)
         if (scope.get("method"), scope["path"]) in entrance.OPEN_REQUESTS:
             form = Request(scope, _bounded_body(request, receive, *STRANGERS_BODY))
-            await (await entrance.answer(form, self._admission))(scope, receive, answer.send)
+            await (await self._entrance.answer(form))(scope, receive, answer.send)
             return
         try:
             principal = await self._admission.identify(request)

@@ -13,6 +13,8 @@ from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.signing.signer import Actor, Signer
 from twinledger.mirror.web.logins import Login
 
+SSO_PREFIX: Final = "sso:"
+"""Begins the login of a person from single sign-on. No other login or identity has a colon."""
 _PRINCIPAL: Final = "twinledger.visitor"
 _MIRROR: Final = "twinledger.mirror"
 _CHECK: Final = "twinledger.check"
@@ -48,7 +50,7 @@ class Principal:
     @property
     def account(self) -> str:
         """The name to which its requests, pages and streams are charged."""
-        return self.login or self.token_account or self.identity  # only a login has no slash
+        return self.login or self.token_account or self.identity  # these never look alike
 
 
 def admit(
@@ -91,7 +93,7 @@ def identity_of(request: HTTPConnection) -> IdentityName:
 def login_of(request: HTTPConnection) -> str | None:
     """Returns the name of the login that can log out, or None if there is no session."""
     principal = principal_of(request)
-    return principal.login if principal.session else None
+    return (principal.login or "").removeprefix(SSO_PREFIX) if principal.session else None
 
 
 def mirror_of(request: HTTPConnection) -> Mirror:

@@ -17,6 +17,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.web import logins, tls
 from twinledger.mirror.web.connections import IDLE_S, Listener
 from twinledger.mirror.web.settings import Settings
+from twinledger.mirror.web.sso.configuration import check_at_start
 
 SEND_S: Final = 30.0
 """How long a client may refuse to take the next part of an answer."""
@@ -38,7 +39,10 @@ class Port:
             LedgerError: ADDRESS_IN_USE, CONFIG_INVALID, TLS_UNUSABLE, KEY_EXPOSED, or
                 MIRROR_EXPOSED if logins are demanded and there is none.
         """
-        if settings.demands_login and not (settings.logins and logins.read(settings.logins)):
+        if settings.sso:
+            check_at_start(settings.sso)
+        has_logins = settings.demands_login and settings.logins and logins.read(settings.logins)
+        if settings.demands_login and not (has_logins or settings.sso):
             raise LedgerError(Code.MIRROR_EXPOSED, "it has no login yet")
         self.tls = None
         host = settings.host

@@ -6,7 +6,7 @@ import time
 from dataclasses import dataclass
 from typing import Final
 
-from twinledger.mirror.web.limits import Clock
+from twinledger.mirror.web.limits import KEYS_MAX, Clock
 from twinledger.mirror.web.logins import Login
 from twinledger.mirror.web.principals import Principal
 
@@ -45,6 +45,8 @@ class Sessions:
         own = [key for key, each in self._open.items() if each.principal.login == login.name]
         if len(own) >= SESSIONS_OF_A_LOGIN_MAX:
             self.end(min(own, key=lambda key: self._open[key].used_s))
+        elif len(self._open) >= KEYS_MAX:  # no file limits the people of a single sign-on
+            self.end(min(self._open, key=lambda key: self._open[key].used_s))
         principal = Principal.of(login, key_of(cookie))
         self._open[key_of(cookie)] = _Session(principal, now_s, now_s)
         return cookie

@@ -14,6 +14,8 @@ from twinledger.mirror.web.public_url import PublicUrl
 DEFAULT_ADDRESS: Final = "127.0.0.1:7480"
 LOGINS_FILE: Final = "logins.json"
 """The name of the file of logins, in the mirror's folder."""
+SSO_PATH: Final = "/login/sso"
+SSO_RETURN_PATH: Final = f"{SSO_PATH}/callback"
 API_PREFIX: Final = "/api/v1"
 AAS_PREFIX: Final = "/aas/"
 _PORT_MAX: Final = 65_535
@@ -35,6 +37,7 @@ class Settings:
         require_login: Demands a login on loopback too, as is needed behind a proxy.
         allowed_origins: The other sites whose pages may call REST and AAS.
         public_url: The address at which people reach it through a proxy. It demands a login.
+        sso: The file of single sign-on.
         host: The IP address that is bound. It is resolved once, so that the address which was
             judged to be loopback is also the one that is bound.
         port: The port of `address`.
@@ -47,6 +50,7 @@ class Settings:
     require_login: bool = False
     allowed_origins: tuple[str, ...] = ()
     public_url: PublicUrl | None = field(default=None, kw_only=True)
+    sso: Path | None = field(default=None, kw_only=True)
     host: IPv4Address | IPv6Address = field(init=False)
     port: int = field(init=False)
 
@@ -59,6 +63,9 @@ class Settings:
             raise LedgerError(Code.CONFIG_INVALID, "TLS needs both a certificate and its key")
         if not host.is_loopback and self.certificate is None:
             raise LedgerError(Code.MIRROR_EXPOSED, f"there is no TLS certificate for {host}")
+        if self.sso and self.public_url is None:
+            detail = "--sso needs --public-url, to which the provider sends people back"
+            raise LedgerError(Code.CONFIG_INVALID, detail)
         for origin in self.allowed_origins:
             if not _ORIGIN.fullmatch(origin):
                 detail = (
