@@ -41,6 +41,7 @@ from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import LedgerError
 
 _REFRESH_SECONDS = 0.5
+_SIGNING_NOTE = "Every user of this machine can read there, and write as any member."
 _PREVIEW_NOTE = "Protocol 2 is a preview: a later release may not open this devnet."
 
 _DEFAULT_NODES = 4
@@ -321,7 +322,8 @@ def _status_text(net: Devnet, views: list[NodeView]) -> str:
     nodes += [node | {"role": "retired"} for node in status["retired"]]
     table = table_text([*_COLUMNS], ([*map(node.get, _COLUMNS.values())] for node in nodes))
     preview = f"\n{_PREVIEW_NOTE}" if has_preview(layout.path) else ""
-    explorer = f"\nExplorer: {url}" if (url := net.mirror.url()) else ""
+    url = net.mirror.url()
+    explorer = f"\nExplorer: {url}\n{_SIGNING_NOTE}" if url else ""
     return f"chain {layout.chain_id.hex()} in {layout.path}\n{table}{preview}{explorer}"
 
 

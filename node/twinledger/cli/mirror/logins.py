@@ -1,8 +1,9 @@
 """`twinledger mirror login`: who may look at a mirror that other machines can reach."""
 
 import functools
+import os
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -10,14 +11,25 @@ import click
 
 from twinledger.cli.mirror.options import (
     DEFAULT_FOLDER,
+    KEYS_VARIABLE,
     folder_option,
     logins_option,
     with_variables,
 )
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import DIRECTORY
-from twinledger.cli.shell.output import print_fields, print_json, print_table, wants_json
+from twinledger.cli.shell.output import (
+    print_fields,
+    print_json,
+    print_table,
+    print_warnings,
+    wants_json,
+    warnings_json,
+)
+from twinledger.devnet.layout import key_path
+from twinledger.mirror.signing import keys
 from twinledger.mirror.web import logins
+from twinledger.mirror.web.logins import Login
 from twinledger.mirror.web.settings import LOGINS_FILE
 
 
@@ -57,7 +69,7 @@ def file_options(command: Callable[..., Any]) -> Callable[..., Any]:
 
 @login.command(
     example="""
-twinledger mirror login add ana utility/ana
+twinledger mirror login add ana utility/ana --sign
 twinledger mirror login add grafana utility/dashboard --generate
 """,
 )
@@ -75,9 +87,9 @@ def add(name: str, identity: str, generate: bool, sign: bool, replace: bool, pat
     """
     logins.check_new(path, name, identity, replace=replace)
     password = logins.generate_password() if generate else _given_password(name)
-    logins.add(path, name, identity, password, replace=replace, signs=sign)
-    fields = {"name": name, "identity": identity, "file": str(path)}
-    print_entry(fields | {"password": password} if generate else fields)
+    entry = logins.add(path, name, identity, password, replace=replace, signs=sign)
+    fields = {"name": name, "identity": identity, "signs": sign, "file": str(path)}
+    print_entry(fields | {"password": password} if generate else fields, key_warnings(path, entry))
 
 
 @login.command("list", example="twinledger mirror login list")
@@ -88,7 +100,7 @@ def list_logins(path: Path) -> None:
     if wants_json():
         print_json([{"name": it.name, "identity": it.identity, "signs": it.signs} for it in rows])
     elif rows:
-        cells = [(it.name, it.identity, "yes" if it.signs else "no") for it in rows]
+        cells = [(it.name, it.identity, yes_or_no(it.signs)) for it in rows]
         print_table(["name", "identity", "signs"], cells)
     else:
         click.echo(f"There are no logins in {path}.")
@@ -113,9 +125,29 @@ def _given_password(name: str) -> str:
         raise click.UsageError("the password on standard input is not UTF-8") from None
 
 
-def print_entry(fields: Mapping[str, object]) -> None:
+def yes_or_no(flag: object) -> str:
+    """Returns a flag as people read it."""
+    return "yes" if flag else "no"
+
+
+def key_warnings(path: Path, entry: Login) -> list[str]:
+    """Returns a warning if a login signs, and its key is not where a mirror looks by default."""
+    folder = Path(os.environ.get(KEYS_VARIABLE) or path.parent / keys.DEFAULT_FOLDER)
+    file, devnet = (
+        folder / keys.file_name(entry.identity),
+        click.get_current_context().params["devnet"],
+    )
+    if not entry.signs or file.exists() or (devnet and key_path(devnet, entry.identity).exists()):
+        return []
+    return [f"Nothing is signed for it until {file} exists, or that file in the mirror's --keys."]
+
+
+def print_entry(fields: Mapping[str, object], warnings: Sequence[str] = ()) -> None:
     """Prints the fields of a login or token."""
     if wants_json():
-        print_json(fields)
+        print_json({**fields, **warnings_json(warnings)})
     else:
-        print_fields(fields.items())
+        print_fields(
+            (name, yes_or_no(it) if isinstance(it, bool) else it) for name, it in fields.items()
+        )
+        print_warnings(warnings)

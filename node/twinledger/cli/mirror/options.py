@@ -33,6 +33,7 @@ _VARIABLES: Final = {
     )
 }
 """The variable of each option of `mirror run`. --profile and --devnet have their own."""
+KEYS_VARIABLE: Final = _VARIABLES["--keys"]
 
 
 @dataclass(frozen=True, slots=True)

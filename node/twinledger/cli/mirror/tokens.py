@@ -5,7 +5,13 @@ from pathlib import Path
 
 import click
 
-from twinledger.cli.mirror.logins import file_options, print_entry, sign_option
+from twinledger.cli.mirror.logins import (
+    file_options,
+    key_warnings,
+    print_entry,
+    sign_option,
+    yes_or_no,
+)
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.output import print_json, print_table, wants_json
 from twinledger.ledger.canonical import Timestamp
@@ -39,7 +45,7 @@ def add(name: str, identity: str, sign: bool, days: int | None, replace: bool, p
     entry, text = logins.add_token(
         path, name, identity, signs=sign, expires_at_us=expires_at_us, replace=replace
     )
-    print_entry(_fields(entry) | {"file": str(path), "token": text})
+    print_entry(_fields(entry) | {"file": str(path), "token": text}, key_warnings(path, entry))
 
 
 @token.command("list", example="twinledger mirror token list")
@@ -51,7 +57,7 @@ def list_tokens(path: Path) -> None:
         print_json(rows)
     elif rows:
         cells = [
-            (it["name"], it["identity"], "yes" if it["signs"] else "no", it["expires"] or "never")
+            (it["name"], it["identity"], yes_or_no(it["signs"]), it["expires"] or "never")
             for it in rows
         ]
         print_table(["name", "identity", "signs", "expires"], cells)
@@ -64,7 +70,7 @@ def list_tokens(path: Path) -> None:
 @file_options
 def remove(name: str, path: Path) -> None:
     """Revokes a token. Its streams end, and nothing more is signed for it."""
-    print_entry({"removed": name, "identity": logins.remove(path, name).identity})
+    print_entry({"removed": name, "identity": logins.remove(path, name, is_token=True).identity})
 
 
 def _fields(entry: Login) -> dict[str, str | bool | None]:

@@ -14,9 +14,14 @@ DEFAULT_FOLDER: Final = "keys"
 """The name of the folder of keys, in the mirror's folder."""
 
 
+def file_name(identity: str) -> str:
+    """Returns the name that `keygen` gives an identity's key file."""
+    return f"{names.identity(identity).replace('/', '.')}.key"
+
+
 @dataclass(frozen=True, slots=True)
 class Keys:
-    """Key files with the names that `keygen` gives them. A change counts at once.
+    """The key files of a folder. A change counts at once.
 
     Attributes:
         folder: Their folder.
@@ -32,7 +37,7 @@ class Keys:
 
     def file_of(self, identity: str) -> Path:
         """Returns the file of an identity's key, whether or not it exists."""
-        return self.folder / f"{names.identity(identity).replace('/', '.')}.key"
+        return self.folder / file_name(identity)
 
     def identities(self) -> list[str]:
         """Returns the names of the identities that have a file."""

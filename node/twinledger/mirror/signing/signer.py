@@ -158,6 +158,8 @@ class Signer:
     async def run(self) -> NoReturn:
         """Closes idle clients and forgets old requests, until it is cancelled."""
         has_warned = False
+        if self.is_trial:
+            _logger.warning("it signs as any identity of the devnet, admins too")
         while True:
             await asyncio.sleep(_TIDYING_S)
             await self._clients.close_idle()

@@ -138,6 +138,8 @@ def _put(path: Path, login: Login, *, replace: bool) -> Login:
     with _changing(path) as logins:
         if name in logins and not replace:
             raise LedgerError(Code.LOGIN_EXISTS, name)
+        if name in logins and logins[name].is_token != login.is_token:
+            raise LedgerError(Code.BAD_REQUEST, f"{_kind_of(logins[name])}; choose another name")
         logins[name] = login
         for other in logins.values():
             is_rival = other is not login and other.identity == login.identity and other.signs
@@ -149,11 +151,13 @@ def _put(path: Path, login: Login, *, replace: bool) -> Login:
     return login
 
 
-def remove(path: Path, name: str) -> Login:
-    """Removes a login and returns it, or raises LOGIN_NOT_FOUND or CONFIG_INVALID."""
+def remove(path: Path, name: str, *, is_token: bool = False) -> Login:
+    """Removes a login or a token and returns it, or raises LOGIN_NOT_FOUND or CONFIG_INVALID."""
     with _changing(path) as logins:
         if name not in logins:
             raise LedgerError(Code.LOGIN_NOT_FOUND, excerpt(name))
+        if logins[name].is_token != is_token:
+            raise LedgerError(Code.LOGIN_NOT_FOUND, _kind_of(logins[name]))
         return logins.pop(name)
 
 
@@ -228,6 +232,10 @@ def _changing(path: Path) -> Iterator[dict[str, Login]]:
         with suppress(FileExistsError):
             durable.create(path, b"", 0o600)  # `replace` keeps the mode
         durable.replace(path, json.dumps(entries, indent=2).encode() + b"\n")
+
+
+def _kind_of(login: Login) -> str:
+    return f"{login.name} is a {'token' if login.is_token else 'login'}"
 
 
 def _normalized(password: str) -> bytes:

@@ -6,9 +6,12 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from tests.support.servers.key_holders import PIN, agent, hsm  # noqa: F401 - fixtures
 from twinledger.client import Code, Identity, LedgerError, Rejected, Role, operations
 from twinledger.client.sending.sender import Sender
 from twinledger.client.sending.signing import sign_transaction
+from twinledger.credentials.external import pkcs11_token, ssh_agent
+from twinledger.credentials.external.pkcs11_uri import Pkcs11Uri
 from twinledger.mirror.reading import chain
 from twinledger.mirror.signing import actions, idempotency
 from twinledger.mirror.signing.actions import agreements, twins
@@ -241,3 +244,21 @@ def test_one_person_asks_for_approval_and_another_gives_it(rig):
     assert draft.operations == (operations.approve(approval.number, approval.hash),)
     rig.run(rig.signer.confirm(ben, draft))
     assert rig.read(twin_id).reported == {"flow": 2}
+
+
+@pytest.mark.parametrize("holder", ["agent", "hsm", "sealed"])
+def test_a_key_signs_from_wherever_it_is_kept(rig, holder, request, monkeypatch):
+    name, twin_id, passphrase = f"{rig.keys.member}/{holder}", rig.twin(count=0), None
+    if holder == "agent":
+        key = ssh_agent.choose_key(str(request.getfixturevalue("agent").add("ana")))
+    elif holder == "hsm":
+        (token := request.getfixturevalue("hsm")).add_keys("ana")
+        key = pkcs11_token.open_key(Pkcs11Uri.parse(token.uri("ana")), PIN.encode)
+    else:
+        key, passphrase = Identity.generate(name).key, b"a long passphrase"
+        monkeypatch.setenv("TWINLEDGER_PASSPHRASE", passphrase.decode())
+    Identity(name, key).save(rig.keys.file_of(name), passphrase)
+    rig.write(operations.admit_identity(name, key.public_key, Role.OPERATOR))
+    rig.run(rig.signer.submit(Actor(name, "ana", lambda: None), counting(twin_id)))
+    rig.restart()  # its client must not outlive the agent or the token
+    assert rig.read(twin_id).reported == {"count": 1}

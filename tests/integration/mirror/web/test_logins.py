@@ -413,7 +413,7 @@ def test_a_login_that_is_added_or_removed_counts_without_a_restart(served):
     folder = ("--dir", served.logins.parent)
     added = answer("mirror", "login", "add", "grafana", "utility/admin", "--generate", *folder)
     assert served.get(WHO, auth=("grafana", added["password"])).json() == "utility/admin"
-    assert {"name": "grafana", "identity": "utility/admin"} in answer(
+    assert {"name": "grafana", "identity": "utility/admin", "signs": False} in answer(
         "mirror", "login", "list", *folder
     )
     answer("mirror", "login", "remove", "grafana", *folder)
@@ -435,6 +435,74 @@ def test_a_login_that_cannot_be_added_is_refused_before_a_password_is_asked_for(
         ("bo", "x", "BAD_IDENTITY"),
     ):
         assert refusal("mirror", "login", "add", name, identity, "--dir", tmp_path) == code
+
+
+def token_command(served, *words):
+    return answer("mirror", "token", *words, "--dir", served.logins.parent)
+
+
+def test_an_applications_token_counts_until_it_is_replaced_or_removed(served, name):
+    def asked(token):
+        return served.get(WHO, headers={"Authorization": f"Bearer {token}"})
+
+    first = token_command(served, "add", f"app-{name}", f"utility/{name}")["token"]
+    assert asked(first).json() == f"utility/{name}"
+    assert first not in served.logins.read_text()
+    second = token_command(served, "add", f"app-{name}", f"utility/{name}", "--replace")["token"]
+    assert [asked(each).status_code for each in (first, second, second[:-1])] == [401, 200, 401]
+    token_command(served, "remove", f"app-{name}")
+    assert asked(second).json()["code"] == "LOGIN_REQUIRED"
+
+
+def test_a_token_ends_at_its_expiry_and_is_no_password(served, name):
+    now_us, identity = served.mirrored.chain.now_us, f"utility/{name}"
+    for label, expires_at_us, status in (("old", now_us, 401), ("new", now_us + 1, 200)):
+        _, token = logins.add_token(served.logins, label, identity, expires_at_us=expires_at_us)
+        assert served.get(WHO, headers={"Authorization": f"Bearer {token}"}).status_code == status
+    assert served.get(WHO, auth=("new", token)).json()["code"] == "LOGIN_REFUSED"
+
+
+def test_an_identity_signs_for_one_person_or_for_an_applications_tokens(tmp_path):
+    def add(kind, name, identity, *more):
+        password = ["--generate"] if kind == "login" else []
+        return "mirror", kind, "add", name, identity, *password, *more, "--dir", tmp_path
+
+    (warning,) = answer(*add("login", "ana", "maker/ana", "--sign"))["warnings"]
+    assert f"{tmp_path}/keys/maker.ana.key" in warning
+    assert "warnings" not in answer(*add("login", "viewer", "maker/ana"))
+    for name in ("erp-1", "erp-2"):
+        answer(*add("token", name, "maker/erp", "--sign", "--days", 1))
+    for rival in (
+        ("login", "ben", "maker/ana"),
+        ("token", "t", "maker/ana"),
+        ("login", "c", "maker/erp"),
+    ):
+        assert refusal(*add(*rival, "--sign")) == "IDENTITY_SHARED"
+    assert refusal(*add("token", "ana", "maker/x", "--replace")) == "BAD_REQUEST"
+    assert refusal("mirror", "token", "remove", "ana", "--dir", tmp_path) == "LOGIN_NOT_FOUND"
+    listed = {
+        kind: answer("mirror", kind, "list", "--dir", tmp_path) for kind in ("login", "token")
+    }
+    assert [(it["name"], it["signs"]) for it in listed["login"]] == [
+        ("ana", True),
+        ("viewer", False),
+    ]
+    assert [it["name"] for it in listed["token"]] == ["erp-1", "erp-2"]
+
+
+def test_a_session_ends_when_its_login_loses_or_gains_the_right_to_sign(served, name):
+    session = served.log_in(name)
+    entries = json.loads(served.logins.read_text())
+    entries[name]["signs"] = True
+    served.logins.write_text(json.dumps(entries))
+    assert served.get(WHO, headers=session).status_code == 401
+
+
+def test_only_the_user_of_a_devnet_can_switch_to_another_identity(served, name):
+    form = {"identity": "utility/admin"}
+    assert (
+        served.request("POST", "/switch", data=form, headers=served.log_in(name)).status_code == 400
+    )
 
 
 def test_a_login_for_an_identity_that_the_ledger_lacks_gets_nothing(served):
