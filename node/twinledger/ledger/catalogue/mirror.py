@@ -173,7 +173,7 @@ MIRROR: dict[Code, Entry] = {
     ),
     Code.NOT_LOCAL: Entry(
         "Without logins the mirror answers only its own machine",
-        "Open it as localhost or 127.0.0.1. Behind a proxy, start it with --require-login.",
+        "Open it as localhost or 127.0.0.1. Behind a proxy, start it with --public-url.",
         DENIED,
     ),
     Code.MIRROR_EXPOSED: Entry(
