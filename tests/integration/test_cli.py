@@ -32,7 +32,7 @@ def devnet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 def run(devnet: Path, monkeypatch: pytest.MonkeyPatch) -> Run:
     monkeypatch.setenv("TWINLEDGER_DEVNET", str(devnet))
     monkeypatch.setattr("twinledger.cli.content.warnings._SEARCH_SECONDS", 120)  # a busy machine
-    monkeypatch.setattr("twinledger.cli.content.warnings._LISTING_SECONDS", 120)
+    monkeypatch.setattr("twinledger.client.governing.removals._LISTING_SECONDS", 120)
     return invoke
 
 

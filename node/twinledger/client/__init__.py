@@ -19,6 +19,7 @@ Read in this order:
 * ``content/``: private properties and files, which go to and come from their holders only.
 * ``writing/``: warnings of late and repeated values; objects and enums in the ledger's form.
 * ``correcting/``: replaces and withdraws samples.
+* ``governing/``: the checks before a proposal or a vote.
 * ``rule_warnings/``: what a transaction would do to the rules in force.
 * ``blocking/``: the blocking client, generated from the asynchronous one.
 * ``former_names``: what programs used before 1.0.0.

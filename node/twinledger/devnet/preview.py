@@ -6,13 +6,13 @@ from pathlib import Path
 from typing import Final
 
 from twinledger.client import Ledger, connect, operations
+from twinledger.client.governing.upgrades import FILLER_BLOCKS, ask_readiness, fill_blocks
 from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.consortium.governance.proposals import Status
 from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.devnet.layout import DEFAULT_IDENTITY, PREVIEW_MARK, Layout
 from twinledger.files.user_files import replace_file
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.maintenance.upgrades import FILLER_BLOCKS, ask_readiness, fill_blocks
 
 PREVIEW_VERSION: Final = max(KNOWN_VERSIONS)
 

@@ -15,7 +15,7 @@ from twinledger.cli.consortium.rendering import (
     print_outcome,
     reason_lines,
 )
-from twinledger.cli.consortium.reviewing import Review, review
+from twinledger.cli.consortium.reviewing import print_review, review_json
 from twinledger.cli.consortium.upgrading import force_option, readiness_text
 from twinledger.cli.shell.arguments import named_numbers
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
@@ -23,6 +23,9 @@ from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.client import Ledger, TransactionReceipt
+from twinledger.client.governing.removals import check_removal
+from twinledger.client.governing.review import Review, review
+from twinledger.client.governing.upgrades import suggest_height
 from twinledger.client.operations import propose as propose_operation
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.wire import request
@@ -41,8 +44,6 @@ from twinledger.ledger import names
 from twinledger.ledger.limits import RANGES
 from twinledger.ledger.names import MemberName
 from twinledger.maintenance.joining import read_join_file
-from twinledger.maintenance.removals import check_removal
-from twinledger.maintenance.upgrades import suggest_height
 from twinledger.proofs.wording.proposals import meaning
 from twinledger.v1 import governance_pb2
 
@@ -163,12 +164,12 @@ def _show_plan(change: Change, reason: str, connection: Connection) -> None:
     """Plans a change and prints its effects."""
     now, reviewed = connection.run(lambda ledger: _reviewed(ledger, change))
     if wants_json():
-        print_json({**reviewed.to_json(), "reason": reason, "basis": basis_json(now)})
+        print_json({**review_json(reviewed), "reason": reason, "basis": basis_json(now)})
         return
     print_basis(now)
     for line in reason_lines(reason):
         click.echo(line)
-    reviewed.print()
+    print_review(reviewed)
 
 
 def _propose(change: Change, reason: str, connection: Connection, *, force: bool) -> None:

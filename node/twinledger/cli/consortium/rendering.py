@@ -18,6 +18,7 @@ from twinledger.cli.shell.output import (
     warnings_json,
 )
 from twinledger.client import TransactionReceipt
+from twinledger.client.governing.risks import namespace_holders, plan_warnings
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
 from twinledger.consortium.files.join_file import JoinFile
@@ -30,8 +31,6 @@ from twinledger.consortium.governance.changes import (
 from twinledger.consortium.governance.plan import Plan, Quorums, change_value
 from twinledger.consortium.governance.proposals import Proposal, Status
 from twinledger.consortium.members import Consortium
-from twinledger.consortium.namespaces import holder_of
-from twinledger.consortium.rules import default_quorum
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.json_form import record_to_json, to_json
 from twinledger.ledger.untrusted import legible_quote
@@ -131,11 +130,6 @@ def plan_json(planned: Plan, answering: Collection[NodeId]) -> dict[str, Any]:
     }
 
 
-def plan_warnings(planned: Plan, answering: Collection[NodeId]) -> list[str]:
-    """Returns the risks that a plan shows."""
-    return [*namespace_warnings(planned), *quorum_warnings(planned, answering)]
-
-
 def _side_json(consortium: Consortium, answering: Collection[NodeId]) -> dict[str, Any]:
     quorums = Quorums.of(consortium)
     return {
@@ -177,42 +171,7 @@ def print_plan(planned: Plan, answering: Collection[NodeId], warnings: Iterable[
         for name, value in before[part].items()
         if value != after[part][name]
     ]
-    print_table(("", "BEFORE", "AFTER"), [*rows, *numbers, *_holders(planned)])
-
-
-def _holders(planned: Plan) -> list[tuple[str, str, str]]:
-    """Returns each namespace of a grant with its holders before and after."""
-    if not isinstance(planned.change, GrantNamespaces):
-        return []
-    return [
-        (each, _holder(planned.before, each), _holder(planned.after, each))
-        for each in planned.change.namespaces
-    ]
-
-
-def _holder(consortium: Consortium, namespace: str) -> str:
-    return holder_of(consortium, namespace)[1] or "nobody"
-
-
-def namespace_warnings(planned: Plan) -> list[str]:
-    """Returns warnings if a change takes ids from a member, or gives more or less than it seems."""
-    warnings = [
-        f"{before} could no longer register models under {namespace}."
-        for namespace, before, after in _holders(planned)
-        if before != after and holder_of(planned.before, namespace)[1]
-    ]
-    if isinstance(planned.change, GrantNamespaces):
-        member, granted = planned.change.member, planned.change.namespaces
-    elif planned.newcomer:
-        member, granted = planned.newcomer.name, (f"dtmi:{planned.newcomer.name}",)
-    else:
-        return warnings
-    return warnings + [
-        f"{member} gets {outer}, but {inner} stays with {holder}."
-        for outer in granted
-        for inner, holder in planned.after.namespaces
-        if member not in ("", holder) and f"{inner}:".startswith(f"{outer}:")
-    ]
+    print_table(("", "BEFORE", "AFTER"), [*rows, *numbers, *namespace_holders(planned)])
 
 
 def _text(value: Any) -> str:
@@ -235,35 +194,6 @@ def meaning_of(proposal: Proposal, now: ConsortiumState, time_us: int) -> list[s
     """Returns a proposal in words; while it can pass, they also say what it replaces."""
     is_open = now.status_of(proposal, time_us) == Status.OPEN
     return meaning(proposal.change, now.consortium if is_open else None)
-
-
-def quorum_warnings(planned: Plan, answering: Collection[NodeId]) -> list[str]:
-    """Returns warnings if too few nodes could certify a change, or order or certify after it."""
-    warnings = []
-    able, needed = planned.certifying(answering)
-    if able < needed:
-        warnings.append(
-            f"{needed} nodes must certify this change, and {able} could now: neither it nor "
-            "anything later would be certified before others are back or replaced "
-            "(docs/operations/replace.md)."
-        )
-    before, after = Quorums.of(planned.before), Quorums.of(planned.after)
-    members = len(after.nodes)
-    if after.certifying > max(default_quorum(members), before.certifying):
-        warnings.append(
-            f"Once {members - after.certifying + 1} members are gone for good, nothing can be "
-            "certified ever again after this change, not even their removal or a lower "
-            f"certificate_quorum. Without it that takes {members - default_quorum(members) + 1}."
-        )
-    # A newcomer votes only once it is up.
-    ordering = [node for node in after.nodes if node in answering or node not in before.nodes]
-    if len(ordering) < after.ordering:
-        warnings.append(
-            f"{after.ordering} nodes must answer to order after this change, and {len(ordering)} "
-            "would: the leaving node goes on ordering, and must run, until others are back or "
-            "replaced."
-        )
-    return warnings
 
 
 def replacement_warnings(

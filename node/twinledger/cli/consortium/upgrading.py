@@ -9,20 +9,16 @@ from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_answer, spinner
 from twinledger.client import Ledger
-from twinledger.client.records.consortium import ConsortiumState
-from twinledger.consortium.governance.changes import ChangeProtocol
-from twinledger.consortium.governance.protocol import KNOWN_VERSIONS, RELEASED_VERSIONS, Protocol
-from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US
-from twinledger.maintenance.upgrades import (
+from twinledger.client.governing.upgrades import (
     FILLER_BLOCKS,
     Readiness,
     ask_readiness,
     fill_blocks,
-    recent_blocks,
 )
-from twinledger.proofs.wording.phrases import plural
+from twinledger.consortium.governance.changes import ChangeProtocol
+from twinledger.consortium.governance.protocol import KNOWN_VERSIONS, RELEASED_VERSIONS, Protocol
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, LedgerError
 
 force_option: Final = click.option(
     "--force", is_flag=True, help="Go on although too few nodes are ready for the new protocol."
@@ -110,27 +106,3 @@ def readiness_text(readiness: Readiness) -> str:
         + (f": it {obstacle}." if obstacle else ".")
         for node, obstacle in readiness.obstacles.items()
     )
-
-
-async def upgrade_warnings(
-    ledger: Ledger, now: ConsortiumState, change: ChangeProtocol, readiness: Readiness, votes: int
-) -> list[str]:
-    """Returns warnings about nodes that would stop, and a height that is too near or too far.
-
-    `votes` is the number of approvals that are still needed after the caller's.
-    """
-    warnings, before = [], f"before block {change.activation_height:,}"
-    if readiness.not_ready:
-        stop = "the whole ledger stops" if readiness.stops_ledger else "the ledger goes on without"
-        nodes = ", ".join(readiness.not_ready)
-        outcome = stop if readiness.stops_ledger else f"{stop} them"
-        warnings.append(f"Unless these nodes are upgraded {before}, {outcome}: {nodes}.")
-    ahead = change.activation_height - now.height
-    a_day = await recent_blocks(ledger, now.height, DAY_US)
-    pace = f"It is {plural(ahead, 'block')} ahead, and the last day made {a_day:,}."
-    if votes > 0 and ahead <= max(votes + 1, a_day // 4):
-        warnings.append(f"The vote fails unless it is complete {before}. {pace}")
-    elif ahead > max(FILLER_BLOCKS, 30 * a_day):
-        far = f"Block {change.activation_height:,} is far away, and cannot be changed once agreed."
-        warnings.append(f"{far} {pace}")
-    return warnings

@@ -17,7 +17,7 @@ from twinledger.cli.consortium.rendering import (
     reason_lines,
     replacement_warnings,
 )
-from twinledger.cli.consortium.reviewing import review
+from twinledger.cli.consortium.reviewing import print_review, review_json
 from twinledger.cli.consortium.upgrading import force_option, readiness_text
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import hex_bytes
@@ -26,13 +26,13 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_answer, print_json, print_warnings, wants_json
 from twinledger.client import Ledger, TransactionReceipt, operations
+from twinledger.client.governing.removals import answering_nodes
+from twinledger.client.governing.review import check_approval, proposal_to_vote_on, review
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.proposals import HEIGHT_PASSED, Proposal, Status
 from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.joining import read_join_file
-from twinledger.maintenance.removals import answering_nodes, check_removal
 
 _PLAN_BYTES = 32
 
@@ -92,15 +92,7 @@ def vote(
 
     async def work(ledger: Ledger) -> TransactionReceipt | None:
         nonlocal change
-        all_proposals, now = (
-            await ledger.proposals(),
-            await ledger.consortium(allow_uncertified=True),
-        )
-        proposal = next((each for each in all_proposals if each.number == number), None)
-        if proposal is None:
-            raise LedgerError(Code.PROPOSAL_NOT_FOUND, f"{number}, {now.basis}")
-        if expected not in (None, proposal.plan):
-            raise LedgerError(Code.PLAN_CHANGED, f"the plan of {number} is {proposal.plan.hex()}")
+        proposal, now = await proposal_to_vote_on(ledger, number, expected)
         if approve is None:
             await _show_proposal(ledger, proposal, now)
             return None
@@ -108,31 +100,16 @@ def vote(
         print_before_vote([_heading(proposal), *words, *reason_lines(proposal.reason)], ())
         if not wants_json():
             print_basis(now)
-        if approve:
-            warnings.extend(await _check_approval(ledger, proposal, now, force=force))
+        if approve and (reviewed := await check_approval(ledger, proposal, now, force=force)):
+            if reviewed.readiness:
+                print_before_vote([readiness_text(reviewed.readiness)], ())
+            warnings.extend(reviewed.warnings)
         if not wants_json():
             print_warnings(warnings)
         return await ledger.submit(operations.vote(number, proposal.plan, approve=approve))
 
     if (receipt := connection.run_up_to_date(work)) is not None:
         print_outcome(receipt, change, warnings)
-
-
-async def _check_approval(
-    ledger: Ledger, proposal: Proposal, now: ConsortiumState, *, force: bool
-) -> list[str]:
-    """Refuses an approval that is useless or would stop the ledger; returns the warnings."""
-    status = now.status_of(proposal, ledger.now_us)
-    if status not in (Status.OPEN, HEIGHT_PASSED) or now.protocol is None:
-        return []  # the ledger says why it counts no more
-    planned = now.plan_of(proposal)
-    await check_removal(ledger, planned)
-    reviewed = await review(ledger, now, planned, proposal)
-    if reviewed.readiness:
-        if reviewed.is_deciding and not force:
-            reviewed.readiness.require_enough()
-        print_before_vote([readiness_text(reviewed.readiness)], ())
-    return reviewed.warnings
 
 
 def _heading(proposal: Proposal) -> str:
@@ -152,7 +129,7 @@ async def _show_proposal(ledger: Ledger, proposal: Proposal, now: ConsortiumStat
     if wants_json():
         content = {"proposal": proposal_json(proposal, now, now_us), "voted": False}
         print_json(
-            {**content, "effects": reviewed and reviewed.to_json(), "basis": basis_json(now)}
+            {**content, "effects": reviewed and review_json(reviewed), "basis": basis_json(now)}
         )
         return
     print_basis(now)
@@ -160,7 +137,7 @@ async def _show_proposal(ledger: Ledger, proposal: Proposal, now: ConsortiumStat
     print_proposals([proposal], now, now_us)
     click.echo()
     if reviewed:
-        reviewed.print()
+        print_review(reviewed)
         choice = f"--approve or --reject, and --plan {proposal.plan.hex()}"
         click.echo(f"\nNo vote was cast. To vote on exactly this, add {choice}")
         return

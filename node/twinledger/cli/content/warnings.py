@@ -1,9 +1,8 @@
-"""Warns of readers that a policy keeps out, and of content that a leaving member takes along."""
+"""Warns of readers that a policy keeps out."""
 
 import asyncio
 import time
-from collections.abc import Iterator, Sequence
-from contextlib import aclosing
+from collections.abc import Sequence
 from typing import Final
 
 from twinledger.cli.content.rendering import content_name
@@ -19,7 +18,6 @@ from twinledger.client import (
     TwinPolicy,
 )
 from twinledger.client.rule_rights import access_of
-from twinledger.consortium.governance.changes import Change, RemoveMember
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.names import IdentityName
@@ -27,9 +25,6 @@ from twinledger.twins.content.rights import holders_of
 
 _SEARCH_SECONDS: Final = 5.0
 """How long a warning about a policy may hold up a command."""
-_LISTING_SECONDS: Final = 30.0
-"""How long a member's paths are listed: its own node could send pages without end."""
-_NAMED_MAX: Final = 5
 
 
 async def put_warnings(
@@ -104,42 +99,3 @@ def _grant_advice(twin_id: str, policy: TwinPolicy, path: str, reader: Subject) 
         f"the policy of {twin_id} keeps {reader.text} from reading {content_name(path)}"
         f"{exception}. Whoever administers it can grant that: {grant}"
     )
-
-
-async def removal_warnings(ledger: Ledger, change: Change) -> list[str]:
-    """Returns warnings about the content that a member to be removed holds."""
-    if not isinstance(change, RemoveMember):
-        return []
-    alone: list[str] = []
-    shared: list[str] = []
-    unchecked = []
-    try:
-        async with (
-            asyncio.timeout(_LISTING_SECONDS),
-            aclosing(ledger.content.held_by(change.member)) as paths,
-        ):
-            async for held in paths:
-                name = f"{content_name(held.path)} of {held.twin_id}"
-                (shared if held.other_holders else alone).append(name)
-    except (LedgerError, TimeoutError) as error:
-        reason = error.code if isinstance(error, LedgerError) else "it took too long"
-        unchecked.append(f"not all that {change.member} holds could be listed: {reason}.")
-    return [*_held_warnings(change.member, alone, shared), *unchecked]
-
-
-def _held_warnings(member: str, alone: list[str], shared: list[str]) -> Iterator[str]:
-    if alone:
-        yield (
-            f"{member} is the only holder of {_listed(alone)}. That is lost to the consortium "
-            f"unless {member} shares it first (docs/privacy.md)."
-        )
-    if shared:
-        yield (
-            f"{member} holds {_listed(shared)}. Once it is removed, no request to destroy that "
-            "reaches its node, so unshare it first (docs/privacy.md)."
-        )
-
-
-def _listed(names: list[str]) -> str:
-    more = f" and {len(names) - _NAMED_MAX:,} more" if len(names) > _NAMED_MAX else ""
-    return ", ".join(names[:_NAMED_MAX]) + more

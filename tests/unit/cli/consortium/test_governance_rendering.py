@@ -5,12 +5,11 @@ import pytest
 from tests.support.consortium.governed import World, admit
 from twinledger.cli.consortium.rendering import (
     plan_json,
-    plan_warnings,
     print_plan,
     print_proposals,
-    quorum_warnings,
     replacement_warnings,
 )
+from twinledger.client.governing.risks import plan_warnings, quorum_warnings
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import (

@@ -1,9 +1,12 @@
 """The actions that answer other members: approvals, proposals, offered rules and alarms."""
 
 from twinledger.client import operations
-from twinledger.client.ledger import Ledger
+from twinledger.client.connecting import connect
+from twinledger.client.connection.warning import warn
+from twinledger.client.governing.review import check_approval, proposal_to_vote_on
+from twinledger.client.ledger import Ledger, session_of
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.mirror.signing.actions import Action, present, submit
+from twinledger.mirror.signing.actions import Action, present
 
 
 def approve(number: int, approval_hash: bytes) -> Action:
@@ -28,8 +31,22 @@ def decline(number: int, reason: str = "") -> Action:
 
 
 def vote(number: int, plan: bytes, *, approves: bool) -> Action:
-    """Votes on the proposal that has this plan."""
-    return submit(operations.vote(number, plan, approve=approves))
+    """Votes on the proposal that has this plan; for it only if that would not stop the ledger."""
+
+    async def call(ledger: Ledger, _is_draft: bool) -> TransactionReceipt:
+        if approves:
+            await _check_vote(ledger, number, plan)
+        return await ledger.submit(operations.vote(number, plan, approve=approves))
+
+    return Action(call)
+
+
+async def _check_vote(ledger: Ledger, number: int, plan: bytes) -> None:
+    # The checks ask every member's node, and the actor's client knows only its own member's.
+    own = session_of(ledger).nodes.addresses
+    async with connect(own, profile=ledger.profile, identity=ledger.identity) as reader:
+        reviewed = await check_approval(reader, *await proposal_to_vote_on(reader, number, plan))
+    warn(reviewed.warnings if reviewed else ())
 
 
 def accept_rule(version: str) -> Action:

@@ -5,8 +5,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from twinledger.client import Ledger, Rejected, operations
-from twinledger.client.connection.failures import NotSigned
+from twinledger.client import operations
+from twinledger.client.connection.failures import NotSigned, Rejected
+from twinledger.client.ledger import Ledger
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import ChangeProtocol
@@ -15,6 +16,7 @@ from twinledger.consortium.members import Consortium
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import DAY_US, MINUTE_US
+from twinledger.proofs.wording.phrases import plural
 
 FILLER_BLOCKS: Final = 10_000
 """The most blocks that are made at once to reach a height, unless more are asked for."""
@@ -113,3 +115,27 @@ async def fill_blocks(ledger: Ledger, height: int, until: int, blocks_max: int) 
         except Rejected as rejected:
             height = rejected.receipt.height
     return height
+
+
+async def upgrade_warnings(
+    ledger: Ledger, now: ConsortiumState, change: ChangeProtocol, readiness: Readiness, votes: int
+) -> list[str]:
+    """Returns warnings about nodes that would stop, and a height that is too near or too far.
+
+    `votes` is the number of approvals that are still needed after the caller's.
+    """
+    warnings, before = [], f"before block {change.activation_height:,}"
+    if readiness.not_ready:
+        stop = "the whole ledger stops" if readiness.stops_ledger else "the ledger goes on without"
+        nodes = ", ".join(readiness.not_ready)
+        outcome = stop if readiness.stops_ledger else f"{stop} them"
+        warnings.append(f"Unless these nodes are upgraded {before}, {outcome}: {nodes}.")
+    ahead = change.activation_height - now.height
+    a_day = await recent_blocks(ledger, now.height, DAY_US)
+    pace = f"It is {plural(ahead, 'block')} ahead, and the last day made {a_day:,}."
+    if votes > 0 and ahead <= max(votes + 1, a_day // 4):
+        warnings.append(f"The vote fails unless it is complete {before}. {pace}")
+    elif ahead > max(FILLER_BLOCKS, 30 * a_day):
+        far = f"Block {change.activation_height:,} is far away, and cannot be changed once agreed."
+        warnings.append(f"{far} {pace}")
+    return warnings

@@ -10,12 +10,12 @@ from tests.support.consortium.governed import World
 from tests.support.ledger.refusals import refused
 from twinledger.client import Identity
 from twinledger.client.connection.failures import NotSigned
+from twinledger.client.governing import removals
 from twinledger.consortium.governance.changes import RemoveMember
 from twinledger.consortium.governance.plan import plan
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
-from twinledger.maintenance import removals
 
 
 async def remove_d(up: str, certified_height: int) -> None:

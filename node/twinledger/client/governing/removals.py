@@ -1,15 +1,17 @@
-"""Checks, before a member is voted out, that the remaining nodes can certify the removal."""
+"""Checks before a member is voted out: who can certify that, and which content it takes along."""
 
 import asyncio
 import time
+from collections.abc import Iterator
+from contextlib import aclosing
 from typing import Final
 
-from twinledger.client import Ledger, NodeStatus, OperatedNode
 from twinledger.client.connection.failures import NotSigned
+from twinledger.client.ledger import Ledger
+from twinledger.client.operated_node import OperatedNode
+from twinledger.client.records.chain import NodeStatus
 from twinledger.consensus import NodeId
-from twinledger.consortium.governance.changes import (
-    RemoveMember,
-)
+from twinledger.consortium.governance.changes import Change, RemoveMember
 from twinledger.consortium.governance.plan import Plan
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -17,6 +19,9 @@ _ANSWER_SECONDS: Final = 10.0
 """How long to wait for enough nodes; a running node may be unreachable for a moment."""
 _STATUS_SECONDS: Final = 2.0
 _POLL_SECONDS: Final = 0.2
+_LISTING_SECONDS: Final = 30.0
+"""How long a member's paths are listed: its own node could send pages without end."""
+_NAMED_MAX: Final = 5
 
 
 async def answering_nodes(ledger: Ledger) -> frozenset[NodeId]:
@@ -75,3 +80,42 @@ async def _remaining_node(ledger: Ledger, planned: Plan) -> tuple[OperatedNode, 
         except LedgerError:
             continue
     raise LedgerError(Code.QUORUM_IMPOSSIBLE, "none of the remaining nodes answers")
+
+
+async def removal_warnings(ledger: Ledger, change: Change) -> list[str]:
+    """Returns warnings about the content that a member to be removed holds."""
+    if not isinstance(change, RemoveMember):
+        return []
+    alone: list[str] = []
+    shared: list[str] = []
+    unchecked = []
+    try:
+        async with (
+            asyncio.timeout(_LISTING_SECONDS),
+            aclosing(ledger.content.held_by(change.member)) as paths,
+        ):
+            async for held in paths:
+                name = f"{held.path.removeprefix('reported/')} of {held.twin_id}"
+                (shared if held.other_holders else alone).append(name)
+    except (LedgerError, TimeoutError) as error:
+        reason = error.code if isinstance(error, LedgerError) else "it took too long"
+        unchecked.append(f"not all that {change.member} holds could be listed: {reason}.")
+    return [*_held_warnings(change.member, alone, shared), *unchecked]
+
+
+def _held_warnings(member: str, alone: list[str], shared: list[str]) -> Iterator[str]:
+    if alone:
+        yield (
+            f"{member} is the only holder of {_listed(alone)}. That is lost to the consortium "
+            f"unless {member} shares it first (docs/privacy.md)."
+        )
+    if shared:
+        yield (
+            f"{member} holds {_listed(shared)}. Once it is removed, no request to destroy that "
+            "reaches its node, so unshare it first (docs/privacy.md)."
+        )
+
+
+def _listed(names: list[str]) -> str:
+    more = f" and {len(names) - _NAMED_MAX:,} more" if len(names) > _NAMED_MAX else ""
+    return ", ".join(names[:_NAMED_MAX]) + more

@@ -1,0 +1,79 @@
+"""The risks that a plan shows: for the quorums, and for the holders of namespaces."""
+
+from collections.abc import Collection
+
+from twinledger.consensus import NodeId
+from twinledger.consortium.governance.changes import GrantNamespaces
+from twinledger.consortium.governance.plan import Plan, Quorums
+from twinledger.consortium.members import Consortium
+from twinledger.consortium.namespaces import holder_of
+from twinledger.consortium.rules import default_quorum
+
+
+def plan_warnings(planned: Plan, answering: Collection[NodeId]) -> list[str]:
+    """Returns the risks that a plan shows."""
+    return [*namespace_warnings(planned), *quorum_warnings(planned, answering)]
+
+
+def namespace_warnings(planned: Plan) -> list[str]:
+    """Returns warnings if a change takes ids from a member, or gives more or less than it seems."""
+    warnings = [
+        f"{before} could no longer register models under {namespace}."
+        for namespace, before, after in namespace_holders(planned)
+        if before != after and holder_of(planned.before, namespace)[1]
+    ]
+    if isinstance(planned.change, GrantNamespaces):
+        member, granted = planned.change.member, planned.change.namespaces
+    elif planned.newcomer:
+        member, granted = planned.newcomer.name, (f"dtmi:{planned.newcomer.name}",)
+    else:
+        return warnings
+    return warnings + [
+        f"{member} gets {outer}, but {inner} stays with {holder}."
+        for outer in granted
+        for inner, holder in planned.after.namespaces
+        if member not in ("", holder) and f"{inner}:".startswith(f"{outer}:")
+    ]
+
+
+def namespace_holders(planned: Plan) -> list[tuple[str, str, str]]:
+    """Returns each namespace of a grant with its holders before and after."""
+    if not isinstance(planned.change, GrantNamespaces):
+        return []
+    return [
+        (each, _holder(planned.before, each), _holder(planned.after, each))
+        for each in planned.change.namespaces
+    ]
+
+
+def _holder(consortium: Consortium, namespace: str) -> str:
+    return holder_of(consortium, namespace)[1] or "nobody"
+
+
+def quorum_warnings(planned: Plan, answering: Collection[NodeId]) -> list[str]:
+    """Returns warnings if too few nodes could certify a change, or order or certify after it."""
+    warnings = []
+    able, needed = planned.certifying(answering)
+    if able < needed:
+        warnings.append(
+            f"{needed} nodes must certify this change, and {able} could now: neither it nor "
+            "anything later would be certified before others are back or replaced "
+            "(docs/operations/replace.md)."
+        )
+    before, after = Quorums.of(planned.before), Quorums.of(planned.after)
+    members = len(after.nodes)
+    if after.certifying > max(default_quorum(members), before.certifying):
+        warnings.append(
+            f"Once {members - after.certifying + 1} members are gone for good, nothing can be "
+            "certified ever again after this change, not even their removal or a lower "
+            f"certificate_quorum. Without it that takes {members - default_quorum(members) + 1}."
+        )
+    # A newcomer votes only once it is up.
+    ordering = [node for node in after.nodes if node in answering or node not in before.nodes]
+    if len(ordering) < after.ordering:
+        warnings.append(
+            f"{after.ordering} nodes must answer to order after this change, and {len(ordering)} "
+            "would: the leaving node goes on ordering, and must run, until others are back or "
+            "replaced."
+        )
+    return warnings
