@@ -53,6 +53,7 @@ GUIDES = [
         "telemetry.md",
         "time-travel.md",
         "tour.md",
+        "webhooks.md",
     )
 ]
 ALL = [FRONT_PAGE, *GUIDES, *sorted(DOCS.glob("stories/*.md")), *sorted(OPERATIONS.glob("*.md"))]

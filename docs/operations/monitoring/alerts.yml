@@ -43,6 +43,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The mirror cannot trigger a rule. `twinledger mirror status` says why.
+      - alert: TwinledgerWebhookWaits
+        expr: twinledger_mirror_webhook_problem == 1 or twinledger_mirror_webhooks_file_problem == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A webhook delivers nothing, or its file is broken. `twinledger mirror status` says why.
+      - alert: TwinledgerAccessLogLosesLines
+        expr: increase(twinledger_mirror_access_lost_lines_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The log of access is incomplete. `twinledger mirror status` says why.
       - alert: TwinledgerMirrorServerErrors
         expr: sum without (part, status) (rate(twinledger_mirror_requests_total{status=~"5.."}[5m])) > 0.1
         for: 10m

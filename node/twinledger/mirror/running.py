@@ -18,19 +18,23 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.metrics import plain_http
 from twinledger.mirror import explorer, tiles
 from twinledger.mirror.aas import routes as aas
+from twinledger.mirror.access_log import AccessLog
 from twinledger.mirror.api import routes
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.explorer.mounting import PAGES
 from twinledger.mirror.following.follower import Follower
 from twinledger.mirror.following.link import Source
+from twinledger.mirror.following.progress import OutputReport
 from twinledger.mirror.following.status_file import StatusFile
 from twinledger.mirror.metrics import serving as metrics
 from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.request_log import RequestLog
 from twinledger.mirror.signing.keys import Keys
 from twinledger.mirror.signing.signer import Signer
 from twinledger.mirror.triggers.sending import Triggers
 from twinledger.mirror.web import guard, server, switch
 from twinledger.mirror.web.settings import Settings
+from twinledger.mirror.webhooks.dispatcher import Dispatcher
 
 _REPORT_SECONDS: Final = 0.5
 _OWN_PATHS: Final = (
@@ -54,10 +58,12 @@ def whole_application(
     settings: Settings,
     triggers: Triggers | None = None,
     signer: Signer | None = None,
+    outputs: Callable[[], OutputReport] = OutputReport,
 ) -> FastAPI:
     """Returns the web application with every part."""
     app = guard.guarded_application(mirror, settings, signer)
-    metrics.mount(app, mirror, lambda: triggers.report if triggers else None)
+    metrics.mount(app, mirror, lambda: triggers.report if triggers else None, outputs)
+    app.add_middleware(RequestLog, settings=settings)
 
     @app.api_route("/readyz", methods=["GET", "HEAD"], include_in_schema=False)
     async def ready() -> PlainTextResponse:
@@ -82,11 +88,13 @@ async def run(
     *,
     sends_triggers: bool = True,
     keys: Keys | None = None,
+    webhooks_file: Path | None = None,
+    access_file: Path | None = None,
 ) -> None:
     """Runs a mirror until SIGTERM or SIGINT; `on_serving` receives its address.
 
     `probes` is the host and port at which it answers health probes without TLS or a login. With
-    `keys` it signs.
+    `keys` it signs, and with `access_file` it logs every access.
 
     Raises:
         LedgerError: it cannot start, and waiting would not help.
@@ -100,6 +108,7 @@ async def run(
         port = stack.enter_context(server.Port(settings))
         listener = probes and stack.enter_context(plain_http.listening_socket(*probes, "--probes"))
         status = stack.enter_context(StatusFile(folder, str(settings.public_url or port.url)))
+        access = stack.enter_context(AccessLog(access_file)) if access_file else None
         database = Database.open(database_url)
         stack.callback(database.close)
         follower = Follower(database, source, folder)
@@ -109,10 +118,13 @@ async def run(
         stack.callback(mirror.close)
         triggers = Triggers(database, follower) if sends_triggers else None
         signer = Signer(mirror, keys, folder) if keys else None
+        webhooks = Dispatcher(mirror, folder, webhooks_file)
+        outputs = partial(_report_outputs, webhooks, access)
         parts = [
             follower.run(),
-            server.serve(whole_application(mirror, settings, triggers, signer), port),
-            _keep_reporting(status, follower, triggers),
+            server.serve(whole_application(mirror, settings, triggers, signer, outputs), port),
+            webhooks.run(),
+            _keep_reporting(status, follower, triggers, outputs),
             stop.wait(),
         ]
         if triggers:
@@ -144,13 +156,21 @@ async def _answer_probe(mirror: Mirror, path: str) -> plain_http.Answer:
     return plain_http.Answer(HTTPStatus.OK, b"ok\n")
 
 
+def _report_outputs(webhooks: Dispatcher, access: AccessLog | None) -> OutputReport:
+    lost, problem = (access.lost, access.problem) if access else (0, None)
+    return OutputReport(webhooks.reports, webhooks.problem, lost, problem)
+
+
 async def _keep_reporting(
-    status: StatusFile, follower: Follower, triggers: Triggers | None
+    status: StatusFile,
+    follower: Follower,
+    triggers: Triggers | None,
+    outputs: Callable[[], OutputReport],
 ) -> NoReturn:
     has_warned = False
     while True:
         try:
-            status.report(follower.progress, triggers.report if triggers else None)
+            status.report(follower.progress, triggers.report if triggers else None, outputs())
         except LedgerError as error:
             if not has_warned:
                 _logger.warning("cannot report the mirror's status: %s", error.summary)

@@ -2,5 +2,5 @@
 
 ``mirrored`` stores a chain in memory in a database, and ``story`` and ``plant`` fill it.
 ``followed`` adds a follower and a node, ``rig`` the API, and ``mirror_run`` is a process beside a
-devnet. ``browser`` and ``screenshot`` open the explorer.
+devnet. ``browser`` and ``screenshot`` open the explorer. ``receiving`` takes webhooks.
 """

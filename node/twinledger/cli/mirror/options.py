@@ -29,6 +29,7 @@ _VARIABLES: Final = {
         *("tls-certificate", "tls-key", "require-login", "logins", "allow-origin"),
         *("public-url", "sso"),
         *("sign", "keys", "allow-admin-key"),
+        *("webhooks", "access-log"),
         "no-triggers",
     )
 }

@@ -20,6 +20,7 @@ from twinledger.cli.shell.options import DIRECTORY, FILE
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.access_log import ACCESS_FILE
 from twinledger.mirror.signing.keys import DEFAULT_FOLDER, Keys
 from twinledger.mirror.web.public_url import PublicUrl
 from twinledger.mirror.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, SSO_RETURN_PATH, Settings
@@ -74,6 +75,16 @@ from twinledger.node.logs import configure_logs
     help="Sign as this admin too, although it could take the member over. Repeatable.",
 )
 @click.option(
+    "--webhooks",
+    type=FILE,
+    help="Post events as this file says. [default: webhooks.toml in the mirror's folder, if any]",
+)
+@click.option(
+    "--access-log",
+    type=FILE,
+    help=f"Log who reads and signs. [default with --sign: {ACCESS_FILE} in the mirror's folder]",
+)
+@click.option(
     "--no-triggers",
     is_flag=True,
     help="Send nothing: leave the rules that are due to other mirrors.",
@@ -93,6 +104,8 @@ def run(
     sign: bool,
     keys: Path | None,
     allow_admin_key: tuple[str, ...],
+    webhooks: Path | None,
+    access_log: Path | None,
     no_triggers: bool,
 ) -> None:
     """Runs a mirror until it receives SIGTERM or Ctrl-C.
@@ -131,7 +144,9 @@ def run(
         partial(_announce, settings),
         address,
     )
-    asyncio.run(running.run(*arguments, sends_triggers=not no_triggers, keys=signing))
+    access_file = access_log or (files.folder / ACCESS_FILE if sign else None)
+    run_mirror = partial(running.run, webhooks_file=webhooks, access_file=access_file)
+    asyncio.run(run_mirror(*arguments, sends_triggers=not no_triggers, keys=signing))
 
 
 def _keys(

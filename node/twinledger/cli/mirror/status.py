@@ -18,7 +18,7 @@ from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.position import read_position
-from twinledger.mirror.following.progress import TriggerReport
+from twinledger.mirror.following.progress import OutputReport, TriggerReport, WebhookReport
 from twinledger.mirror.following.status_file import read_running
 
 _NODE_SECONDS_MAX: Final = 5.0
@@ -38,6 +38,7 @@ class Status:
     block_time_us: int | None = None
     certified_height: int | None = None
     triggers: TriggerReport | None = None
+    webhooks: tuple[WebhookReport, ...] = ()
     warnings: list[str] = field(default_factory=list)
 
 
@@ -55,12 +56,20 @@ def status(connection: Connection, files: Files) -> None:
             report.triggers = running.triggers
             problems = (running.error, running.triggers and running.triggers.problem)
             report.warnings += [each for each in problems if each]
+            _add_outputs(report, running.outputs or OutputReport())
         _add_database(report, database, connection.target.trusted.chain_id)
     _add_ledger(report, connection)
     if wants_json():
         print_json(report)
     else:
         _print(report)
+
+
+def _add_outputs(report: Status, outputs: OutputReport) -> None:
+    report.webhooks = outputs.webhooks
+    report.warnings += filter(None, (outputs.file_problem, outputs.log_problem))
+    waiting = (each for each in outputs.webhooks if each.problem)
+    report.warnings += [f"Webhook {each.name}: {each.problem}" for each in waiting]
 
 
 def _add_database(report: Status, database: Database, chain_id: bytes) -> None:
@@ -97,6 +106,13 @@ def _triggers_text(triggers: TriggerReport | None) -> str:
     return f"{text}, the oldest for {triggers.overdue_seconds:,.0f} s" if triggers.due else text
 
 
+def _webhook_text(webhook: WebhookReport) -> str:
+    counts = f"{webhook.delivered:,} delivered, {webhook.failures:,} failed"
+    if webhook.height is None or webhook.lag is None:
+        return counts
+    return f"at block {webhook.height}, {webhook.lag:,} behind, {counts}"
+
+
 def _print(report: Status) -> None:
     bodies = None
     if report.history_height is not None:
@@ -112,6 +128,7 @@ def _print(report: Status) -> None:
             ("certified", report.certified_height),
             ("whole history", bodies),
             ("triggers", None if report.pid is None else _triggers_text(report.triggers)),
+            *((f"webhook {each.name}", _webhook_text(each)) for each in report.webhooks),
         ]
     )
     print_warnings(dict.fromkeys(report.warnings))

@@ -145,6 +145,11 @@ def groups(
     return _warned(paging, where, paging.page(items, last))
 
 
+def get(view: View, twin_id: str, version: int) -> RaisedAlarm:
+    """Returns the alarm that gave a twin a version. It must exist, and be readable."""
+    return _alarm(view, (None, twin_id, version))
+
+
 def open_count(view: View) -> tuple[int, bool]:
     """Returns the number of readable open alarms, and whether there are more than were counted."""
     query = _readable(view, OPEN, select(_COUNTS["count"]))

@@ -32,7 +32,7 @@ from twinledger.mirror.api.dependencies import ApiRequest, Asker, escaping
 from twinledger.mirror.api.exporting import InTurn
 from twinledger.mirror.api.responses import json_text
 from twinledger.mirror.api.schemas import schema_of
-from twinledger.mirror.reading import chain, consortium, history
+from twinledger.mirror.reading import chain, history
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.web.errors import body_of
 from twinledger.queries.updates import WHOLE_BLOCK
@@ -188,7 +188,7 @@ def _batch(
     view: View, position: _Position | None, twin_ids: Sequence[str], prefix: str, caught_up: bool
 ) -> _Batch:
     if position is not None and position.block is not None:
-        _require_block(view, position, caught_up)
+        chain.require_block(view, position.cursor.height, position.block, caught_up=caught_up)
     cursor = None if position is None else position.cursor
     batch = history.updates_after(view, cursor, twin_ids=twin_ids, prefix=prefix)
     heights = {batch.cursor.height, *(update.origin.height for update in batch.updates)}
@@ -198,17 +198,6 @@ def _batch(
         events.append(_Position.of(cursor, hashes).event("updates", content))
     end = _Position.of(batch.cursor, hashes)
     return _Batch("".join(events), end, batch.complete)
-
-
-def _require_block(view: View, position: _Position, caught_up: bool) -> None:
-    """Raises CURSOR_CUT_OFF if the ledger does not have a position's block, and never will."""
-    height = position.cursor.height
-    if height <= view.height:
-        is_cut_off = _Position.of(position.cursor, chain.hashes(view, {height})) != position
-    else:  # without a recovery, this mirror is merely behind the one that gave the id
-        is_cut_off = caught_up and consortium.current(view).epoch > 0
-    if is_cut_off:
-        raise LedgerError(Code.CURSOR_CUT_OFF, f"block {height}")
 
 
 def _cursor_of(update: TwinUpdate) -> Cursor:

@@ -48,6 +48,7 @@ async def explain(visit: Visit, claim: Claim, box: Tag, *, brief: bool = False) 
             with box.clear():
                 _failure(claim, error)
         return
+    visit.log("read", file=file_name(claim.file_stem, "proof"))
     if not box.is_deleted:
         with box.clear():
             _proven(visit, claim, checked, brief=brief)
@@ -103,13 +104,17 @@ def _proven(visit: Visit, claim: Claim, checked: Checked, *, brief: bool) -> Non
         for member, signature in proven.signatures:
             elements.note(f"{member}: {signature}")
         elements.note(proven.quorum_sentence)
-    _next_steps(claim, checked.proof, whole=brief or len(others) <= _SENTENCES_MAX)
+    _next_steps(visit, claim, checked.proof, whole=brief or len(others) <= _SENTENCES_MAX)
 
 
-def _next_steps(claim: Claim, proof: Proof, *, whole: bool) -> None:
+def _next_steps(visit: Visit, claim: Claim, proof: Proof, *, whole: bool) -> None:
     """Adds the two buttons: keep the file, or check it yourself."""
     name = file_name(claim.file_stem, "proof")
     command = Step.VERIFY.command(proof_file=name, chain_id=proof.proven.chain_id.hex())
+
+    def save() -> None:
+        visit.log("export", file=name)
+        ui.download.content(proof.raw, name)
 
     def toggle() -> None:
         steps.set_visibility(not steps.visible)
@@ -118,7 +123,7 @@ def _next_steps(claim: Claim, proof: Proof, *, whole: bool) -> None:
     if not whole:
         elements.note("The file proves more than is visible here; checking it yourself prints all.")
     with elements.line(classes="beside"):
-        elements.button("Save as file", lambda: ui.download.content(proof.raw, name))
+        elements.button("Save as file", save)
         opener = elements.button("Check it yourself", toggle, aria_expanded=False)
     with elements.line(classes="stack close") as steps:
         elements.line("Save the file, and run this in its folder. It needs no network.")

@@ -17,11 +17,12 @@ from twinledger.ledger.escapes import escape_twin_id
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.roles import STAFF
 from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror import access_log
 from twinledger.mirror.explorer import elements, words
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.reading.filtering.filters import time_of
 from twinledger.mirror.reading.view import View
-from twinledger.mirror.web.principals import identity_of, mirror_of
+from twinledger.mirror.web.principals import identity_of, mirror_of, principal_of
 from twinledger.mirror.web.public_url import prefixed
 
 Arguments = ParamSpec("Arguments")
@@ -117,8 +118,17 @@ class Visit:
     def remember(self, **changes: str | None) -> None:
         """Changes parameters in the browser's address bar, so that the page can be passed on."""
         self.parameters |= {name: each or "" for name, each in changes.items()}
+        if twin_id := changes.get("twin"):
+            self.log("read", twins=access_log.listed([twin_id]))
         with self._client:
             ui.navigate.history.replace(prefixed(self.request, self.address()))
+
+    def log(self, action: str, **fields: object) -> None:
+        """Logs an access through the open page, which its address does not show."""
+        scope, principal = self.request.scope, principal_of(self.request)
+        who = {"account": principal.account, "identity": principal.identity}
+        where = {"address": access_log.address_in(scope), "path": scope["path"][:300]}
+        access_log.record(action, **who, **where, **fields)
 
     def go_to(self, address: str) -> None:
         """Sends the browser to another page, and leaves this one out of its history."""

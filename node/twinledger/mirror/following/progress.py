@@ -83,6 +83,42 @@ class TriggerReport:
     problem: str | None = None
 
 
+@dataclass(frozen=True, slots=True)
+class WebhookReport:
+    """The state of one webhook at one moment.
+
+    Attributes:
+        height: The last block whose events were all delivered; None while that is unknown.
+        lag: The mirror's blocks after that one; None likewise.
+        delivered: The events that its receiver has accepted since it was started or changed.
+        failures: The requests that have failed in that time.
+        problem: The reason why it waits; None if there is none.
+    """
+
+    name: str
+    height: int | None = None
+    lag: int | None = None
+    delivered: int = 0
+    failures: int = 0
+    problem: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class OutputReport:
+    """The state of a mirror's webhooks and of its log of access.
+
+    Attributes:
+        file_problem: Why a changed file of webhooks is not used; None if it is.
+        lost_lines: The lines that the log of access has lost since the start.
+        log_problem: The reason for that; None if it has lost none.
+    """
+
+    webhooks: tuple[WebhookReport, ...] = ()
+    file_problem: str | None = None
+    lost_lines: int = 0
+    log_problem: str | None = None
+
+
 class Tracker:
     """Makes every change of a follower's progress, and logs those that an operator wants to see.
 

@@ -7,6 +7,7 @@ killed mirror misleads nobody, and two mirrors cannot run in one folder.
 import fcntl
 import json
 import os
+import re
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
@@ -14,10 +15,16 @@ from typing import Final, Self
 
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.following.progress import Phase, Progress, TriggerReport
+from twinledger.mirror.following.progress import (
+    OutputReport,
+    Phase,
+    Progress,
+    TriggerReport,
+    WebhookReport,
+)
 
 FILE_NAME: Final = "status.json"
-_SIZE: Final = 4096
+_SIZE: Final = 32_768
 """It is padded to this size and overwritten in place, which works on a full disk too."""
 _ERROR_LENGTH_MAX: Final = 300
 
@@ -31,6 +38,7 @@ class Running:
     phase: str = Phase.STARTING
     error: str | None = None
     triggers: TriggerReport | None = None
+    outputs: OutputReport | None = None
 
 
 class StatusFile:
@@ -51,13 +59,22 @@ class StatusFile:
     def __exit__(self, *_error: object) -> None:
         os.close(self._descriptor)
 
-    def report(self, progress: Progress, triggers: TriggerReport | None = None) -> None:
+    def report(
+        self,
+        progress: Progress,
+        triggers: TriggerReport | None = None,
+        outputs: OutputReport | None = None,
+    ) -> None:
         """Writes the report if it has changed, or the file was deleted; raises CONFIG_INVALID."""
         error = progress.error.summary[:_ERROR_LENGTH_MAX] if progress.error else None
-        if triggers and triggers.problem:
-            problem = triggers.problem[:_ERROR_LENGTH_MAX].encode("ascii", "replace").decode()
-            triggers = replace(triggers, problem=problem)
-        running = Running(self._url, os.getpid(), progress.phase, error, triggers)
+        triggers = triggers and replace(triggers, problem=_brief(triggers.problem))
+        outputs = outputs and OutputReport(
+            tuple(replace(each, problem=_brief(each.problem)) for each in outputs.webhooks),
+            _brief(outputs.file_problem, 2 * _ERROR_LENGTH_MAX),
+            outputs.lost_lines,
+            _brief(outputs.log_problem),
+        )
+        running = Running(self._url, os.getpid(), progress.phase, error, triggers, outputs)
         with errors_naming(self._path):
             if not os.fstat(self._descriptor).st_nlink and self._path.parent.is_dir():
                 deleted, self._descriptor, self._written = self._descriptor, self._open(), None
@@ -77,6 +94,11 @@ class StatusFile:
         return descriptor
 
 
+def _brief(problem: str | None, length_max: int = _ERROR_LENGTH_MAX) -> str | None:
+    """Returns a text that takes at most twice its length in JSON."""
+    return problem and re.sub("[^ -~]", "?", problem[:length_max])
+
+
 def read_running(folder: Path) -> Running | None:
     """Returns the report of the mirror that runs in a folder, or None; raises CONFIG_INVALID."""
     path = folder / FILE_NAME
@@ -92,4 +114,7 @@ def read_running(folder: Path) -> Running | None:
 def _parse(content: bytes) -> Running:
     fields = json.loads(content)
     triggers = fields.pop("triggers", None)
-    return Running(**fields, triggers=triggers and TriggerReport(**triggers))
+    if outputs := fields.pop("outputs", None):
+        webhooks = tuple(WebhookReport(**each) for each in outputs.pop("webhooks"))
+        outputs = OutputReport(webhooks, **outputs)
+    return Running(**fields, triggers=triggers and TriggerReport(**triggers), outputs=outputs)

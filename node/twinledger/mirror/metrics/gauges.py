@@ -7,16 +7,19 @@ from prometheus_client.registry import Collector
 
 from twinledger.metrics.gauges import gauge, labelled
 from twinledger.metrics.node_gauges import node_gauges
-from twinledger.mirror.following.progress import Phase, Progress, TriggerReport
+from twinledger.mirror.following.progress import OutputReport, Phase, Progress, TriggerReport
 
 
 class ProgressCollector(Collector):
     """Reports the mirror, and its node as long as that answers."""
 
     def __init__(
-        self, progress: Callable[[], Progress], triggers: Callable[[], TriggerReport | None]
+        self,
+        progress: Callable[[], Progress],
+        triggers: Callable[[], TriggerReport | None],
+        outputs: Callable[[], OutputReport],
     ) -> None:
-        self._progress, self._triggers = progress, triggers
+        self._progress, self._triggers, self._outputs = progress, triggers, outputs
 
     def collect(self) -> Iterator[Metric]:
         """Yields the metrics of this moment."""
@@ -24,6 +27,7 @@ class ProgressCollector(Collector):
         yield from _of_mirror(progress)
         if (report := self._triggers()) is not None:
             yield from _of_triggers(report)
+        yield from _of_outputs(self._outputs())
         yield gauge("node_up", "Whether the node answers its mirror.", progress.node is not None)
         if progress.node is not None:
             yield from node_gauges(progress.node)
@@ -42,6 +46,29 @@ def _of_triggers(report: TriggerReport) -> Iterator[Metric]:
         ("failures", "Attempts to trigger that have failed.", report.failures),
     ):
         yield CounterMetricFamily(f"twinledger_{name}_{suffix}", text, count)
+
+
+def _of_outputs(report: OutputReport) -> Iterator[Metric]:
+    for suffix, text, field in (
+        ("height", "The last block whose events were all delivered.", "height"),
+        ("lag_blocks", "The mirror's blocks after that one.", "lag"),
+    ):
+        values = {each.name: getattr(each, field) for each in report.webhooks}
+        yield labelled(f"mirror_webhook_{suffix}", text, "webhook", values)
+    problems = {each.name: each.problem is not None for each in report.webhooks}
+    yield labelled("mirror_webhook_problem", "1 while its status names one.", "webhook", problems)
+    for field, text in (("delivered", "Accepted events."), ("failures", "Failed requests.")):
+        family = CounterMetricFamily(f"twinledger_mirror_webhook_{field}", text, labels=["webhook"])
+        for each in report.webhooks:
+            family.add_metric([each.name], getattr(each, field))
+        yield family
+    is_unused = report.file_problem is not None
+    yield gauge("mirror_webhooks_file_problem", "1 while a changed file is unusable.", is_unused)
+    yield CounterMetricFamily(
+        "twinledger_mirror_access_lost_lines",
+        "Lines missing in the log of access.",
+        report.lost_lines,
+    )
 
 
 def _of_mirror(progress: Progress) -> Iterator[Metric]:

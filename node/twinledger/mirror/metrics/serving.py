@@ -18,7 +18,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import STAFF
-from twinledger.mirror.following.progress import TriggerReport
+from twinledger.mirror.following.progress import OutputReport, TriggerReport
 from twinledger.mirror.metrics.gauges import ProgressCollector
 from twinledger.mirror.proofs.comparing import DIFFERENCES
 from twinledger.mirror.reading.mirror import Mirror
@@ -35,11 +35,16 @@ _PARTS: Final = {
 _BUCKETS_S: Final = (0.005, 0.025, 0.1, 0.25, 1.0, 2.5, 10.0)
 
 
-def mount(app: FastAPI, mirror: Mirror, triggers: Callable[[], TriggerReport | None]) -> None:
+def mount(
+    app: FastAPI,
+    mirror: Mirror,
+    triggers: Callable[[], TriggerReport | None],
+    outputs: Callable[[], OutputReport] = OutputReport,
+) -> None:
     """Adds /metrics to an application, and counts its requests, also those that are refused."""
     disable_created_metrics()  # type: ignore[no-untyped-call]
     registry = CollectorRegistry()
-    registry.register(ProgressCollector(lambda: mirror.follower.progress, triggers))
+    registry.register(ProgressCollector(lambda: mirror.follower.progress, triggers, outputs))
     registry.register(DIFFERENCES)
     ProcessCollector(registry=registry)
     app.add_middleware(_Counting, requests=_Requests(registry))

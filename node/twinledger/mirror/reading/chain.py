@@ -27,6 +27,7 @@ from twinledger.ledger.receipt import (
     firings,
 )
 from twinledger.mirror.database import schema
+from twinledger.mirror.reading import consortium
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.sql.lookups import clamped
@@ -150,6 +151,19 @@ def certifying_head(view: View) -> tuple[int, tuple[str, ...]] | None:
 def hashes(view: View, heights: Collection[int]) -> dict[int, str]:
     """Returns the hashes of some blocks in hex, by height."""
     return dict(view.rows(select(_BLOCKS.height, _BLOCKS.hash).where(_BLOCKS.height.in_(heights))))
+
+
+def require_block(view: View, height: int, hash_start: str, *, caught_up: bool) -> None:
+    """Raises CURSOR_CUT_OFF if the ledger does not have a block, and never will.
+
+    `hash_start` begins its hash in hex. `caught_up` says whether the mirror has every block.
+    """
+    if height <= view.height:
+        is_cut_off = not hashes(view, {height})[height].startswith(hash_start)
+    else:  # without a recovery, this mirror is merely behind
+        is_cut_off = caught_up and consortium.current(view).epoch > 0
+    if is_cut_off:
+        raise LedgerError(Code.CURSOR_CUT_OFF, f"block {height}")
 
 
 def height_at(view: View, time_us: int) -> int:

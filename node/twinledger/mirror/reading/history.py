@@ -266,7 +266,12 @@ def recent(view: View, *, limit: int = 10) -> tuple[HistoryEntry, ...]:
 
 
 def updates_after(
-    view: View, cursor: Cursor | None, *, twin_ids: Sequence[str] = (), prefix: str = ""
+    view: View,
+    cursor: Cursor | None,
+    *,
+    twin_ids: Sequence[str] = (),
+    prefix: str = "",
+    kinds: Sequence[EventKind] | None = None,
 ) -> UpdateBatch:
     """Returns the next updates after a cursor, as a node's `Watch` does.
 
@@ -275,11 +280,14 @@ def updates_after(
         cursor: The last position processed; None only asks for the newest one.
         twin_ids: If given, only these twins.
         prefix: If given, only twins whose ids begin with it; with `twin_ids`, those as well.
+        kinds: If given, only updates of these kinds.
 
     Raises:
         LedgerError: BAD_TWIN_ID, BAD_REQUEST, HEIGHT_NOT_REACHED or PRUNED.
     """
     watched = _watched(view, twin_ids, prefix)
+    if kinds is not None:
+        watched.append((_UPDATES.kind + "").in_([each.value for each in kinds]))
     newest = Cursor(view.height, WHOLE_BLOCK)
     if cursor is None:
         return UpdateBatch((), newest, complete=True)

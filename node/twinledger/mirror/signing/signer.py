@@ -25,6 +25,7 @@ from twinledger.client.sending.sender import Sign
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
+from twinledger.mirror import access_log
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.signing.actions import Action
 from twinledger.mirror.signing.clients import Clients
@@ -41,7 +42,6 @@ _Gate: TypeAlias = Callable[[Sequence[Operation], Sign], Awaitable[SignedTransac
 _gate: Final = ContextVar[_Gate | None]("gate", default=None)
 
 _logger = logging.getLogger(__name__)
-_access = logging.getLogger("twinledger.access")
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,11 +52,13 @@ class Actor:
         identity: The identity whose key signs.
         account: The name of the login or token, for the log of access.
         check: Raises once that login has ended. It is called before each signature.
+        address: Where its request came from, for the log of access; None if that is unknown.
     """
 
     identity: IdentityName
     account: str
     check: Callable[[], object]
+    address: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -280,10 +282,17 @@ def _had_no_effect(request: _Request, error: LedgerError) -> bool:
 def _log_signature(
     actor: Actor, transaction: SignedTransaction, operations: Sequence[Operation]
 ) -> None:
-    fields = {
-        "account": actor.account,
-        "identity": actor.identity,
-        "transaction": transaction.id.hex(),
-        "operations": [each.WhichOneof("kind") for each in operations],
-    }
-    _access.info("signed", extra={"access": fields})
+    if not access_log.is_on():
+        return
+    kinds = [each.WhichOneof("kind") or "" for each in operations]
+    parts = [getattr(each, kind, None) for each, kind in zip(operations, kinds, strict=True)]
+    twins = (getattr(each, "source_id", "") or getattr(each, "twin_id", "") for each in parts)
+    access_log.record(
+        "signed",
+        account=actor.account,
+        identity=actor.identity,
+        address=actor.address,
+        transaction=transaction.id.hex(),
+        operations=access_log.listed(kinds),
+        twins=access_log.listed(filter(None, twins)),
+    )

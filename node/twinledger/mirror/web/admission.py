@@ -14,12 +14,13 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.read_token import MIRROR_METHOD, TILES_METHOD, UNKNOWN_SIGNER, ReadToken
 from twinledger.ledger.roles import Role
+from twinledger.mirror import access_log
 from twinledger.mirror.database.position import read_position
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.reading.concurrency_limiter import account_of
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.signing.signer import Signer
-from twinledger.mirror.web.connections import network_of
+from twinledger.mirror.web.connections import network_of, sender_of
 from twinledger.mirror.web.limits import Recent, SingleFlight
 from twinledger.mirror.web.logins import TOKEN_PREFIX, CurrentLogins, Login, token_hash
 from twinledger.mirror.web.origins import is_encrypted
@@ -111,6 +112,8 @@ class Admission:
         Raises:
             LedgerError: what `Passwords.check` and `confirm` raise.
         """
+        if name in self._logins.all():  # another name may be a password in the wrong field
+            access_log.note(request.scope, account=name)
         mark = request.cookies.get(cookie_name(request, "browser"), "")
         login = await self._passwords.check(name, password, self.address_of(request), mark)
         await self.confirm(Principal.of(login))
@@ -273,13 +276,8 @@ class Admission:
 
     def address_of(self, request: HTTPConnection) -> str:
         """Returns the principal's address. Only on loopback is a proxy's word for it believed."""
-        address = request.client.host if request.client else ""
-        if self._on_loopback and (forwarded := request.headers.getlist("x-forwarded-for")):
-            address = forwarded[-1].rpartition(",")[2].strip()  # the part that the proxy added
-        try:
-            return network_of(address)
-        except ValueError:
-            return "an unknown address"
+        address = sender_of(request, self._on_loopback)
+        return network_of(address) if address else "an unknown address"
 
 
 def _login_for(name: str, grant: Grant) -> Login:

@@ -12,6 +12,8 @@ from contextlib import contextmanager, suppress
 from ipaddress import IPv6Address, IPv6Network, ip_address
 from typing import Any, Final
 
+from starlette.requests import HTTPConnection
+
 CONNECTIONS_MAX: Final = 512
 CONNECTIONS_OF_AN_ADDRESS_MAX: Final = 128
 IDLE_S: Final = 15.0
@@ -27,6 +29,17 @@ def network_of(address: str) -> str:
     if isinstance(parsed, IPv6Address):
         return str(parsed.ipv4_mapped or IPv6Network((int(parsed), 64), strict=False))
     return str(parsed)
+
+
+def sender_of(request: HTTPConnection, on_loopback: bool) -> str | None:
+    """Returns a request's address, if it has one. Only on loopback is a proxy's word believed."""
+    address = request.client.host if request.client else ""
+    if on_loopback and (forwarded := request.headers.getlist("x-forwarded-for")):
+        address = forwarded[-1].rpartition(",")[2].strip()  # the part that the proxy added
+    try:
+        return str(ip_address(address.partition("%")[0]))  # an IPv6 zone may be any text
+    except ValueError:
+        return None
 
 
 class _Connection(socket.socket):

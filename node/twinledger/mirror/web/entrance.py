@@ -16,6 +16,7 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, PlainTextResponse, RedirectResponse, Response
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror import access_log
 from twinledger.mirror.web import errors
 from twinledger.mirror.web.admission import Admission, cookie_name
 from twinledger.mirror.web.logins import Login
@@ -115,13 +116,19 @@ class Entrance:
 
     def _start_session(self, request: Request, login: Login, target: str) -> Response:
         logger.info("%s has logged in as %s", login.name, login.identity)
+        access_log.note(request.scope, action="login", account=login.name, identity=login.identity)
         self._admission.sessions.end(key_of(_cookie(request, "session")))
         response = RedirectResponse(own_target(target), HTTPStatus.SEE_OTHER)
         set_cookie(request, response, "session", self._admission.sessions.start(login))
         return response
 
     def _log_out(self, request: Request) -> Response:
-        self._admission.sessions.end(key_of(_cookie(request, "session")))
+        session = key_of(_cookie(request, "session"))
+        if who := self._admission.sessions.use(session):
+            access_log.note(
+                request.scope, action="logout", account=who.account, identity=who.identity
+            )
+        self._admission.sessions.end(session)
         response = RedirectResponse("/login", HTTPStatus.SEE_OTHER)
         set_cookie(request, response, "session", "", lifetime_s=0)
         if self._flow:
@@ -133,6 +140,7 @@ class Entrance:
     ) -> Response:
         status, headers, problem, button = HTTPStatus.OK, {}, "", ""
         if error is not None:
+            access_log.note(request.scope, code=error.code)
             status, headers = errors.status_of(error), errors.retry_header(error)
             message, next_step = html.escape(error.message), html.escape(error.next_step)
             problem = f'<p id="problem" role="alert"><b>{message}</b> {next_step}</p>'

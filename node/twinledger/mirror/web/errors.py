@@ -17,6 +17,7 @@ from starlette.responses import JSONResponse, Response
 from twinledger.ledger.catalogue import CATALOGUE, entry
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
+from twinledger.mirror import access_log
 from twinledger.mirror.web.origins import is_for_api
 from twinledger.mirror.web.settings import AAS_PREFIX
 
@@ -111,6 +112,7 @@ def answer_errors(app: FastAPI) -> None:
 
 
 async def _refused(request: HTTPConnection, error: LedgerError) -> Response:
+    access_log.note(request.scope, code=error.code)
     return error_response(error, request.scope["path"])
 
 

@@ -17,6 +17,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_twin_id
 from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror import access_log
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.signing.signer import Signer
 from twinledger.mirror.web import entrance, headers, origins, pages
@@ -184,6 +185,7 @@ class _Answer:
 
     async def fail(self, error: LedgerError) -> None:
         """Reports an error. An answer that has begun is cut off, so that it cannot look whole."""
+        access_log.note(self._scope, code=error.code)
         if self._begun:
             logger.warning("cut off the answer to %s: %s", excerpt(self._scope["path"]), error.code)
             hang_up(self._scope)

@@ -9,6 +9,7 @@ from starlette.types import Scope
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
+from twinledger.mirror import access_log
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.signing.signer import Actor, Signer
 from twinledger.mirror.web.logins import Login
@@ -115,7 +116,8 @@ def signing_of(request: HTTPConnection) -> tuple[Signer, Actor]:
         raise LedgerError(Code.SIGNING_OFF)
     if not principal.may_sign:
         raise LedgerError(Code.LOGIN_CANNOT_SIGN, principal.account)
-    return signer, Actor(principal.identity, principal.account, request.scope[_CHECK])
+    address = access_log.address_in(request.scope)
+    return signer, Actor(principal.identity, principal.account, request.scope[_CHECK], address)
 
 
 def can_sign(request: HTTPConnection) -> bool:

@@ -1,4 +1,5 @@
 import asyncio
+import json
 import sqlite3
 from contextlib import closing
 from dataclasses import replace
@@ -12,6 +13,7 @@ from twinledger.client.sending.sender import Sender
 from twinledger.client.sending.signing import sign_transaction
 from twinledger.credentials.external import pkcs11_token, ssh_agent
 from twinledger.credentials.external.pkcs11_uri import Pkcs11Uri
+from twinledger.mirror.access_log import AccessLog
 from twinledger.mirror.reading import chain
 from twinledger.mirror.signing import actions, idempotency
 from twinledger.mirror.signing.actions import agreements, twins
@@ -39,6 +41,24 @@ def test_the_history_names_the_actors_own_identity(rig):
     assert rig.run(rig.signer.followed(receipt))
     stored = rig.run(rig.mirror.ask(ana.identity, chain.transaction, receipt.transaction_id))
     assert stored.authors == (ana.identity,)
+
+
+def test_the_log_of_access_names_a_signature_without_its_values(rig, tmp_path):
+    ana, twin_id = replace(rig.actor(), address="192.0.2.7"), rig.twin()
+    with AccessLog(tmp_path / "access.jsonl"):
+        receipt = rig.run(rig.signer.submit(ana, setting(twin_id, "recipe", "salt"))).receipt
+    line = json.loads((tmp_path / "access.jsonl").read_text())
+    assert line == {
+        "format": 1,
+        "time": line["time"],
+        "action": "signed",
+        "account": "login",
+        "identity": ana.identity,
+        "address": "192.0.2.7",
+        "twins": [twin_id],
+        "transaction": receipt.transaction_id.hex(),
+        "operations": ["update_twin"],
+    }
 
 
 def test_an_actor_has_the_rights_of_its_identity_and_no_others(rig):

@@ -17,7 +17,13 @@ from prometheus_client.parser import text_string_to_metric_families
 from twinledger.client.records.chain import NodeRole, NodeStatus, PeerStatus
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role
-from twinledger.mirror.following.progress import Phase, Progress, TriggerReport
+from twinledger.mirror.following.progress import (
+    OutputReport,
+    Phase,
+    Progress,
+    TriggerReport,
+    WebhookReport,
+)
 from twinledger.mirror.metrics import serving
 from twinledger.mirror.proofs.comparing import require_equal
 from twinledger.mirror.web.errors import answer_errors
@@ -50,6 +56,7 @@ NODE = NodeStatus(
 FULL = LedgerError(Code.DISK_FULL)
 EVERYTHING = Progress(Phase.WAITING, 40, 40, 49, FULL, NODE, errors=2)
 TRIGGERS = TriggerReport(900, 8, 7, 6.5, 500, 4, 3, "Cannot trigger rules")
+OUTPUTS = OutputReport((WebhookReport("erp", 31, 9, 70, 2, "answered 503"),), None, 5, "full")
 
 
 @dataclass
@@ -64,7 +71,7 @@ class Served:
     def __post_init__(self) -> None:
         self.follower, self._app = self, FastAPI()
         answer_errors(self._app)
-        serving.mount(self._app, cast("Any", self), lambda: self.triggers)
+        serving.mount(self._app, cast("Any", self), lambda: self.triggers, lambda: OUTPUTS)
 
     async def ask(self, identity: str, question: Any) -> Any:
         if isinstance(role := self.roles[identity], LedgerError):
@@ -118,6 +125,13 @@ def test_it_reports_the_mirror_and_its_node_in_base_units(served: Served) -> Non
         "twinledger_mirror_triggers_sent_total": 500,
         "twinledger_mirror_triggers_failures_total": 3,
         "twinledger_mirror_triggers_problem": 1,
+        "twinledger_mirror_webhook_height erp": 31,
+        "twinledger_mirror_webhook_lag_blocks erp": 9,
+        "twinledger_mirror_webhook_delivered_total erp": 70,
+        "twinledger_mirror_webhook_failures_total erp": 2,
+        "twinledger_mirror_webhook_problem erp": 1,
+        "twinledger_mirror_webhooks_file_problem": 0,
+        "twinledger_mirror_access_lost_lines_total": 5,
         "twinledger_node_up": 1,
         "twinledger_node_role leader": 1,
         "twinledger_node_executed_height": 50,
@@ -206,6 +220,8 @@ HEALTHY = {
     "twinledger_mirror_lag_blocks": "3x40",
     "twinledger_mirror_triggers_overdue_seconds": "30x40",
     "twinledger_mirror_triggers_problem": "0x30 1x3 0x7",
+    'twinledger_mirror_webhook_problem{webhook="a"}': "0x30 1x3 0x7",
+    "twinledger_mirror_access_lost_lines_total": "4x40",
     'twinledger_mirror_requests_total{part="api",status="200"}': "0+600x40",
     "twinledger_mirror_proof_differences_total": "0x40",
     "twinledger_node_has_leader": "1x40",
@@ -229,6 +245,8 @@ TROUBLES = {
     "MirrorBehind": {"twinledger_mirror_lag_blocks": "2000x40"},
     "RulesOverdue": {"twinledger_mirror_triggers_overdue_seconds": "0+60x40"},
     "TriggersFail": {"twinledger_mirror_triggers_problem": "1x40"},
+    "WebhookWaits": {'twinledger_mirror_webhook_problem{webhook="a"}': "1x40"},
+    "AccessLogLosesLines": {"twinledger_mirror_access_lost_lines_total": "0+1x40"},
     "MirrorServerErrors": {'twinledger_mirror_requests_total{part="api",status="503"}': "0+60x40"},
     "NodeDown": {"twinledger_node_up": "0x40", 'twinledger_mirror_phase{phase="waiting"}': "1x40"},
     "NoLeader": {"twinledger_node_has_leader": "0x40"},

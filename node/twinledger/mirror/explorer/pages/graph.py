@@ -208,8 +208,9 @@ async def _save(visit: Visit, graph: Graph, form: Format) -> None:
             return formats.written(graph, form)
         return formats.written(queries.with_properties(view.at(graph.height), graph, time_us), form)
 
-    content = await visit.ask(written)
-    ui.download.content(content, file_name(graph.file_stem, form), form.media_type)
+    content, name = await visit.ask(written), file_name(graph.file_stem, form)
+    visit.log("export", file=name)
+    ui.download.content(content, name, form.media_type)
 
 
 def _title(graph: Graph) -> str:

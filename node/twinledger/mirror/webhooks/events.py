@@ -1,0 +1,243 @@
+"""Reads the events after a position, with the queries and the rights of REST.
+
+A transaction makes one event of all its updates, and then one for each alarm, approval and
+proposal in its receipt. An event's id depends only on the chain and on the webhook's name, so it
+is the same after a rebuild, and at another mirror.
+"""
+
+import hashlib
+import json
+import re
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from itertools import groupby
+from typing import Any, Final
+
+from sqlalchemy import BigInteger, Select, literal, select, tuple_
+
+from twinledger.client.records.receipts import Cursor
+from twinledger.client.records.twins import TwinUpdate
+from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.ledger.json_form import to_json
+from twinledger.ledger.receipt import EventKind, Receipt
+from twinledger.mirror.alarms import queries as alarms
+from twinledger.mirror.approvals import queries as approvals
+from twinledger.mirror.database import schema
+from twinledger.mirror.database.connecting import streamed
+from twinledger.mirror.reading import chain, consortium, history
+from twinledger.mirror.reading.view import Budget, View
+from twinledger.mirror.webhooks.settings import Hook, Kind
+from twinledger.queries.updates import WHOLE_BLOCK
+
+WHOLE_TRANSACTION: Final = WHOLE_BLOCK
+"""The part of a position that lies after every event of its transaction."""
+EVENTS_MAX: Final = 200
+BYTES_MAX: Final = 1 << 20
+"""A batch ends with the event that takes it past so many bytes."""
+TRANSACTIONS_EXAMINED: Final = 500
+"""A batch ends with the block that takes it past so many transactions."""
+
+_APPROVAL_TYPES: Final = {
+    EventKind.APPROVAL_ASKED: "approval.asked",
+    EventKind.APPROVED: "approval.answered",
+    EventKind.DECLINED: "approval.answered",
+    EventKind.APPROVAL_DECLINED: "approval.declined",
+    EventKind.APPROVAL_WITHDRAWN: "approval.withdrawn",
+    EventKind.APPROVAL_EXECUTED: "approval.executed",
+    EventKind.APPROVAL_DEFERRED: "approval.deferred",
+}
+_PROPOSAL_TYPES: Final = {
+    EventKind.PROPOSED: "proposal.made",
+    EventKind.VOTED: "proposal.voted",
+    EventKind.PROPOSAL_PASSED: "proposal.passed",
+    EventKind.PROPOSAL_REJECTED: "proposal.rejected",
+    EventKind.PROPOSAL_WITHDRAWN: "proposal.withdrawn",
+}
+_MAY_HAVE_DECISION: Final = re.compile("|".join(_APPROVAL_TYPES | _PROPOSAL_TYPES).encode())
+"""Receipts spell out their events' kinds, so most need no decoding."""
+_ALARM_KINDS: Final = (EventKind.EVENT_RAISED, EventKind.ALARM_CLOSED)
+_TRANSACTIONS: Final = schema.transactions.c
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class Position:
+    """The point in the chain after an event, a transaction or a block.
+
+    Attributes:
+        part: 0 after a transaction's updates; else 1 more than a position in its receipt.
+        block: The block's hash in hex, which gives a recovery away; None while it is unknown.
+    """
+
+    height: int
+    index: int = WHOLE_BLOCK
+    part: int = WHOLE_TRANSACTION
+    block: str | None = field(default=None, compare=False)
+
+    @property
+    def cursor(self) -> Cursor:
+        """The cursor after the last transaction of which no event is left."""
+        if self.part == WHOLE_TRANSACTION:
+            return Cursor(self.height, self.index)
+        if self.index:
+            return Cursor(self.height, self.index - 1)
+        return Cursor(self.height - 1, WHOLE_BLOCK)
+
+    @property
+    def whole_height(self) -> int:
+        """The last block of which no event is left."""
+        return self.height - (self.index != WHOLE_BLOCK)
+
+
+@dataclass(frozen=True, slots=True)
+class Delivery:
+    """One event as it is posted, and the position after it."""
+
+    id: str
+    body: bytes
+    position: Position
+
+
+@dataclass(frozen=True, slots=True)
+class Batch:
+    """Some events, the position after them, and whether that is the mirror's newest."""
+
+    deliveries: tuple[Delivery, ...]
+    end: Position
+    complete: bool
+
+
+@dataclass(frozen=True, slots=True)
+class _Event:
+    """An event whose data is read only if it fits into the batch; None means it is not wanted."""
+
+    position: Position
+    type: str
+    data: Callable[[View], Any]
+
+
+def batch_after(view: View, hook: Hook, position: Position, caught_up: bool) -> Batch:
+    """Returns a webhook's next events. `caught_up` says whether the mirror has every block.
+
+    Raises:
+        LedgerError: CURSOR_CUT_OFF, PRUNED or HEIGHT_NOT_REACHED.
+    """
+    if position.block is not None:
+        chain.require_block(view, position.height, position.block, caught_up=caught_up)
+    cursor, wanted = position.cursor, hook.entry.events
+    limit = view.scalar(_after(cursor).offset(TRANSACTIONS_EXAMINED).limit(1))
+    updates = history.updates_after(
+        replace(view, height=min(view.height, limit or view.height)),
+        cursor,
+        twin_ids=hook.twin_ids,
+        prefix=hook.prefix,
+        kinds=None if Kind.UPDATES in wanted else _ALARM_KINDS * (Kind.ALARMS in wanted),
+    )
+    events = [
+        *_of_updates(hook, updates.updates),
+        *_of_receipts(view, hook, cursor, updates.cursor),
+    ]
+    deliveries, size = list[Delivery](), 0
+    for event in sorted(events, key=lambda each: each.position):
+        if event.position > position and (delivery := _delivery(view, hook, event)):
+            deliveries.append(delivery)
+            size += len(delivery.body)
+            if len(deliveries) == EVENTS_MAX or size > BYTES_MAX:
+                return Batch(tuple(deliveries), delivery.position, complete=False)
+    height, index = updates.cursor.height, updates.cursor.index
+    end = Position(height, index, block=_block(view, height).hash.hex())
+    return Batch(tuple(deliveries), end, complete=end == Position(view.height))
+
+
+def _after(cursor: Cursor) -> Select[Any]:
+    key = (_TRANSACTIONS.height, _TRANSACTIONS.transaction_index)
+    start = tuple_(literal(cursor.height, BigInteger), literal(cursor.index, BigInteger))
+    is_later = (_TRANSACTIONS.height >= cursor.height, tuple_(*key) > start)
+    return select(*key).where(*is_later).order_by(*key)
+
+
+def _of_updates(hook: Hook, updates: Sequence[TwinUpdate]) -> Iterator[_Event]:
+    for (height, index), group in groupby(updates, lambda it: (it.origin.height, it.origin.index)):
+        own = tuple(replace(each, cursor=Cursor(height, index)) for each in group)
+        if Kind.UPDATES in hook.entry.events:
+            yield _Event(Position(height, index, 0), "twins.updated", partial(_updates, own))
+        for update in own if Kind.ALARMS in hook.entry.events else ():
+            position = Position(height, index, update.operation_index + 1)
+            if update.kind == "raise_event":
+                yield _Event(position, "alarm.raised", partial(_raised, update))
+            elif update.kind == "close_alarm":
+                yield _Event(position, "alarm.closed", partial(_closed, update))
+
+
+def _updates(updates: tuple[TwinUpdate, ...], _view: View) -> Any:
+    return {"cursor": updates[0].cursor, "updates": updates}
+
+
+def _raised(update: TwinUpdate, view: View) -> Any:
+    return alarms.get(view, update.twin_id, update.version)
+
+
+def _closed(update: TwinUpdate, _view: View) -> Any:
+    closing = update.operation.close_alarm
+    return {
+        "twin": update.twin_id,
+        "name": closing.name,
+        "through_version": closing.through_version,
+        "version": update.version,
+        "reason": closing.reason,
+        "origin": update.origin,
+    }
+
+
+def _of_receipts(view: View, hook: Hook, cursor: Cursor, end: Cursor) -> Iterator[_Event]:
+    wanted = hook.entry.events
+    if Kind.APPROVALS not in wanted and Kind.PROPOSALS not in wanted:
+        return
+    query = _after(cursor).add_columns(_TRANSACTIONS.receipt)
+    for rows in streamed(view.connection, query.where(_TRANSACTIONS.height <= end.height)):
+        for height, index, raw in rows:
+            if (height, index) > (end.height, end.index) or not _MAY_HAVE_DECISION.search(raw):
+                continue
+            for part, event in enumerate(Receipt.decode(raw).events, 1):
+                position = Position(height, index, part)
+                if event.kind in _APPROVAL_TYPES and Kind.APPROVALS in wanted:
+                    data = partial(_approval, hook, int(event.subject))
+                    yield _Event(position, _APPROVAL_TYPES[event.kind], data)
+                elif event.kind in _PROPOSAL_TYPES and Kind.PROPOSALS in wanted:
+                    data = partial(consortium.proposal, number=int(event.subject))
+                    yield _Event(position, _PROPOSAL_TYPES[event.kind], data)
+
+
+def _approval(hook: Hook, number: int, view: View) -> Any:
+    with suppress_codes(Code.APPROVAL_NOT_FOUND):  # it is hidden from the webhook's identity
+        approval = view.once((_approval, number), lambda: approvals.get(view, number))
+        is_named = not {*hook.twin_ids}.isdisjoint(approval.twins)
+        has_prefix = hook.prefix and any(each.startswith(hook.prefix) for each in approval.twins)
+        if is_named or has_prefix or not (hook.twin_ids or hook.prefix):
+            return approval
+    return None
+
+
+def _delivery(view: View, hook: Hook, event: _Event) -> Delivery | None:
+    # With a shared budget, it would depend on the batch whether a value is left out.
+    data = event.data(replace(view, budget=Budget()))
+    if data is None:
+        return None
+    block = _block(view, event.position.height)
+    position = replace(event.position, block=block.hash.hex())
+    # Two webhooks may send one receiver different parts of an event, so their ids must differ.
+    name = f"{hook.entry.name} {position.block} {position.index} {position.part}"
+    content = {
+        "type": event.type,
+        "timestamp": f"{_EPOCH + timedelta(microseconds=block.time_us):%Y-%m-%dT%H:%M:%S.%fZ}",
+        "height": position.height,
+        "data": data,
+    }
+    body = json.dumps(to_json(content), allow_nan=False, separators=(",", ":")).encode()
+    return Delivery(f"msg_{hashlib.sha256(name.encode()).hexdigest()[:32]}", body, position)
+
+
+def _block(view: View, height: int) -> chain.BlockSummary:
+    return view.once((_block, height), lambda: chain.block(view, height))

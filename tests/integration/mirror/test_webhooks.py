@@ -1,0 +1,95 @@
+"""A real mirror's webhooks, its status and its log of access."""
+
+import asyncio
+import json
+import signal
+
+import pytest
+
+from tests.support.cli.commands import answer
+from tests.support.cli.user import until
+from tests.support.mirror.mirror_run import MirrorRun, submit
+from tests.support.mirror.receiving import Receiving, status, write_webhooks
+from tests.support.nodes.devnets import running_devnet
+from twinledger.client import connect
+from twinledger.client import operations as op
+
+KILLS = 5
+WRITERS = 4
+
+
+def test_a_running_mirror_takes_up_a_file_and_reports_a_receiver_that_refuses(served):
+    file = served.folder / "webhooks.toml"
+    with Receiving() as receiver:
+        receiver.replies.append(status(503, retry_after="3600"))
+        try:
+            write_webhooks(file, {"url": receiver.url, "twins": ["hooked"]})
+            height = submit(served.layout, op.create_twin("hooked")).height
+            until(lambda: "answered 503" in (served.folder / "status.json").read_text(), "a report")
+            report = answer("mirror", "status", *served.where)
+            assert (
+                f"Webhook erp: 127.0.0.1:{receiver.server_port} answered 503" in report["warnings"]
+            )
+            assert report["webhooks"][0]["height"] < height
+            assert served.metric('mirror_webhook_problem{webhook="erp"}') == 1
+            assert receiver.posted[0].event["height"] == height
+        finally:
+            file.unlink()
+
+
+@pytest.mark.full
+def test_a_mirror_with_a_missing_file_of_webhooks_does_not_start(served, tmp_path):
+    mirror = MirrorRun(served.layout, tmp_path / "mirror", "--webhooks", tmp_path / "none.toml")
+    with pytest.raises(AssertionError, match=r"CONFIG_INVALID.*none\.toml"):
+        mirror.start()
+
+
+@pytest.mark.full
+def test_after_kills_and_a_rebuild_under_load_every_event_was_delivered_in_order(tmp_path):
+    async def write(ledger, twin_id):
+        await ledger.submit(op.create_twin(twin_id))
+        while is_loading:
+            receipt = await ledger.submit(op.update_twin(twin_id, increment={"count": 1}))
+            versions[twin_id] = receipt.events[0].version
+
+    def kill_and_start(round_):
+        before = len(receiver.first_copies())
+        receiver.replies.append(status(500))
+        until(lambda: len(receiver.first_copies()) > before + 100, "deliveries")
+        assert mirror.stop(signal.SIGKILL) == -signal.SIGKILL
+        for each in mirror.folder.glob("mirror.sqlite*") if round_ == 2 else ():
+            each.unlink()
+        mirror.start()
+
+    async def storm():
+        nonlocal is_loading
+        async with connect(profile=net.layout.profile, identity=net.layout.identity()) as ledger:
+            writers = asyncio.gather(*(write(ledger, f"pump-{n}") for n in range(WRITERS)))
+            try:
+                for each in range(KILLS):
+                    await asyncio.to_thread(kill_and_start, each)
+            finally:
+                is_loading = False
+                await writers
+
+    is_loading, versions = True, {}
+    with running_devnet(tmp_path / "D") as net, Receiving() as receiver:
+        file = write_webhooks(tmp_path / "hooks.toml", {"url": receiver.url})
+        options = ("--webhooks", file, "--access-log", tmp_path / "access.jsonl")
+        with MirrorRun(net.layout, tmp_path / "mirror", *options) as mirror:
+            until(lambda: mirror.metric('mirror_webhook_lag_blocks{webhook="erp"}') == 0, "a start")
+            asyncio.run(storm())
+            until(lambda: len(receiver.first_copies()) >= sum(versions.values()), "every event")
+            assert mirror.stop() == 0
+    updates = [each["data"]["updates"][0] for each in receiver.first_copies()]
+    for twin_id, version in versions.items():
+        delivered = [each["version"] for each in updates if each["twin"] == twin_id]
+        assert delivered == [*range(1, version + 1)]
+    positions = [(each["origin"]["height"], each["origin"]["index"]) for each in updates]
+    assert positions == sorted(positions)
+    last = json.loads((tmp_path / "access.jsonl").read_text().splitlines()[-1])
+    assert (last["action"], last["webhook"], last["height"]) == (
+        "notified",
+        "erp",
+        positions[-1][0],
+    )
