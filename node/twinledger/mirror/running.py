@@ -33,22 +33,17 @@ from twinledger.mirror.signing.keys import Keys
 from twinledger.mirror.signing.signer import Signer
 from twinledger.mirror.triggers.sending import Triggers
 from twinledger.mirror.web import guard, server, switch
+from twinledger.mirror.web.entrance import OPEN_REQUESTS
 from twinledger.mirror.web.settings import Settings
 from twinledger.mirror.webhooks.dispatcher import Dispatcher
 
 _REPORT_SECONDS: Final = 0.5
-_OWN_PATHS: Final = (
-    "/aas",
-    "/api",
-    "/healthz",
-    "/login",
-    "/logout",
-    "/metrics",
-    "/readyz",
-    "/switch",
-    "/tiles",
+OWN_PATHS: Final = (
+    *("/aas", "/api", "/favicon.ico", "/metrics", "/readyz", "/switch", "/tiles"),
+    *(path for _, path in OPEN_REQUESTS),
+    *(page.path for page in PAGES),
 )
-"""The beginnings of all paths beside the explorer's pages."""
+"""The beginnings of all paths. The sub-path behind a proxy must differ from them."""
 
 _logger = logging.getLogger(__name__)
 
@@ -100,7 +95,7 @@ async def run(
         LedgerError: it cannot start, and waiting would not help.
     """
     if settings.public_url:
-        settings.public_url.require_unlike([*_OWN_PATHS, *(page.path for page in PAGES)])
+        settings.public_url.require_unlike(OWN_PATHS)
     stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)

@@ -42,7 +42,7 @@ class MockProvider(ThreadingHTTPServer):
     def reset(self) -> None:
         """Makes it honest, with a new key."""
         self.answers: dict[str, Any] = {}
-        self.algorithm = "ES256"
+        self.algorithm, self.takes_basic = "ES256", True
         self.key = self.signing_key = ECKey.generate_key("P-256", auto_kid=True)
         self.released.set()
 
@@ -70,7 +70,10 @@ class MockProvider(ThreadingHTTPServer):
             challenge, claims = self._codes.get(form["code"], ("", {}))
             basic = b64encode(f"{CLIENT_ID}:{CLIENT_SECRET}".encode()).decode()
             proof = _encoded(sha256(form["code_verifier"].encode()).digest())
-            if (proof, authorization) != (challenge, f"Basic {basic}"):
+            by_basic, by_form = authorization == f"Basic {basic}", form.get("client_secret")
+            if proof != challenge or not (
+                by_basic if self.takes_basic else by_form == CLIENT_SECRET
+            ):
                 return {"error": "invalid_grant"}
             return {"access_token": "a", "token_type": "Bearer", "id_token": self._token(claims)}
         return {

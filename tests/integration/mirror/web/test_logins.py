@@ -39,8 +39,10 @@ from twinledger.ledger.read_token import make_token
 from twinledger.ledger.roles import Role
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.explorer import frame
+from twinledger.mirror.running import OWN_PATHS
 from twinledger.mirror.web import connections, guard, logins, pages
 from twinledger.mirror.web.limits import TokenBucket
+from twinledger.mirror.web.public_url import PublicUrl
 
 WHO = "/api/probe/identity"
 BROWSER = {"Accept": "text/html,*/*", "Sec-Fetch-Site": "none"}
@@ -83,6 +85,12 @@ def paths_of(routes, prefix: str = "") -> set[str]:
         else:
             paths.add(prefix + route.path)
     return paths
+
+
+def test_no_sub_path_may_begin_as_a_route_does(served):
+    for first in {path.split("/")[1] for path in paths_of(served.app.routes)} - {"", "x"}:
+        with pytest.raises(LedgerError, match=r"--public-url"):
+            PublicUrl.parse(f"https://example.com/{first}").require_unlike(OWN_PATHS)
 
 
 def test_no_route_answers_without_a_login(served):

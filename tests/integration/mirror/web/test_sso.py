@@ -186,6 +186,12 @@ def test_a_token_that_the_providers_key_has_not_signed_is_refused(browser, provi
     assert "did not succeed" in browser.refusal(browser.sign_on())
 
 
+def test_a_provider_that_wants_the_secret_in_the_body_gets_it_there(browser, provider):
+    provider.answers[DISCOVERY] = {"token_endpoint_auth_methods_supported": ["client_secret_post"]}
+    provider.takes_basic = False
+    assert browser.sign_on().status_code == 303
+
+
 def test_the_provider_may_change_its_key_at_any_time(browser, provider):
     for _ in range(3):
         provider.reset()
@@ -201,6 +207,7 @@ def test_the_provider_may_change_its_key_at_any_time(browser, provider):
         ({"email": ["ana@utility.example"]}, "no usable claim 'email'"),
         ({"email": "ana\n@utility.example"}, "no usable claim 'email'"),
         ({"email": MARKUP, "groups": "crews"}, f"'{MARKUP}' fits no mapping"),
+        ({"groups": []}, "has no groups in the claim 'groups'"),
         ({"email": "Ana@utility.example"}, "utility/Ana, which the ledger does not have"),
         ({"email": "ana+x@utility.example"}, "does not fit into utility/{name}"),
         ({"email": "a" * 65 + "@utility.example"}, "does not fit into utility/{name}"),

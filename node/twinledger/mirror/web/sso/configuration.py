@@ -186,7 +186,9 @@ class Configuration(Section):
         """
         mapping = next((each for each in self.mapping if each.fits(person)), None)
         if mapping is None:
-            raise not_mapped(person.name, "fits no mapping")
+            lacks_groups = not person.groups and any(each.group for each in self.mapping)
+            hint = f", and has no groups in the claim {self.groups_claim!a}" if lacks_groups else ""
+            raise not_mapped(person.name, f"fits no mapping{hint}")
         identity = mapping.stem
         if mapping.is_template:
             own_part = person.name.partition("@")[0] if mapping.domain else person.name

@@ -19,6 +19,7 @@ from authlib.integrations.starlette_client import StarletteIntegration, Starlett
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
+from twinledger.mirror.web.public_url import is_loopback_name
 from twinledger.mirror.web.sso.configuration import (
     NAME_LENGTH_MAX,
     Configuration,
@@ -125,7 +126,7 @@ class Provider:
                 "code_challenge_method": "S256",
                 "event_hooks": {"request": [check_request], "response": [_bound]},
                 "timeout": None,
-                "trust_env": issuer.startswith("https:"),  # no proxy may see a secret in the clear
+                "trust_env": not is_loopback_name(httpx2.URL(issuer).host),  # for HTTPS_PROXY
                 "verify": self._tls,
             },
         )
