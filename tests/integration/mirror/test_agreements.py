@@ -37,7 +37,7 @@ pytestmark = [
 
 MARKUP = "<img src=x onerror=hit()> end of life"
 PAGES = {
-    "/": "Changes wait for your approval",
+    "/": "Waiting for you: ",
     "/approvals": "Transfer the twin pack-7 to utility",
     "/approvals?show=waiting": MARKUP,
     "/approvals/1": "would no longer bind pack-7",

@@ -26,10 +26,11 @@ from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.sql import large_values, rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.view import View
-from twinledger.twins.access_rules import EVENTS
+from twinledger.twins.access_rules import EVENTS, Permission
 
 PAGE_MAX: Final = 200
 GROUPS_COUNTED: Final = 10_000
+_CLOSABLE_EXAMINED: Final = 300
 
 _ALARMS: Final = schema.alarms.c
 _COUNTS: Final = schema.alarm_counts.c
@@ -156,6 +157,30 @@ def open_count(view: View) -> tuple[int, bool]:
     counts = query.limit(GROUPS_COUNTED).subquery().c["count"]
     total, counted = view.row(select(func.coalesce(func.sum(counts), 0), func.count()))
     return int(total), counted == GROUPS_COUNTED
+
+
+def closable(view: View, limit: int) -> tuple[list[tuple[str, str]], bool]:
+    """Returns twin and name of the newest groups that the reader may close, and if more may be."""
+    query = select(_COUNTS.twin_id, _COUNTS.name).where(
+        rights.may_be_written(view, _COUNTS.twin_id)
+    )
+    query = _readable(view, OPEN, query).order_by(*(_COUNTS[each].desc() for each in _ORDER))
+    rows = view.rows(query.limit(_CLOSABLE_EXAMINED))
+    keys = dict.fromkeys((row.twin_id, row.name) for row in rows)
+    result = [*islice((each for each in keys if may_close(view, *each)), limit + 1)]
+    return result[:limit], len(result) > limit or len(rows) == _CLOSABLE_EXAMINED
+
+
+def may_close(view: View, twin_id: str, name: str) -> bool:
+    """Returns whether the reader has the right to close alarms, if perhaps only with others."""
+    access = view.visibility.access(view.twin(twin_id))
+    return access.decide(view.reader, Permission.WRITE, f"{EVENTS}/{name}").allowed
+
+
+def is_open(view: View, alarm: RaisedAlarm) -> bool:
+    """Returns whether an alarm that the reader was shown is still open."""
+    query = select(_ALARMS.closed).filter_by(twin_id=alarm.twin_id, version=alarm.version)
+    return not view.scalar(query)
 
 
 def _resume(view: View, where: AlarmFilter, what: str, limit: int, after: str | None) -> Paging:

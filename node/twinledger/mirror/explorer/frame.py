@@ -3,7 +3,7 @@
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from http import HTTPStatus
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -14,11 +14,12 @@ from nicegui import ui
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import with_own_names
 from twinledger.mirror.explorer import elements, viewer_zone, words
+from twinledger.mirror.explorer.acting import forms, waiting
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.web.errors import status_of
-from twinledger.mirror.web.principals import login_of
+from twinledger.mirror.web.principals import can_sign, choices_of, login_of
 from twinledger.proofs.wording.phrases import plural
 
 STYLES: Final = Path(__file__).with_name("explorer.css").read_text(encoding="utf-8")
@@ -42,6 +43,7 @@ class Section(NamedTuple):
 
 SECTIONS: Final = (
     Section("Overview", "/", "dashboard"),
+    Section("Inbox", "/inbox", "inbox"),
     Section("Twins", "/twins", "category"),
     Section("Compare", "/compare", "leaderboard"),
     Section("Map", "/map", "map"),
@@ -117,7 +119,7 @@ async def build(page: Page, request: Request) -> None:
     with Tag("div", "shell"):
         with Tag("div", "side"):
             elements.link("twinledger", "/", "brand")
-            _navigation(page.section)
+            count_waiting = _navigation(visit, page.section)
             _mirror_and_principal(visit)
         main = Tag("main", "stack")
     ui.skip_link("Skip to the content", target=main)
@@ -127,13 +129,25 @@ async def build(page: Page, request: Request) -> None:
     if not filling.done():
         await client.connected()
     await filling
+    ui.timer(0, count_waiting, once=True)  # once the browser has the page
+    visit.follow(count_waiting)
 
 
-def _navigation(current: str) -> None:
+def _navigation(visit: Visit, current: str) -> Callable[[], Awaitable[None]]:
+    """Adds the navigation, and returns what updates the count of its inbox."""
+
+    async def count_waiting() -> None:
+        with suppress(LedgerError):  # the page itself says what is wrong
+            count.write((await visit.ask(waiting.find)).count_text)
+
     with Tag("nav", aria_label="Sections"):
         for each in SECTIONS:
             link = elements.link(each.title, each.path, "" if each.on_phones else "wide-only")
             link.set(data_icon=each.icon, aria_current="page" if each.title == current else None)
+            if each.path == "/inbox":
+                with link:
+                    count = elements.text("", "count")
+    return count_waiting
 
 
 def _mirror_and_principal(visit: Visit) -> None:
@@ -144,9 +158,7 @@ def _mirror_and_principal(visit: Visit) -> None:
             elements.note(f"Mirror of {follower.identity.partition('/')[0]}")
             height = elements.note()
             elements.note(f"Time zone: {viewer_zone.name()}")
-        with elements.line():
-            elements.note(f"Logged in as {login}, for" if login else "Looking as")
-            elements.line(words.authors([visit.identity]), "note name")
+        _principal(visit, login)
         if login:
             with Tag("form", action="/logout", method="post"):
                 Tag("button", "button", "Log out", type="submit")
@@ -158,6 +170,24 @@ def _mirror_and_principal(visit: Visit) -> None:
     visit.follow(describe)
 
 
+def _principal(visit: Visit, login: str | None) -> None:
+    signs = can_sign(visit.request)
+    if choices := choices_of(visit.request):
+        with Tag("form", "stack close switch", action="/switch", method="post"):
+            Tag("input", type="hidden", name="next", value=visit.address())
+            options = {each: words.authors([each]) for each in (*choices, visit.identity)}
+            label = "Signing as" if signs else "Looking as"
+            forms.select(label, "identity", options, visit.identity)
+            Tag("button", "button", "Switch", type="submit")
+        return
+    with elements.line():
+        if login:
+            elements.note(f"Logged in as {login}, {'signing as' if signs else 'for'}")
+        else:
+            elements.note("Signing as" if signs else "Looking as")
+        elements.line(words.authors([visit.identity]), "note name")
+
+
 def _height_text(progress: Progress) -> str:
     if progress.height is None:
         return "Still copying"
@@ -167,7 +197,7 @@ def _height_text(progress: Progress) -> str:
 async def _fill(page: Page, visit: Visit, main: Tag) -> None:
     with main:
         draw_warning = _warning_if_held_up(visit)
-        waiting = elements.loading(page.section.lower() or "the page").classes("first")
+        loading = elements.loading(page.section.lower() or "the page").classes("first")
         try:
             with elements.line(classes="stack content") as content:
                 await visit.read_role()
@@ -183,8 +213,8 @@ async def _fill(page: Page, visit: Visit, main: Tag) -> None:
             with content.clear():
                 _refusal(visit, LedgerError(Code.INTERNAL, "the mirror's log has the reason"))
         finally:
-            if not waiting.is_deleted:
-                waiting.delete()
+            if not loading.is_deleted:
+                loading.delete()
 
 
 def _warning_if_held_up(visit: Visit) -> Callable[[], None]:

@@ -24,7 +24,7 @@ from twinledger.mirror.explorer.pages import (
     twins,
 )
 from twinledger.mirror.explorer.pages import map as map_page
-from twinledger.mirror.explorer.pages.acting import alarms
+from twinledger.mirror.explorer.pages.acting import alarms, inbox
 from twinledger.mirror.explorer.visit import Visit
 
 _RESPONSE_S: Final = 60.0
@@ -42,6 +42,7 @@ async def _no_such_page(_visit: Visit) -> None:
 
 PAGES: Final = (
     Page("/", "Overview", overview.show),
+    Page("/inbox", "Inbox", inbox.show),
     Page("/search", "", search.show),
     Page("/twins", "Twins", twins.show),
     Page("/twins/{twin}", "Twins", twin.show),

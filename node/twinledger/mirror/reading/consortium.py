@@ -3,7 +3,7 @@
 They are always those of the newest height: the mirror keeps no earlier ones.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import islice
 
@@ -28,6 +28,7 @@ from twinledger.twins.access_rules import FleetRule
 from twinledger.twins.models import ModelRecord, model_key
 
 _MODELS_PAGE_MAX = 100
+_UNVOTED_EXAMINED = 200
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,10 +117,25 @@ def proposals(view: View, *, limit: int = 100, after: str | None = None) -> Page
 
 def open_among(view: View, numbers: Iterable[int]) -> int:
     """Returns how many of some proposals can still be voted on."""
+    return sum(1 for _ in _still_open(view, numbers))
+
+
+def _still_open(view: View, numbers: Iterable[int]) -> Iterator[int]:
     consortium, agreed, time_us = current(view), protocol(view), view.visibility.time_us
-    records = filter(None, (stored.find_proposal(view.state, each) for each in numbers))
-    texts = (each.status_in(consortium, agreed, view.newest_height, time_us) for each in records)
-    return sum(each == Status.OPEN for each in texts)
+    for record in filter(None, (stored.find_proposal(view.state, each) for each in numbers)):
+        if record.status_in(consortium, agreed, view.newest_height, time_us) == Status.OPEN:
+            yield record.number
+
+
+def unvoted(view: View, limit: int) -> tuple[list[int], bool]:
+    """Returns the newest proposals that lack the reader's member's vote, and if more may do so."""
+    table, votes = schema.proposals.c, schema.votes.c
+    voted = select(votes.member).filter_by(proposal=table.number, member=view.reader.member)
+    query = select(table.number).where(table.status == Status.OPEN.value, ~voted.exists())
+    query = query.where(table.expires_at_us >= view.visibility.time_us)
+    rows = view.rows(query.order_by(table.number.desc()).limit(_UNVOTED_EXAMINED))
+    numbers = [*islice(_still_open(view, (each for (each,) in rows)), limit + 1)] if rows else []
+    return numbers[:limit], len(numbers) > limit or len(rows) == _UNVOTED_EXAMINED
 
 
 def proposal(view: View, number: int) -> ProposalDetail:

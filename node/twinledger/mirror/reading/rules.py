@@ -19,6 +19,7 @@ from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.causes import disclosure, explaining
 from twinledger.mirror.reading.causes.answers import ExplainedFiring, RuleInput
 from twinledger.mirror.reading.causes.explaining import definitions, is_when
+from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.paging import Paging, check_limit, split
 from twinledger.mirror.reading.series import corrected_causes
 from twinledger.mirror.reading.sql import rights, sample_values
@@ -34,6 +35,7 @@ __all__ = ["ExplainedFiring", "RuleInput", "definitions", "is_when"]  # defined 
 
 PAGE_MAX: Final = 100
 VERSIONS_LISTED: Final = 100
+_OFFERS_EXAMINED: Final = 200
 
 _HEADS: Final = schema.twin_rules.c
 _VERSIONS: Final = schema.rule_versions.c
@@ -133,6 +135,57 @@ def version(view: View, name: str) -> RuleVersion:
             if each.version == number:
                 return each
     raise LedgerError(Code.UNKNOWN_RULE, excerpt(name))
+
+
+def offers(view: View, limit: int) -> tuple[list[tuple[str, int]], bool]:
+    """Returns the newest offers to the reader's member with their times, and if there may be more.
+
+    An offer is the newest version of another member's rule, which is not accepted yet. It names
+    the member; or it is open to all, and would bind a twin of the member that the reader sees.
+    """
+    member, row = view.reader.member, _VERSIONS
+    accepted = select(_ACCEPTANCES.rule).filter_by(
+        rule=row.rule, member=member, version=row.version
+    )
+    is_named = (" " + row.offered_to + " ").contains(f" {member} ", autoescape=True)
+    query = (
+        select(row.rule, row.version, row.scope, row.offered_to, row.block_time_us)
+        .where(
+            _HEADS.rule == row.rule, _HEADS.latest == row.version, _HEADS.withdrawn < row.version
+        )
+        .where(~row.rule.startswith(f"{member}/", autoescape=True), ~accepted.exists())
+        .where(or_(row.offered_to.is_(None), is_named))
+    )
+    rows = view.rows(query.order_by(row.height.desc(), row.rule).limit(_OFFERS_EXAMINED))
+    result: list[tuple[str, int]] = []
+    for each in rows:
+        name = records.version_name(each.rule, each.version)
+        if (each.offered_to or _would_bind(view, each)) and is_in_force(view.state, name):
+            if len(result) == limit:
+                return result, True
+            result.append((name, each.block_time_us))
+    return result, len(rows) == _OFFERS_EXAMINED
+
+
+def _would_bind(view: View, row: Row[Any]) -> bool:
+    """Returns whether a version is for a twin of the reader's member that it has not followed."""
+    sort, _, subject = row.scope.partition("/")
+    twin, counts, pinned = schema.twins.c, schema.twin_counts.c, schema.followed_rules.c
+    own: dict[str, Any] = {"owner": view.reader.member, "retired": False}
+    in_scope = twin.twin_id == subject
+    if sort != "twin":
+        models = model_scope.family_of(view, subject) if row.scope.startswith(FAMILY) else {subject}
+        in_use = view.once(
+            _would_bind, lambda: {it for (it,) in view.rows(select(counts.model).filter_by(**own))}
+        )
+        if in_use.isdisjoint(models):
+            return False
+        in_scope = twin.model.in_(sorted(models))
+    followed = select(pinned.rule).filter_by(
+        twin_id=twin.twin_id, rule=row.rule, version=row.version
+    )
+    query = select(twin.twin_id).filter_by(**own).where(in_scope, ~followed.exists())
+    return view.row(query.where(rights.sees(view, twin.twin_id)).limit(1)) is not None
 
 
 def require_rule(view: View, name: str) -> None:

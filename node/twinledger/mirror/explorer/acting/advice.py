@@ -6,6 +6,8 @@ from typing import Final
 from twinledger.client.connection.failures import RETRYABLE
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.explorer import elements
+from twinledger.mirror.explorer.visit import Visit
+from twinledger.mirror.web.principals import signing_of
 
 _RELOAD: Final = "Reload the page to see how it stands now."
 _OPERATOR: Final = "Tell whoever runs this mirror."
@@ -13,7 +15,7 @@ _ADVICE: Final = {
     **dict.fromkeys(RETRYABLE, "The ledger cannot be reached, or is busy. Try again in a moment."),
     **dict.fromkeys((Code.NO_SIGNING_KEY, Code.ADMIN_KEY_REFUSED, Code.INTERNAL), _OPERATOR),
     **dict.fromkeys((Code.SIGNING_OFF, Code.LOGIN_CANNOT_SIGN), _OPERATOR),
-    **dict.fromkeys((Code.APPROVAL_CLOSED, Code.APPROVAL_DIFFERS), _RELOAD),
+    **dict.fromkeys((Code.APPROVAL_CLOSED, Code.APPROVAL_DIFFERS, Code.PLAN_CHANGED), _RELOAD),
     **dict.fromkeys(
         (Code.APPROVAL_EXPIRED, Code.APPROVAL_OUTDATED), "Whoever asked for it can ask again."
     ),
@@ -24,6 +26,8 @@ _ADVICE: Final = {
     Code.APPROVAL_NOT_NEEDED: "Make the change directly.",
     Code.LOGIN_REQUIRED: "Reload the page, and log in again.",
     Code.NOT_APPROVABLE: "Make this change without the private value or file.",
+    Code.NODES_NOT_READY: "Vote for it once those nodes are upgraded and running.",
+    Code.NO_OPEN_ALARM: "Somebody has closed it meanwhile.",
     Code.PROTOCOL_TOO_OLD: "The members must first vote for the newer protocol.",
     Code.VERSION_MISMATCH: f"Somebody else has changed it meanwhile. {_RELOAD}",
 }
@@ -42,3 +46,14 @@ def next_step(error: LedgerError) -> str:
 def problem(error: LedgerError) -> None:
     """Adds an error with its next step."""
     elements.alarm(error.message, f"{next_step(error)} ({error.code})")
+
+
+def why_no_buttons(visit: Visit) -> str:
+    """Returns why the mirror signs nothing for a visit; an empty text if it does."""
+    try:
+        signing_of(visit.request)
+    except LedgerError as error:
+        is_off = error.code is Code.SIGNING_OFF
+        reason = "This mirror signs for nobody" if is_off else "Your login may only read"
+        return f"{reason}, so there are no buttons. Whoever runs the mirror can change that."
+    return ""

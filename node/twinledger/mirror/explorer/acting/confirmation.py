@@ -6,7 +6,7 @@ form that changes afterwards nor a repeated click can have anything else signed.
 
 import logging
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final, TypeAlias
@@ -22,7 +22,6 @@ from twinledger.mirror.explorer.acting import advice, forms, wording
 from twinledger.mirror.explorer.dialogs import Dialog
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.visit import Visit
-from twinledger.mirror.reading import consortium
 from twinledger.mirror.signing import actions
 from twinledger.mirror.signing.actions import Action
 from twinledger.mirror.signing.drafts import Draft
@@ -31,6 +30,13 @@ from twinledger.mirror.web.principals import signing_of
 
 Then: TypeAlias = Callable[[Result], Awaitable[object]]
 _WAITS_FOR_THE_MIRROR: Final = 12
+_OUTCOMES: Final = {
+    EventKind.APPROVED: "Approval {} still waits for others.",
+    EventKind.APPROVAL_DECLINED: "Approval {} has ended, and nothing of it happens.",
+    EventKind.VOTED: "Your company's vote is counted. Proposal {} is still open.",
+    EventKind.PROPOSAL_PASSED: "Proposal {} has passed.",
+    EventKind.PROPOSAL_REJECTED: "Proposal {} is rejected: it cannot pass any more.",
+}
 
 _logger = logging.getLogger(__name__)
 
@@ -82,7 +88,7 @@ class _Confirmation:
                 if self.dialog.is_open:
                     self._offer(draft, models)
         except LedgerError as error:
-            can_ask = may_ask and await self._can_ask(error)
+            can_ask = may_ask and await self._can_ask(error, action)
             if self.dialog.is_open:
                 self._refusal(error, action if can_ask else None)
 
@@ -114,12 +120,14 @@ class _Confirmation:
                 elements.button("Cancel", self.dialog.close)
         self._offered = draft
 
-    async def _can_ask(self, error: LedgerError) -> bool:
-        try:
-            lacks_signatures = error.code in SIGNATURES_MISSING
-            return lacks_signatures and await self.visit.ask(consortium.protocol_in_force) > 1
-        except LedgerError:
-            return False
+    async def _can_ask(self, error: LedgerError, action: Action) -> bool:
+        """Returns whether others could approve a refused action. That needs protocol 2."""
+        if error.code in SIGNATURES_MISSING:
+            with suppress(LedgerError), _failures_as_errors():
+                signer, actor = signing_of(self.visit.request)
+                await signer.draft(actor, actions.ask_approval(action, "a trial"))
+                return True
+        return False
 
     def _refusal(self, error: LedgerError, askable: Action | None) -> None:
         async def ask(action: Action, fields: forms.Fields) -> None:
@@ -128,11 +136,13 @@ class _Confirmation:
             await following.prepare(asking, may_ask=False)
 
         with self._step(self.title):
-            advice.problem(error)
-            elements.line("Nothing was signed.")
             if askable is None:
+                advice.problem(error)
+                elements.line("Nothing was signed.")
                 self._close_button("Back")
                 return
+            elements.line("You cannot do this alone, but you can ask for approval.", "name")
+            elements.note(f"{error.message} ({error.code})")
             with forms.form(partial(ask, askable)):
                 forms.reason_area("Your reason, for those who are asked", required=True)
                 with elements.line(classes="beside decision"):
@@ -155,7 +165,7 @@ class _Confirmation:
             return
         is_followed = await signer.followed(result.receipt)
         if not self.dialog.body.is_deleted:
-            self._success(result, is_followed=is_followed)
+            self._success(result, draft, is_followed=is_followed)
         for _ in range(_WAITS_FOR_THE_MIRROR):
             if is_followed or (is_followed := await signer.followed(result.receipt)):
                 await self._continue(result)
@@ -189,7 +199,7 @@ class _Confirmation:
                 elements.button("Check again", again, "button primary")
         self._offered = draft
 
-    def _success(self, result: Result, *, is_followed: bool) -> None:
+    def _success(self, result: Result, draft: Draft, *, is_followed: bool) -> None:
         receipt = result.receipt
         self.dialog.hold(False)
         with self._step("Done", "proven"):
@@ -197,7 +207,7 @@ class _Confirmation:
                 elements.link("this transaction", f"/transactions/{receipt.transaction_id.hex()}")
                 elements.text(".")
             _consequences(receipt)
-            elements.warnings(result.warnings)
+            elements.warnings(each for each in result.warnings if each not in draft.warnings)
             if not is_followed:
                 elements.note("This mirror is behind, and does not show it yet.")
             self._close_button("Continue")
@@ -214,6 +224,8 @@ def _consequences(receipt: TransactionReceipt) -> None:
             with elements.line("Nothing changes until the others agree to "):
                 elements.approval_link(int(event.subject))
                 elements.text(".")
+        elif event.kind in _OUTCOMES and not receipt.approvals:
+            elements.line(_OUTCOMES[event.kind].format(event.subject))
     for run in receipt.approvals:
         if run.executed:
             elements.line(f"Approval {run.number} is complete, and its changes are made.")

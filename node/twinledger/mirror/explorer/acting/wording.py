@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import islice, zip_longest
 from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
 
 from twinledger.client.operations import Change, Operation
@@ -14,6 +15,8 @@ from twinledger.ledger.json_form import operation_json, value_to_json
 from twinledger.mirror.explorer import elements, vocabulary, words
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.vocabulary import PLAIN, Vocabulary
+from twinledger.mirror.reading import details
+from twinledger.mirror.reading.answers import Value
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording import phrases
 from twinledger.proofs.wording.operations import describe, subject_phrase
@@ -25,6 +28,8 @@ Vocabularies: TypeAlias = Mapping[str, Vocabulary]
 _AT_ONCE: Final = 25
 _TWINS_MAX: Final = 200
 """The changes of further twins have their technical names."""
+_PRESENT_MAX: Final = 50
+_UNKNOWN: Final = (Code.TWIN_NOT_FOUND, Code.MODEL_NOT_FOUND, Code.BAD_TWIN_ID, Code.BAD_PATH)
 _CHANGING: Final = ("create_twin", "update_twin", "migrate_twin")
 
 
@@ -43,7 +48,7 @@ def vocabularies(view: View, operations: Sequence[Operation]) -> Vocabularies:
         twin_id = getattr(message, "twin_id", "") or getattr(message, "source_id", "")
         if twin_id and twin_id not in result and len(result) < _TWINS_MAX:
             result[twin_id] = PLAIN
-            with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED, Code.MODEL_NOT_FOUND):
+            with suppress_codes(*_UNKNOWN):
                 if model := getattr(message, "model", ""):
                     result[twin_id] = vocabulary.of_model(view, model)
                 else:
@@ -82,12 +87,44 @@ def rows_of(operation: Operation, models: Vocabularies) -> Iterator[Row]:
         getattr(bare, kind).ClearField("changes")
     lead = f"change {phrases.name(message.twin_id)}" if kind == "update_twin" else ""
     sentence = lead + describe(bare, done=False)
-    if kind == "vote":
+    if kind == "close_alarm":
+        sentence = (
+            f"close the alarm {phrases.name(message.name)} of {phrases.name(message.twin_id)}"
+        )
+        sentence += f", and earlier ones of that name (up to version {message.through_version})"
+    elif kind == "vote":
         side = "for" if message.approve else "against"
         sentence = f"cast the signing company's vote {side} proposal {message.proposal}"
     yield Row(f"{capital(sentence)}.")
     twin_id = getattr(message, "twin_id", "") or getattr(message, "source_id", "")
     yield from _values(kind, message, models.get(twin_id, PLAIN))
+
+
+def rows_with_present(
+    view: View, operations: Sequence[Operation], limit: int | None = None
+) -> list[Row]:
+    """Returns the first rows of operations, with the readable values that they would replace."""
+    models, looked_up = vocabularies(view, operations), 0
+
+    def rows() -> Iterator[Row]:
+        nonlocal looked_up
+        for operation in operations:
+            twin_id, changes = operation.update_twin.twin_id, operation.update_twin.changes
+            first, *others = rows_of(operation, models)
+            yield first
+            for row, change in zip_longest(others, changes if others else ()):
+                looked_up += 1
+                present = None
+                if change is not None and looked_up <= _PRESENT_MAX:
+                    with suppress_codes(*_UNKNOWN):
+                        present = details.one_value(view.briefly(), twin_id, [path_of(change)])
+                if isinstance(present, Value):
+                    now = models.get(twin_id, PLAIN).exact(present.key, present.value)
+                    yield Row(row.words, f"{row.value} (now {now})")
+                else:
+                    yield row
+
+    return [*islice(rows(), limit)]
 
 
 def _asking(operation: Operation, models: Vocabularies) -> Iterator[Row]:
@@ -111,15 +148,18 @@ def _values(kind: str, message: Any, model: Vocabulary) -> Iterator[Row]:
             for time_us, value in zip(batch.times_us, values, strict=False):
                 yield _sample(model, batch.series, time_us, value)
     elif kind == "correct_samples":
-        for change in message.changes:
-            if (how := change.WhichOneof("change")) not in (None, "withdraw"):
-                value = from_message(getattr(change, how))
-                yield _sample(model, message.series, change.time_us, value)
+        yield from (
+            _sample(model, message.series, each.time_us, from_message(getattr(each, how)))
+            for each in message.changes
+            if (how := each.WhichOneof("change")) not in (None, "withdraw")
+        )
     elif kind in ("send_command", "raise_event") and message.HasField("value"):
         value = from_message(message.value)
         exact, named = whole(PLAIN, "", value), model.argument(message.name, value)
-        is_told = named in (exact, value) or not words.is_number(value)
-        yield Row(model.name(message.name), exact if is_told else f"{named} ({exact})")
+        is_plain = named in (exact, value) or not words.is_number(value)
+        yield Row(model.name(message.name), exact if is_plain else f"{named} ({exact})")
+    elif kind == "close_alarm" and message.reason:
+        yield Row("Note", f"“{message.reason}”")
     elif kind == "relate" and message.HasField("properties"):
         properties = whole(PLAIN, "", from_message(message.properties))
         yield Row(model.relationship(message.name), properties)
@@ -188,10 +228,10 @@ def add_rows(rows: Iterable[Row]) -> None:
     _in_portions(list(rows), add)
 
 
-def add_exact(operations: Sequence[Operation]) -> None:
+def add_exact(operations: Sequence[Operation], title: str = "The exact operations") -> None:
     """Adds the fold-out with the operations as JSON."""
     with Tag("details"):
-        Tag("summary", text="The exact operations")
+        Tag("summary", text=title)
         _in_portions(
             operations,
             lambda it: Tag("pre", text=json.dumps(operation_json(it), ensure_ascii=False)),

@@ -1,11 +1,9 @@
-"""The list of approvals, the page of one, and those on a twin's page. Nobody answers here."""
+"""The list of approvals, the page of one, and those on a twin's page."""
 
 import json
-from collections import defaultdict
-from typing import Final, NamedTuple
+from typing import Final
 
 from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.json_form import operation_json
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.approvals import queries
@@ -18,16 +16,16 @@ from twinledger.mirror.approvals.answers import (
     Standing,
 )
 from twinledger.mirror.explorer import claims, elements, frame, verifying, words
+from twinledger.mirror.explorer.acting import advice
+from twinledger.mirror.explorer.acting.wording import capital
 from twinledger.mirror.explorer.elements import Tag, Tone
 from twinledger.mirror.explorer.pages import sentences
-from twinledger.mirror.explorer.pages.rules import explanation_of, text_and_sentences
+from twinledger.mirror.explorer.pages.acting import answering
 from twinledger.mirror.explorer.visit import Region, Visit
-from twinledger.mirror.reading import rules
 from twinledger.mirror.reading.answers import Page
-from twinledger.mirror.reading.rules import RuleVersion
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.operations import subject_phrase
-from twinledger.proofs.wording.phrases import listing, plural
+from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.records import Origin
 
 _POLICY_STAYS: Final = "Its access rules and sign-offs stay, so others may keep rights to it."
@@ -90,20 +88,17 @@ def _entry(approval: ApprovalSummary) -> None:
     others = approval.operation_count - 1
     rest = f", and {plural(others, 'more change')}" if others else ""
     with elements.line(classes="grows"):
-        elements.approval_link(approval.number, _capital(approval.first_sentence) + rest, "name")
+        elements.approval_link(approval.number, capital(approval.first_sentence) + rest, "name")
         reason = shortened(approval.reason, _REASON_MAX)
         elements.note(f"{words.authors(approval.asked.authors)} asks: “{reason}”")
         if approval.status is Standing.OPEN:
             elements.note(
-                f"{_progress(approval)}; open until {words.moment(approval.expires_at_us)}"
+                f"{progress(approval)}; open until {words.moment(approval.expires_at_us)}"
             )
 
 
-def _capital(sentence: str) -> str:
-    return sentence[:1].upper() + sentence[1:]
-
-
-def _progress(approval: ApprovalSummary) -> str:
+def progress(approval: ApprovalSummary) -> str:
+    """Returns `1 approved, 2 needed`."""
     given = sum(seat.status is SeatStatus.APPROVED for seat in approval.seats)
     return f"{given} approved, {approval.required} needed"
 
@@ -146,49 +141,12 @@ async def show_approval(visit: Visit) -> None:
     visit.follow(region.keep_up)
 
 
-class _Following(NamedTuple):
-    """A rule that a transfer lists, with its twins. `version` is None if it is not shown."""
-
-    name: str
-    twin_ids: list[str]
-    version: RuleVersion | None = None
-    explanation: tuple[str, ...] = ()
+def _with_rules(view: View, number: int) -> tuple[ApprovalDetail, list[answering.Following]]:
+    approval = queries.get(view, number)
+    return approval, answering.following(view, approval)
 
 
-def _with_rules(view: View, number: int) -> tuple[ApprovalDetail, list[_Following]]:
-    approval, twin_ids = queries.get(view, number), defaultdict[str, list[str]](list)
-    for changes in approval.rule_changes:
-        for name in changes.following:
-            twin_ids[name].append(changes.twin_id)
-    following = [_Following(*each) for each in twin_ids.items()]
-    for position, each in enumerate(following[:_PAGE]):
-        with suppress_codes(Code.UNKNOWN_RULE):  # the asker may list any name
-            version = rules.version(view, each.name)
-            following[position] = _Following(*each[:2], version, explanation_of(version))
-    return approval, following
-
-
-def _following(listed: list[_Following]) -> None:
-    if not listed:
-        return
-    with elements.card("Rules that come with the twin", "they will bind its new owner"):
-        for each in listed[:_PAGE]:
-            with elements.line(classes="entry"), elements.line(classes="grows stack close"):
-                with elements.line():
-                    elements.rule_link(each.name, "name")
-                    elements.text(f" comes with {listing(each.twin_ids[:_ON_A_TWIN])}")
-                    if (rest := len(each.twin_ids) - _ON_A_TWIN) > 0:
-                        elements.text(f", and {rest:,} more")
-                if each.version is None:
-                    elements.line("The ledger has no such rule.", "attention")
-                else:
-                    text_and_sentences(each.version, each.explanation)
-        if len(listed) > _PAGE:
-            more = plural(len(listed) - _PAGE, "more rule")
-            elements.line(f"The REST interface lists {more}.", "entry attention")
-
-
-def _page(visit: Visit, approval: ApprovalDetail, following: list[_Following]) -> None:
+def _page(visit: Visit, approval: ApprovalDetail, following: list[answering.Following]) -> None:
     asked = approval.asked
     subtitle = (
         f"Asked for by {words.authors(asked.authors)} on {words.moment(asked.block_time_us)}."
@@ -205,12 +163,14 @@ def _page(visit: Visit, approval: ApprovalDetail, following: list[_Following]) -
             with elements.card("Reason", "in the asker's words"):
                 elements.line(approval.reason, "exact")
             _operations(visit, approval)
-            _following(following)
+            if following:
+                with elements.card("Rules that come with the twin", "they will bind its new owner"):
+                    answering.add_following(following)
             _rules(approval.rule_changes)
             if approval.status is Standing.OPEN:
-                _how_to_answer(approval)
+                _how_to_answer(visit, approval)
         with narrow:
-            with elements.card("Who is asked", _progress(approval)):
+            with elements.card("Who is asked", progress(approval)):
                 for seat in approval.seats:
                     _seat(seat)
             _record(approval)
@@ -235,7 +195,7 @@ def _operations(visit: Visit, approval: ApprovalDetail) -> None:
     with elements.card("What was done" if done else "What it asks to do", plural(total, "change")):
         for index in indexes:
             with elements.line(classes="entry"), elements.line(classes="grows"):
-                elements.line(f"{_capital(approval.sentences[index])}.")
+                elements.line(f"{capital(approval.sentences[index])}.")
                 if not done and approval.operations[index].HasField("transfer_twin"):
                     elements.line(_POLICY_STAYS, "note")
                 with Tag("details"):
@@ -285,7 +245,7 @@ def _seat(seat: PartyAnswer) -> None:
 
 def _party(party: str) -> str:
     kind, _, name = party.partition(":")
-    return words.authors([name]) if kind == "identity" else _capital(subject_phrase(party))
+    return words.authors([name]) if kind == "identity" else capital(subject_phrase(party))
 
 
 def _signed(origin: Origin) -> None:
@@ -293,9 +253,16 @@ def _signed(origin: Origin) -> None:
     elements.block_link(origin.height).classes("subtle")
 
 
-def _how_to_answer(approval: ApprovalDetail) -> None:
+def _how_to_answer(visit: Visit, approval: ApprovalDetail) -> None:
+    if not (reason := advice.why_no_buttons(visit)):
+        with elements.card("Your answer"):
+            if approval.waits_for_you:
+                answering.buttons(visit, approval)
+            else:
+                elements.line("It waits for no answer of yours.", "quiet")
+        return
     with elements.card("To approve it"), elements.line(classes="stack close"):
-        elements.line("A party runs this with its own profile. The mirror holds nobody's key.")
+        elements.line(f"{reason} A party can run this with its own profile:")
         command = Step.APPROVE.command(number=approval.number, hash=approval.hash.hex())
         Tag("pre", text=command, tabindex=0)
         elements.note("To read it first without trusting this mirror:")

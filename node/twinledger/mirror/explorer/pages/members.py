@@ -1,6 +1,8 @@
 """The members with their nodes and identities, and the proposals on which they vote."""
 
 from dataclasses import asdict
+from functools import partial
+from itertools import starmap
 from typing import Final, NamedTuple
 
 from twinledger.consortium.files.join_file import JoinFile
@@ -18,17 +20,22 @@ from twinledger.consortium.governance.protocol import Protocol
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Consortium, Member
 from twinledger.consortium.nodes import Node
+from twinledger.ledger.roles import VOTERS
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.explorer import elements, frame, words
+from twinledger.mirror.explorer.acting import advice, wording
+from twinledger.mirror.explorer.acting.confirmation import confirm
 from twinledger.mirror.explorer.elements import Tag, Tone
 from twinledger.mirror.explorer.pages import sentences
-from twinledger.mirror.explorer.visit import Visit
+from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.reading import chain, consortium
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.chain import BlockSummary
 from twinledger.mirror.reading.consortium import ProposalDetail
 from twinledger.mirror.reading.overview import CERTIFICATE_ALARM_US
 from twinledger.mirror.reading.view import View
+from twinledger.mirror.signing.actions import agreements
+from twinledger.mirror.web.principals import can_sign
 from twinledger.proofs.wording import phrases
 
 _PAGE: Final = 25
@@ -162,7 +169,8 @@ def _member(visit: Visit, member: Member, newest: BlockSummary, delegates: list[
             elements.facts({"delegates, who also vote": phrases.listing(named)})
 
 
-def _title(change: Change) -> str:
+def title_of(change: Change) -> str:
+    """Returns a change in a few words."""
     match change:
         case AdmitMember(join_file):
             return f"Admit {JoinFile.parse(join_file).member.name}"
@@ -199,26 +207,42 @@ async def show_proposals(visit: Visit) -> None:
             with elements.line(classes="entry"):
                 elements.note(f"No. {proposal.number}").classes("when")
                 with elements.line(classes="grows"):
-                    elements.link(_title(proposal.change), f"/proposals/{proposal.number}", "name")
+                    elements.link(
+                        title_of(proposal.change), f"/proposals/{proposal.number}", "name"
+                    )
                     if proposal.reason:
                         elements.line(f"“{shortened(proposal.reason, _REASON_MAX)}”", "note exact")
-                    against = len(proposal.votes) - proposal.approvals
-                    votes = f"{proposal.approvals} for, {against} against"
-                    elements.note(f"by {words.authors([proposal.proposer])}; {votes}")
+                    elements.note(
+                        f"by {words.authors([proposal.proposer])}; {votes_text(proposal)}"
+                    )
                 _status(detail)
     sentences.more(visit, page.next, "Older", "Newest")
 
 
-def _proposal(view: View, number: int) -> tuple[ProposalDetail, Consortium]:
-    return consortium.proposal(view, number), consortium.current(view)
+def votes_text(proposal: Proposal) -> str:
+    """Returns `2 for, 0 against`."""
+    return f"{proposal.approvals} for, {len(proposal.votes) - proposal.approvals} against"
+
+
+def _proposal(view: View, number: int) -> tuple[ProposalDetail, Consortium, IdentityRecord]:
+    return consortium.proposal(view, number), consortium.current(view), view.reader
 
 
 async def show_proposal(visit: Visit) -> None:
-    """Fills the page of one proposal: its plan and its votes."""
-    detail, agreed = await visit.ask(_proposal, visit.number("proposal") or 0)
+    """Fills the page of one proposal with its plan and its votes, and keeps it up to date."""
+    number = visit.number("proposal") or 0
+    answer = await visit.ask(_proposal, number)
+    region = Region(
+        "the proposal", lambda: visit.ask(_proposal, number), lambda each: _page(visit, *each)
+    )
+    region.draw(answer)
+    visit.follow(region.keep_up)
+
+
+def _page(visit: Visit, detail: ProposalDetail, agreed: Consortium, reader: IdentityRecord) -> None:
     proposal = detail.proposal
     subtitle = f"Proposal {proposal.number}, made by {words.authors([proposal.proposer])}."
-    heading = frame.heading(_title(proposal.change), subtitle, above=frame.section("Proposals"))
+    heading = frame.heading(title_of(proposal.change), subtitle, above=frame.section("Proposals"))
     with heading.badges:
         _status(detail)
     if detail.obstacle:
@@ -235,9 +259,47 @@ async def show_proposal(visit: Visit) -> None:
                 with elements.card("Reason", "in the proposer's words"):
                     elements.line(proposal.reason, "exact")
             _plan(detail)
+            if detail.status == "open":
+                _own_vote(visit, detail, reader)
             _heights(proposal)
         with narrow:
             _votes(detail, agreed)
+
+
+def _own_vote(visit: Visit, detail: ProposalDetail, reader: IdentityRecord) -> None:
+    with elements.card(f"The vote of {reader.member}"):
+        if (vote := detail.proposal.votes.get(reader.member)) is not None:
+            elements.line(f"It has voted {'for' if vote else 'against'} this proposal.", "quiet")
+        elif reader.role not in VOTERS:
+            elements.line("Only its admins and delegates can vote.", "quiet")
+        elif reason := advice.why_no_buttons(visit):
+            elements.line(reason, "quiet")
+        else:
+            vote_buttons(visit, detail)
+
+
+def vote_buttons(visit: Visit, detail: ProposalDetail) -> None:
+    """Adds the buttons that vote on this plan, if the mirror signs for this visit."""
+    proposal = detail.proposal
+
+    def details() -> None:
+        elements.line("A company has one vote, and cannot take it back.")
+        Tag("h3", text="What happens if it passes")
+        terms = proposed_terms(proposal.change).items()
+        wording.add_rows([*map(wording.Row, detail.meaning), *starmap(wording.Row, terms)])
+        if proposal.reason:
+            proposer = words.authors([proposal.proposer])
+            elements.line(f"{proposer} gives the reason “{proposal.reason}”", "exact")
+
+    async def vote(verb: str, *, approves: bool) -> None:
+        action = agreements.vote(proposal.number, proposal.plan, approves=approves)
+        title = f"{verb} proposal {proposal.number}: {title_of(proposal.change)}"
+        await confirm(visit, title, action, verb=f"{verb} it", details=details)
+
+    if can_sign(visit.request):
+        with elements.line(classes="beside"):
+            elements.button("Vote for…", partial(vote, "Vote for", approves=True), "button primary")
+            elements.button("Vote against…", partial(vote, "Vote against", approves=False))
 
 
 def _heights(proposal: Proposal) -> None:

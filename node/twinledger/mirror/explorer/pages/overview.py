@@ -5,14 +5,13 @@ from typing import Final, NamedTuple
 from zoneinfo import ZoneInfo
 
 from twinledger.consortium.members import Consortium
-from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
 from twinledger.mirror.alarms.queries import open_count
-from twinledger.mirror.approvals import queries as approvals
 from twinledger.mirror.explorer import elements, frame, updates, viewer_zone, words
+from twinledger.mirror.explorer.acting.waiting import Waiting, find
 from twinledger.mirror.explorer.charts import TimeChart
 from twinledger.mirror.explorer.pages import compare, members, sentences
-from twinledger.mirror.explorer.pages.acting import alarms
+from twinledger.mirror.explorer.pages.acting import alarms, inbox
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.reading import consortium, facets, history, overview
@@ -21,7 +20,6 @@ from twinledger.proofs.wording.phrases import noun, plural
 
 _RECENT: Final = 6
 _QUESTIONS: Final = 4
-_APPROVALS_WORK: Final = 200
 _BARS_MIN: Final = 24
 """The chart leaves out the silence before its first bar, but stays this wide."""
 
@@ -46,7 +44,7 @@ class _Summary(NamedTuple):
     consortium: Consortium
     models: int
     readings_today: int | None
-    awaits_approval: bool
+    waiting: Waiting
     open_alarms: tuple[int, bool]
 
 
@@ -55,10 +53,7 @@ def _summary(view: View, progress: Progress, zone: ZoneInfo) -> _Summary:
     kinds = sum(bool(each.model) for each in models)
     midnight = datetime.combine(datetime.now(zone), time(), zone)
     today = overview.samples_since(view, int(midnight.timestamp()) * SECOND_US)
-    agreed, waiting = consortium.current(view), False
-    with suppress_codes(Code.QUESTION_TOO_SLOW):  # a flood of approvals must not slow this page
-        waiting = bool(approvals.page(view, waiting=True, limit=1, work_max=_APPROVALS_WORK).items)
-    return _Summary(figures, agreed, kinds, today, waiting, open_count(view))
+    return _Summary(figures, consortium.current(view), kinds, today, find(view), open_count(view))
 
 
 def _recent(view: View) -> list[updates.Update]:
@@ -101,6 +96,7 @@ def _figures(visit: Visit, summary: _Summary) -> None:
     for alarm in summary.overview.alarms:
         if alarm.kind not in ("mirror_waiting", "mirror_behind"):  # the frame says those
             elements.alarm(alarm.text, alarm.advice)
+    inbox.overview_link(summary.waiting)
     alarms.overview_link(summary.open_alarms)
     with elements.line(classes="tiles"):
         with elements.link("", "/twins", "card"):
@@ -145,9 +141,6 @@ def _members(visit: Visit, summary: _Summary) -> None:
         with elements.line(classes="entry"):
             title = f"{plural(waiting, 'proposal')} to vote on"
             elements.link(title, "/proposals", "attention")
-    if summary.awaits_approval:
-        with elements.line(classes="entry"):
-            elements.link("Changes wait for your approval", "/approvals?show=waiting", "attention")
 
 
 def _last(visit: Visit, entries: list[updates.Update]) -> None:

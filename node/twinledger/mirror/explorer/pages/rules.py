@@ -5,6 +5,7 @@ from typing import Any, Final, NamedTuple
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.roles import VOTERS
 from twinledger.ledger.untrusted import excerpt, shortened
 from twinledger.mirror.explorer import (
     drawings,
@@ -15,6 +16,8 @@ from twinledger.mirror.explorer import (
     vocabulary,
     words,
 )
+from twinledger.mirror.explorer.acting import advice
+from twinledger.mirror.explorer.acting.confirmation import confirm
 from twinledger.mirror.explorer.charts import TimeChart
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import firings, sentences
@@ -25,6 +28,8 @@ from twinledger.mirror.reading.rules import ExplainedFiring, RuleSummary, RuleVe
 from twinledger.mirror.reading.series import plots
 from twinledger.mirror.reading.series.plots import Plot
 from twinledger.mirror.reading.view import View
+from twinledger.mirror.signing.actions import agreements
+from twinledger.mirror.web.principals import can_sign
 from twinledger.proofs.wording import phrases
 from twinledger.rule_text import check_rule
 from twinledger.twins.rules.expressions import RELATED
@@ -169,6 +174,44 @@ async def show_rule(visit: Visit) -> None:
     """Fills a rule's page. Parameters choose a `version`, and firings by `twin` or `cause`."""
     name = "{member}/{rule}".format_map(visit.request.path_params)
     rule, version, explanation = await visit.ask(_opening, name, visit.number("version"))
+    badges = _heading(rule, version)
+    after, wanted = visit.parameter("after") or None, _wanted(visit)
+
+    def draw_standing(now: _Now) -> None:
+        with badges.clear():
+            elements.badge(f"version {version.version:,}")
+            if (state := now.version.state) != "active":
+                text = _standing(now.version) if state == "disabled" else "binds nobody"
+                elements.badge(text, "attention")
+        with offer.clear():
+            if now.may_accept and (reason := advice.why_no_buttons(visit)):
+                elements.note(f"Your company has not accepted this version. {reason}")
+            elif now.may_accept:
+                accept_button(visit, version, explanation)
+        _about(now.version, now.subjects)
+        _versions(visit, now.rule, now.version)
+
+    with frame.columns() as (wide, narrow):
+        with wide:
+            with elements.card("What it does"), elements.line(classes="stack close"):
+                text_and_sentences(version, explanation)
+                offer = elements.line(classes="region")
+            region = Region(
+                "its firings",
+                lambda: visit.ask(_activity, name, wanted, after),
+                lambda each: _firings(visit, version, each),
+            )
+        with narrow:
+            standing = Region("its terms", lambda: visit.ask(_now, version), draw_standing)
+    await standing.reload()
+    await region.reload()
+    visit.follow(standing.keep_up)
+    if after is None:
+        visit.follow(region.keep_up)
+
+
+def _heading(rule: RuleSummary, version: RuleVersion) -> Tag:
+    """Adds the heading, and returns the box for its badges."""
     rights = f"It reads and writes with the rights of an operator of {rule.member}."
     if version.edition > 1:
         rights = (
@@ -176,26 +219,49 @@ async def show_rule(visit: Visit) -> None:
             f" the rights of an operator of {rule.member}."
         )
     with frame.heading(rule.name, rights, above=frame.section("Rules")).badges:
-        elements.badge(f"version {version.version:,}")
-        if version.state != "active":
-            disabled = version.state == "disabled"
-            elements.badge(_standing(version) if disabled else "binds nobody", "attention")
-    after, wanted = visit.parameter("after") or None, _wanted(visit)
-    with frame.columns() as (wide, narrow):
-        with wide:
-            with elements.card("What it does"), elements.line(classes="stack close"):
-                text_and_sentences(version, explanation)
-            region = Region(
-                "its firings",
-                lambda: visit.ask(_activity, name, wanted, after),
-                lambda each: _firings(visit, version, each),
-            )
-        with narrow:
-            _about(version, await visit.ask(_subjects, [version]))
-            _versions(visit, rule, version)
-    await region.reload()
-    if after is None:
-        visit.follow(region.keep_up)
+        return elements.line(classes="beside")
+
+
+class _Now(NamedTuple):
+    """The parts of a rule's page that an acceptance changes."""
+
+    rule: RuleSummary
+    version: RuleVersion
+    subjects: _Subjects
+    may_accept: bool
+
+
+def _now(view: View, opened: RuleVersion) -> _Now:
+    rule, version = rules.get(view, opened.id.partition("@")[0]), rules.version(view, opened.id)
+    return _Now(rule, version, _subjects(view, [version]), _may_accept(view, version))
+
+
+def _may_accept(view: View, version: RuleVersion) -> bool:
+    member, offered_to = view.reader.member, version.offered_to
+    is_offered = offered_to is None or member in (*offered_to, version.id.partition("/")[0])
+    is_new = version.state != "disabled" and member not in version.accepted_by
+    return is_offered and is_new and view.reader.role in VOTERS
+
+
+def accept_button(visit: Visit, version: RuleVersion, explanation: tuple[str, ...]) -> None:
+    """Adds Accept, if the mirror signs for this visit."""
+
+    def details() -> None:
+        terms = ["It binds your company's twins, in place of any other version of this rule."]
+        terms += ["It stays with a twin that gets a new owner."] * version.follows
+        if version.parties:
+            terms.append(f"You can end it only together with {phrases.listing(version.parties)}.")
+        elements.line(" ".join(terms))
+        text_and_sentences(version, explanation)
+
+    async def accept() -> None:
+        action = agreements.accept_rule(version.id)
+        title = f"Accept the rule {version.id}?"
+        await confirm(visit, title, action, verb="Accept", details=details)
+
+    if can_sign(visit.request):
+        with elements.line(classes="beside"):
+            elements.button("Accept…", accept, "button primary")
 
 
 def _wanted(visit: Visit) -> dict[str, Any]:
@@ -241,7 +307,7 @@ def _versions(visit: Visit, rule: RuleSummary, current: RuleVersion) -> None:
             with elements.line(classes="entry"):
                 with elements.line(classes="grows"):
                     title = f"Version {each.version:,}"
-                    if each is current:
+                    if each.id == current.id:
                         elements.text(title, "name")
                     else:
                         elements.link(title, visit.address(version=each.version))

@@ -130,6 +130,13 @@ def files(visit: Visit, details: Sequence[ContentDetail]) -> None:
                     _preview(detail, at_once=detail in previews)
 
 
+def inline_file(visit: Visit, detail: ContentDetail) -> None:
+    """Adds one file within an entry of another list."""
+    _describe(visit, detail)
+    if detail.media_type in (*PICTURES, PDF):
+        _preview(detail, at_once=_is_small_picture(detail))
+
+
 def _is_small_picture(detail: ContentDetail) -> bool:
     return detail.media_type in PICTURES and detail.size <= _PICTURE_BYTES_MAX
 

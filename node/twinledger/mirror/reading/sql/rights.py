@@ -26,6 +26,7 @@ from sqlalchemy import (
 
 from twinledger.ledger.errors import invariant
 from twinledger.ledger.names import TwinId
+from twinledger.ledger.roles import Role
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.view import View
@@ -67,6 +68,26 @@ def sees(view: View, twin_id: Sql) -> Sql:
         .correlate_except(rule)
     )
     return or_(reads(view, twin_id, WHOLE_TWIN), granted.exists())
+
+
+def may_be_written(view: View, twin_id: Sql) -> Sql:
+    """Returns a condition that holds for every twin of which the reader may write anything."""
+    twin, subjects = (
+        alias(schema.twins, "writes").c,
+        subjects_of(view.reader.identity, view.reader.role),
+    )
+
+    def granted(rule: FromClause, column: str) -> Select[Any]:
+        query = select(rule.c[column]).where(rule.c.subject.in_(subjects), _in_force(view, rule))
+        return query.where(rule.c.effect == _GRANT, rule.c.permissions.contains("write"))
+
+    by_owner: Sql = twin.owner.in_(granted(alias(schema.fleet_rules, "writes"), "owner"))
+    if view.reader.role is not Role.AUDITOR:
+        by_owner = or_(twin.owner == view.reader.member, by_owner)
+    return or_(
+        select(twin.twin_id).where(twin.twin_id == twin_id, by_owner).exists(),
+        twin_id.in_(granted(alias(schema.rules, "writes"), "twin_id")),
+    )
 
 
 def candidates(view: View) -> CompoundSelect[Any]:

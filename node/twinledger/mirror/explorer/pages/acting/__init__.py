@@ -1,1 +1,4 @@
-"""The work that rules leave for people: `alarms`, and in `binding` what a twin's rules wait for."""
+"""The work that waits for people.
+
+Read in this order: `inbox`, `answering` (approvals), `alarms`, and `binding` (a twin's rules).
+"""

@@ -1,26 +1,27 @@
-"""The page of alarms, and the open ones on a twin's page. Nobody closes one here."""
+"""The page of alarms, and the open ones on a twin's page."""
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.escapes import escape_path
-from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.alarms import queries
-from twinledger.mirror.alarms.answers import AlarmGroup, RaisedAlarm
+from twinledger.mirror.alarms.answers import AlarmClosing, AlarmGroup, RaisedAlarm
 from twinledger.mirror.alarms.queries import AlarmFilter
 from twinledger.mirror.explorer import elements, frame, viewer_zone, words
+from twinledger.mirror.explorer.acting import advice, closing
 from twinledger.mirror.explorer.elements import Tag
-from twinledger.mirror.explorer.pages import sentences
+from twinledger.mirror.explorer.pages import sentences, twin_contents
 from twinledger.mirror.explorer.visit import Region, Visit
-from twinledger.mirror.reading import consortium, details
+from twinledger.mirror.reading import consortium, contents, details
+from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.view import View
+from twinledger.mirror.web.principals import can_sign
 from twinledger.proofs.wording.phrases import plural
 
 _PAGE: Final = 25
 _ON_A_TWIN: Final = 5
-_REASON_MAX: Final = 240
 _VIEWS: Final = {"": "Open", "closed": "Closed"}
 _FIELDS: Final = {
     "twin": "Twin",
@@ -38,6 +39,8 @@ class Listed(NamedTuple):
         groups: A single alarm is a group of one.
         retired: Those of their twins that are retired.
         can_close: Whether the ledger's protocol has the operation.
+        closable: The twins and names of the open ones that the reader has the right to close.
+        files: The files that came with closings, by the twin and version of each alarm.
     """
 
     groups: Sequence[AlarmGroup]
@@ -45,6 +48,8 @@ class Listed(NamedTuple):
     warnings: tuple[str, ...]
     retired: frozenset[str]
     can_close: bool
+    closable: frozenset[tuple[str, str]]
+    files: Mapping[tuple[str, int], ContentDetail]
 
 
 def _listed(
@@ -57,8 +62,33 @@ def _listed(
     else:
         page = queries.groups(view, where, limit=limit, after=after)
         groups, cursor, warnings = page.items, page.next, page.warnings
-    retired = details.retired_among(view, [each.newest.twin_id for each in groups])
-    return Listed(groups, cursor, warnings, retired, consortium.protocol_in_force(view) > 1)
+    return _described(view, groups)._replace(cursor=cursor, warnings=warnings)
+
+
+def _described(view: View, groups: Sequence[AlarmGroup]) -> Listed:
+    alarms, can_close = [each.newest for each in groups], consortium.protocol_in_force(view) > 1
+    retired = details.retired_among(view, [each.twin_id for each in alarms])
+    keys = {(each.twin_id, each.name) for each in alarms if not each.closing}
+    closable = frozenset(each for each in keys if queries.may_close(view, *each))
+    files = {
+        (each.twin_id, each.version): ContentDetail(record)
+        for each in alarms
+        if (record := closing.file_of(view, each))
+    }
+    return Listed(groups, None, (), retired, can_close, closable, files)
+
+
+def of_groups(view: View, keys: Sequence[tuple[str, str]]) -> Listed:
+    """Returns the open groups with these twins and names."""
+    filters = (AlarmFilter(twin_id=twin_id, name=name) for twin_id, name in keys)
+    return _described(view, [it for each in filters for it in queries.groups(view, each).items])
+
+
+async def _with_files(visit: Visit, listing: Awaitable[Listed]) -> Listed:
+    listed = await listing
+    records = [each.record for each in listed.files.values()]
+    opened = await contents.open_all(visit.mirror, visit.identity, records)
+    return listed._replace(files=dict(zip(listed.files, opened, strict=True)))
 
 
 async def show(visit: Visit) -> None:
@@ -87,7 +117,7 @@ async def show(visit: Visit) -> None:
             Tag("button", "button", "Show", type="submit")
     region = Region(
         "alarms",
-        lambda: visit.ask(_listed, where, _PAGE, after or None, singly=singly),
+        lambda: _with_files(visit, visit.ask(_listed, where, _PAGE, after or None, singly=singly)),
         lambda each: _list(visit, where, each),
     )
     await region.reload()
@@ -104,11 +134,12 @@ def _list(visit: Visit, where: AlarmFilter, listed: Listed) -> None:
             matching = "" if replace(where, closed=False) == queries.OPEN else " meets this filter"
             elements.empty(f"No {kind} alarm that you may read{matching}.")
         for each in listed.groups:
-            _entry(visit, each, listed, names_twin=True)
+            entry(visit, each, listed, names_twin=True)
     sentences.more(visit, listed.cursor, "Older", "Newest")
 
 
-def _entry(visit: Visit, group: AlarmGroup, listed: Listed, *, names_twin: bool) -> None:
+def entry(visit: Visit, group: AlarmGroup, listed: Listed, *, names_twin: bool) -> None:
+    """Adds a group of alarms, with its closing or the means to close it."""
     alarm = group.newest
     with elements.line(classes="entry update"):
         sentences.when(alarm.time_us)
@@ -121,18 +152,28 @@ def _entry(visit: Visit, group: AlarmGroup, listed: Listed, *, names_twin: bool)
             if alarm.explanation:
                 elements.line(alarm.explanation)
             _source(group)
-            if closing := alarm.closing:
-                moment = words.moment(closing.origin.block_time_us)
-                elements.line(f"Closed by {words.authors(closing.origin.authors)}, {moment}")
-                if closing.reason:
-                    elements.line(f"“{shortened(closing.reason, _REASON_MAX)}”", "exact")
+            if alarm.closing:
+                _closing(visit, alarm.closing, listed.files.get((alarm.twin_id, alarm.version)))
+            elif not (listed.can_close and can_sign(visit.request)):
+                _how_to_close(visit, alarm, can_close=listed.can_close)
+            elif (alarm.twin_id, alarm.name) in listed.closable:
+                closing.button(visit, alarm).classes("below")
             else:
-                _how_to_close(alarm, can_close=listed.can_close)
+                elements.note("You have no right to close it.")
         if group.count > 1:
             rule = visit.parameter("rule") if names_twin else ""
             parameters = {"twin": alarm.twin_id, "name": alarm.name, "rule": rule}
             address = elements.address("/alarms", parameters)
             elements.link(f"{group.count:,} open", address, "badge attention fixed-size")
+
+
+def _closing(visit: Visit, closed: AlarmClosing, file: ContentDetail | None) -> None:
+    moment = words.moment(closed.origin.block_time_us)
+    elements.line(f"Closed by {words.authors(closed.origin.authors)}, {moment}")
+    if closed.reason:
+        elements.line(f"“{closed.reason}”", "exact")
+    if file:
+        twin_contents.inline_file(visit, file)
 
 
 def _value_text(alarm: RaisedAlarm) -> str:
@@ -154,12 +195,13 @@ def _source(group: AlarmGroup) -> None:
             )
 
 
-def _how_to_close(alarm: RaisedAlarm, *, can_close: bool) -> None:
+def _how_to_close(visit: Visit, alarm: RaisedAlarm, *, can_close: bool) -> None:
     with Tag("details"):
         Tag("summary", text="How to close it")
         if not can_close:
             elements.note("Alarms can be closed once the members have voted for protocol 2.")
             return
+        elements.note(advice.why_no_buttons(visit))
         command = Step.CLOSE_ALARM.command(
             twin=alarm.twin_id, event=alarm.name, version=alarm.version
         )
@@ -182,7 +224,7 @@ def twin_card(visit: Visit, twin_id: str, listed: Listed) -> None:
         return
     with elements.card("Open alarms", "now, whatever time the slider shows"):
         for each in listed.groups:
-            _entry(visit, each, listed, names_twin=False)
+            entry(visit, each, listed, names_twin=False)
         if listed.cursor:
             with elements.line(classes="entry note"):
                 elements.link("There are more", elements.address("/alarms", {"twin": twin_id}))
