@@ -5,7 +5,7 @@ import os
 import random
 import socket
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Final, TypeAlias
@@ -168,7 +168,7 @@ def free_ports(count: int) -> list[int]:
     """
     ports = _allowed_ports()
     chosen: list[int] = []
-    for port in random.sample(ports, len(ports)):
+    for port in _shuffled(ports):
         if len(chosen) == count:
             break
         if port not in _assigned and _is_free(port):
@@ -177,6 +177,13 @@ def free_ports(count: int) -> list[int]:
         raise LedgerError(Code.ADDRESS_IN_USE, f"fewer than {count} ports are free on {HOST}")
     _assigned.update(chosen)
     return chosen
+
+
+def _shuffled(ports: range) -> Iterator[int]:
+    """Yields the ports in random order, and draws only as many as are taken."""
+    left = list(ports)
+    while left:
+        yield left.pop(random.randrange(len(left)))  # noqa: S311 - a port is no secret
 
 
 def _allowed_ports() -> range:
