@@ -54,6 +54,9 @@ class Postgres:
         options = ["--no-sync", "--auth=password", "--pwfile=password", "--username=mirror"]
         initdb = self._spawn("initdb", *options, "--encoding=UTF8", "--locale=C", "data")
         assert initdb.wait() == 0, (self._folder / "log").read_text()
+        # By default these versions write a new database twice: into its files and into the log.
+        version = float((self._folder / "data/PG_VERSION").read_text())
+        self._strategy = "STRATEGY FILE_COPY" if version >= 15 else ""
         self.start()
 
     def _spawn(self, program: str, *arguments: str) -> subprocess.Popen[bytes]:
@@ -74,7 +77,7 @@ class Postgres:
     def new_database(self, options: str = "") -> str:
         """Creates an empty database and returns its address."""
         name = f"mirror{next(self._numbers)}"
-        self.execute(f"CREATE DATABASE {name} {options}")
+        self.execute(f"CREATE DATABASE {name} {options} {self._strategy}")
         return self.url(name)
 
     def start(self) -> None:

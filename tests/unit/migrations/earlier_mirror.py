@@ -4,6 +4,7 @@
 """
 
 import sqlite3
+from collections.abc import Iterator
 from contextlib import closing
 from typing import Any
 
@@ -11,15 +12,18 @@ import psycopg
 from sqlalchemy import create_mock_engine
 from sqlalchemy.schema import CreateTable
 
-from tests.support.mirror.story import execute
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.migrations import v7, v8_corrections
 from twinledger.mirror.database.views import VIEWS, view_definition
 
 
-def ask(url: str, query: str) -> list[Any]:
+def _connected(url: str) -> closing[Any]:
     connect: Any = sqlite3.connect if url.startswith("sqlite") else psycopg.connect
-    with closing(connect(url.removeprefix("sqlite:///"))) as connection:
+    return closing(connect(url.removeprefix("sqlite:///")))
+
+
+def ask(url: str, query: str) -> list[Any]:
+    with _connected(url) as connection:
         return list(connection.execute(query))
 
 
@@ -63,13 +67,18 @@ def undo_version_8(is_sqlite: bool) -> list[str]:
 
 
 def downgrade(url: str, version: int) -> None:
-    is_sqlite = url.startswith("sqlite")
-    for statement in (*undo_version_9(is_sqlite), "UPDATE mirror SET schema_version = 8"):
-        execute(url, statement)
+    with _connected(url) as connection:
+        connection.execute(f"UPDATE mirror SET schema_version = {version}")
+        for statement in _undoing(version, url.startswith("sqlite")):
+            connection.execute(statement)
+        connection.commit()
+
+
+def _undoing(version: int, is_sqlite: bool) -> Iterator[str]:
+    yield from undo_version_9(is_sqlite)
     if version == 8:
         return
-    for statement in (*undo_version_8(is_sqlite), "UPDATE mirror SET schema_version = 7"):
-        execute(url, statement)
+    yield from undo_version_8(is_sqlite)
     if version == 7:
         return
     dialect = create_mock_engine("sqlite://" if is_sqlite else "postgresql://", print).dialect
@@ -78,7 +87,7 @@ def downgrade(url: str, version: int) -> None:
         name: query[: query.rindex("(SELECT retired")].rstrip(", \n") + query.split("_retired")[-1]
         for name, query in views.items()
     }
-    for statement in (
+    yield from (
         "CREATE TABLE kept AS SELECT * FROM samples",
         *(f"DROP VIEW {name}" for name in (*views, "samples", "v_typed_values")),
         *(f"DROP TABLE {table.name}" for table, since in schema.ADDED_IN.items() if since == 7),
@@ -87,6 +96,4 @@ def downgrade(url: str, version: int) -> None:
         "DROP TABLE kept",
         "DROP INDEX contents_by_path",
         *(f"CREATE {view_definition(*view, sqlite=is_sqlite)}" for view in without_mark.items()),
-        f"UPDATE mirror SET schema_version = {version}",
-    ):
-        execute(url, statement)
+    )

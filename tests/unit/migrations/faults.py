@@ -6,6 +6,7 @@ After each fault the store must be whole in one version, and the next start must
 It prints the versions that the faults left behind, counted from the first.
 """
 
+import gc
 import itertools
 import logging
 import os
@@ -119,7 +120,7 @@ def kills(trial: Trial):
         trial.reset()
         if forked(partial(_start_and_die, trial.subject, step)) is not None:
             return
-        yield forked(trial.recover)
+        yield forked(trial.recover) if isinstance(trial.subject, Folder) else trial.recover()
 
 
 def full_disks(trial: Trial):
@@ -148,6 +149,7 @@ def main(fault: str, name: str, location: str) -> None:
     if "://" not in location:
         subject.path.parent.mkdir()
     story()  # once, for all forks
+    gc.freeze()  # a collection in a fork would copy all memory
     trial = Trial(subject)
     with subject.next_release():
         print(*{"kills": kills, "full_disks": full_disks}[fault](trial))
