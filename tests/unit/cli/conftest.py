@@ -9,6 +9,16 @@ from click.testing import Result
 from tests.support.cli.running import Run, run  # noqa: F401 - a fixture
 from tests.support.client.fake_node import FakeNode
 from twinledger.client import Identity
+from twinledger.ledger.key_file import SealCost, StoredKey
+
+
+@pytest.fixture(autouse=True)
+def _cheap_seals(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A real seal costs a second at each use; tests/unit/client/test_identity.py makes one."""
+    seal = StoredKey.sealed
+    monkeypatch.setattr(
+        StoredKey, "sealed", lambda key, passphrase: seal(key, passphrase, SealCost(1, 8192))
+    )
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ from twinledger.cli.shell import passphrases
 from twinledger.client import Identity, Profile
 from twinledger.credentials.key_files import read_key, read_public
 from twinledger.credentials.node_keys import LOG, WITNESS, NodeKeys, public_keys, transport_files
-from twinledger.ledger.key_file import Purpose, SealCost, StoredKey
+from twinledger.ledger.key_file import Purpose
 from twinledger.maintenance import key_rotation as signing
 from twinledger.v1 import operation_pb2, transaction_pb2
 
@@ -21,11 +21,7 @@ ADMIN, NODE = "of the admin", "of the node"
 
 
 @pytest.fixture(autouse=True)
-def _cheap_seals(monkeypatch: pytest.MonkeyPatch) -> None:
-    seal = StoredKey.sealed
-    monkeypatch.setattr(
-        StoredKey, "sealed", lambda key, passphrase: seal(key, passphrase, SealCost(1, 8192))
-    )
+def _no_passphrase(monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("TWINLEDGER_PASSPHRASE", "TWINLEDGER_PASSPHRASE_FILE"):
         monkeypatch.delenv(name, raising=False)
 
