@@ -173,12 +173,14 @@ def fill(site: Site, release: Path) -> None:
         for kind in site.databases:
             for name, identity in story.LOGINS.items():
                 user.run(f"mirror login add {name} {identity} --dir {kind}", story.PASSWORD)
+        # The mirrors take these blocks in batches, which costs far less than following each.
+        user.call("grow", SNAPSHOT_HEIGHT - 20)
         with site.mirrors(user) as mirrors:
             site.catch_up(mirrors)
             for node in NODES:
                 start_pruning(site.folder / "D/nodes" / node / "node.toml")
                 user.run(f"devnet restart {node} --dir D")
-            user.call("grow", SNAPSHOT_HEIGHT)
+            user.run("twin set counter --increment count=1\n" * 20)
             story.make_twins(user, "new")
             user.call("use_outbox", ["new-tank", "missing"], [*range(10)], {"line": 10}, True)
             story.make_proofs(user, "new")

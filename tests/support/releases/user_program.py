@@ -5,6 +5,7 @@ It imports nothing of the tests, and must never be adapted to a later release.
 """
 
 import asyncio
+import gc
 import json
 import shlex
 import sys
@@ -162,4 +163,5 @@ def serve():
 
 
 if __name__ == "__main__":
+    gc.set_threshold(50_000)  # as the command line does
     serve()
