@@ -1,13 +1,17 @@
 """Test configuration: the markers, the ban on skips in CI, and the summary of seeds."""
 
+import fcntl
 import gc
 import os
 import signal
 import tempfile
-from collections.abc import Generator
+from collections.abc import Generator, Iterator
+from contextlib import contextmanager, nullcontext
+from functools import lru_cache
 from pathlib import Path
 from typing import TypeVar
 
+import nacl.bindings
 import pytest
 from hypothesis import settings
 
@@ -56,6 +60,9 @@ def pytest_configure(config: pytest.Config) -> None:
         "compiled, tests/unit/compiled runs it in a process of its own",
     )
     gc.set_threshold(20_000)  # a worker holds every module, which makes collections expensive
+    # Thousands of tests check the same few keys, and the answer depends only on the key.
+    is_point = nacl.bindings.crypto_core_ed25519_is_valid_point
+    nacl.bindings.crypto_core_ed25519_is_valid_point = lru_cache(256)(is_point)
     # Few tests of devnets look at a mirror, and each start of one costs seconds.
     os.environ["TWINLEDGER_DEVNET_MIRROR"] = "0"
     for name in ("SSH_AUTH_SOCK", "TWINLEDGER_PKCS11_MODULE"):  # the developer's own keys
@@ -95,8 +102,11 @@ def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.Tes
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_make_collect_report() -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
-    report = yield
+def pytest_make_collect_report(
+    collector: pytest.Collector,
+) -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
+    with _in_turn(collector.path) if isinstance(collector, pytest.Module) else nullcontext():
+        report = yield
     return _without_skip(report)
 
 
@@ -117,6 +127,17 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
         terminalreporter.section("simulated seeds")
         for text in sorted(lines, key=_seed):
             terminalreporter.write_line(text)
+
+
+@contextmanager
+def _in_turn(file: Path) -> Iterator[None]:
+    """Lets one worker at a time read a file: the others then load what the first has compiled."""
+    with file.open("rb") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        try:
+            yield
+        finally:
+            fcntl.flock(lock, fcntl.LOCK_UN)  # closing would leave it to a fork
 
 
 def _seed(text: str) -> int:
