@@ -27,7 +27,9 @@ REFUSALS_OF_ALL: Final = (200, 30.0)
 SUMMARY_S = 60.0
 """How long refusals without a line of their own are counted for a common one."""
 
-_UNLOGGED: Final = re.compile(r"/(_nicegui.*|favicon\.ico|healthz|readyz|metrics)", re.DOTALL)
+_UNLOGGED: Final = re.compile(
+    r"/(_nicegui.*|socket\.io/|favicon\.ico|healthz|readyz|metrics)", re.DOTALL
+)
 """Static files, the socket of a page that was logged, and probes."""
 _NAME: Final = re.compile(r"[\w./-]{1,64}")
 _PARAMETERS_MAX: Final = 20

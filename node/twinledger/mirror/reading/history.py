@@ -272,6 +272,7 @@ def updates_after(
     twin_ids: Sequence[str] = (),
     prefix: str = "",
     kinds: Sequence[EventKind] | None = None,
+    limit: int | None = None,
 ) -> UpdateBatch:
     """Returns the next updates after a cursor, as a node's `Watch` does.
 
@@ -281,6 +282,7 @@ def updates_after(
         twin_ids: If given, only these twins.
         prefix: If given, only twins whose ids begin with it; with `twin_ids`, those as well.
         kinds: If given, only updates of these kinds.
+        limit: It ends with the transaction that takes it to so many updates, or to a page.
 
     Raises:
         LedgerError: BAD_TWIN_ID, BAD_REQUEST, HEIGHT_NOT_REACHED or PRUNED.
@@ -292,13 +294,14 @@ def updates_after(
     if cursor is None:
         return UpdateBatch((), newest, complete=True)
     _check_cursor(view, cursor)
+    limit = limit or PAGE_MAX
     end = Cursor(min(view.height, cursor.height + BLOCKS_EXAMINED), WHOLE_BLOCK)
     transaction, query = tuple_(*_POSITION[:2]), _locations().where(*watched)
     query = query.where(
         transaction > _pair(cursor), _UPDATES.height.between(cursor.height, end.height)
     )
-    rows = view.rows(query.order_by(*_POSITION).limit(PAGE_MAX))
-    if len(rows) == PAGE_MAX:  # a cursor cannot point into a transaction
+    rows = view.rows(query.order_by(*_POSITION).limit(limit))
+    if len(rows) == limit:  # a cursor cannot point into a transaction
         end = _cursor_of(rows[-1])
         rest = query.where(_UPDATES.height == end.height, _UPDATES.transaction_index == end.index)
         rest = rest.where(_UPDATES.operation_index > rows[-1].operation_index)

@@ -12,6 +12,7 @@ import time
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Executor
 from dataclasses import astuple, dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import Final, NoReturn, TypeVar
 
@@ -33,6 +34,7 @@ BACKOFF_S_MIN: Final = 1.0
 BACKOFF_S_MAX: Final = 300.0
 RETRY_AFTER_S_MAX: Final = 3_600.0
 BATCH_AGE_S_MAX: Final = 2.0
+BATCH_EVENTS_MAX: Final = 512
 SAVE_S: Final = 2.0
 _OWN_FAULT_S: Final = 2.0
 """The pause after a failure of the mirror itself, whose retries trouble no receiver."""
@@ -84,6 +86,8 @@ class Courier:
         self._saved: tuple[object, ...] = ()
         self._receiver: Receiver | None = None
         self._saved_s = -SAVE_S
+        self._limit = BATCH_EVENTS_MAX
+        """About as many events as its receiver takes before a batch is dropped."""
         self._problem: str | None = None
         self._disk_problem: str | None = None
         self._delivered = self._unlogged = self._failures = self._failures_in_a_row = 0
@@ -129,16 +133,30 @@ class Courier:
         if position is None:
             return _POLL_S
         caught_up = self._mirror.progress().lag == 0
-        batch = await self._ask(lambda view: batch_after(view, self.hook, position, caught_up))
+        batch = await self._ask(
+            partial(
+                batch_after,
+                hook=self.hook,
+                position=position,
+                limit=self._limit,
+                caught_up=caught_up,
+            )
+        )
         read_s = self._mirror.clock_s()
-        for delivery in batch.deliveries:
+        for count, delivery in enumerate(batch.deliveries, 1):
             if failure := await receiver.post(delivery):
+                self._limit = count
                 return self._note_failure(failure)
             self._delivered, self._unlogged = self._delivered + 1, self._unlogged + 1
             self._advance(delivery.position)
+            self._note_success()
             if self._mirror.clock_s() - read_s > BATCH_AGE_S_MAX:
+                self._limit = count
                 return 0
+        self._limit = min(2 * self._limit, BATCH_EVENTS_MAX)
         self._advance(batch.end)
+        if batch.complete or not self._failures_in_a_row:  # else the refused event is yet to come
+            self._note_success()
         return None if batch.complete else 0
 
     async def _pause(self, seconds: float | None) -> None:
@@ -192,6 +210,8 @@ class Courier:
 
     def _advance(self, position: Position) -> None:
         self._cursor = self._cursor and replace(self._cursor, position=position)
+
+    def _note_success(self) -> None:
         if self._problem:
             _logger.info("webhook %s works again", self._name)
         self._problem, self._failures_in_a_row = None, 0

@@ -106,6 +106,7 @@ class Dispatcher:
                     task.cancel()
                     await asyncio.wait([task], timeout=_WATCH_S)
                 del self._running[name]
+                _logger.info("webhook %s has stopped", name)
         for name, hook in hooks.items():
             if name not in self._running:
                 courier = Courier(hook, self._mirror, self._added_at_us())

@@ -33,7 +33,6 @@ from twinledger.queries.updates import WHOLE_BLOCK
 
 WHOLE_TRANSACTION: Final = WHOLE_BLOCK
 """The part of a position that lies after every event of its transaction."""
-EVENTS_MAX: Final = 200
 BYTES_MAX: Final = 1 << 20
 """A batch ends with the event that takes it past so many bytes."""
 TRANSACTIONS_EXAMINED: Final = 500
@@ -118,8 +117,10 @@ class _Event:
     data: Callable[[View], Any]
 
 
-def batch_after(view: View, hook: Hook, position: Position, caught_up: bool) -> Batch:
-    """Returns a webhook's next events. `caught_up` says whether the mirror has every block.
+def batch_after(
+    view: View, hook: Hook, position: Position, limit: int, *, caught_up: bool
+) -> Batch:
+    """Returns up to `limit` next events. `caught_up` says whether the mirror has every block.
 
     Raises:
         LedgerError: CURSOR_CUT_OFF, PRUNED or HEIGHT_NOT_REACHED.
@@ -127,13 +128,14 @@ def batch_after(view: View, hook: Hook, position: Position, caught_up: bool) -> 
     if position.block is not None:
         chain.require_block(view, position.height, position.block, caught_up=caught_up)
     cursor, wanted = position.cursor, hook.entry.events
-    limit = view.scalar(_after(cursor).offset(TRANSACTIONS_EXAMINED).limit(1))
+    last = view.scalar(_after(cursor).offset(TRANSACTIONS_EXAMINED).limit(1))
     updates = history.updates_after(
-        replace(view, height=min(view.height, limit or view.height)),
+        replace(view, height=min(view.height, last or view.height)),
         cursor,
         twin_ids=hook.twin_ids,
         prefix=hook.prefix,
         kinds=None if Kind.UPDATES in wanted else _ALARM_KINDS * (Kind.ALARMS in wanted),
+        limit=limit,
     )
     events = [
         *_of_updates(hook, updates.updates),
@@ -144,7 +146,7 @@ def batch_after(view: View, hook: Hook, position: Position, caught_up: bool) -> 
         if event.position > position and (delivery := _delivery(view, hook, event)):
             deliveries.append(delivery)
             size += len(delivery.body)
-            if len(deliveries) == EVENTS_MAX or size > BYTES_MAX:
+            if len(deliveries) == limit or size > BYTES_MAX:
                 return Batch(tuple(deliveries), delivery.position, complete=False)
     height, index = updates.cursor.height, updates.cursor.index
     end = Position(height, index, block=_block(view, height).hash.hex())

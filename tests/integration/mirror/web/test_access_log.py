@@ -7,6 +7,7 @@ from contextlib import contextmanager
 import pytest
 
 from tests.integration.mirror.web.served import PASSWORD, serving, wait_until
+from tests.integration.mirror.web.sockets import POLLING
 from twinledger.client import operations as op
 from twinledger.mirror import request_log
 from twinledger.mirror.access_log import AccessLog
@@ -45,6 +46,7 @@ def test_reads_exports_streams_and_pages_are_logged_with_names_and_no_values(ser
         served.get("/api/v1/events?twin=pump-7", stream=True, **options).close()
         served.get("/search?q=classified", **options)
         served.get("/twins/pump-7", **options)
+        served.get(POLLING, **options)
         served.request("POST", "/api/v1/transactions", data=b"classified", **options)
         for path in ("/healthz", "/readyz", "/metrics", "/favicon.ico", "/_nicegui/none.js"):
             served.get(path, **options)

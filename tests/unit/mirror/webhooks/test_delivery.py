@@ -7,6 +7,7 @@ from base64 import b64encode
 from contextlib import closing
 from datetime import UTC, datetime
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -20,6 +21,7 @@ from twinledger.client import operations as op
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.following.progress import Progress
+from twinledger.mirror.reading import history
 from twinledger.mirror.webhooks import receiver
 from twinledger.mirror.webhooks.delivery import backoff_s
 from twinledger.mirror.webhooks.dispatcher import Dispatcher
@@ -42,6 +44,22 @@ def test_a_receiver_that_is_down_is_asked_ever_less_often_and_then_gets_every_ev
     assert scene.twins() == ["a", *["b"] * (len(pauses) + 1), "c"]
     assert len(scene.receiver.first_copies()) == 3
     assert courier.report.problem is None
+
+
+def test_a_slow_receiver_does_not_make_the_mirror_read_its_backlog_again_and_again(
+    scene, monkeypatch
+):
+    def slowly(handler):
+        scene.clock_s += 10
+        status(204)(handler)
+
+    courier, read = scene.courier(), Mock(wraps=history.updates_in)
+    monkeypatch.setattr(history, "updates_in", read)
+    scene.create(*(f"pump-{number}" for number in range(20)))
+    scene.receiver.replies += [slowly] * 20
+    scene.deliver(courier)
+    assert len(scene.twins()) == 20
+    assert read.call_count < 100
 
 
 def test_a_redirect_is_not_followed_and_retry_after_holds_up_to_an_hour(scene):

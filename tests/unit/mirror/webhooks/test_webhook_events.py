@@ -6,7 +6,7 @@ from tests.support.execution.chain import MAKER
 from tests.support.mirror.rig import restricted
 from twinledger.client import operations as op
 from twinledger.ledger.roles import Role
-from twinledger.mirror.webhooks import events
+from twinledger.mirror.webhooks import delivery, events
 from twinledger.twins.approvals import find_approval
 
 
@@ -78,7 +78,7 @@ def test_the_events_and_their_ids_are_the_same_however_they_are_batched(either, 
     whole = [(each.id, each.event) for each in either.receiver.posted]
     assert len(whole) == 16
     for events_max, examined in ((1, 500), (2, 1), (200, 1)):
-        monkeypatch.setattr(events, "EVENTS_MAX", events_max)
+        monkeypatch.setattr(delivery, "BATCH_EVENTS_MAX", events_max)
         monkeypatch.setattr(events, "TRANSACTIONS_EXAMINED", examined)
         either.receiver.posted.clear()
         (either.folder / "webhooks" / "erp.json").unlink()
