@@ -66,7 +66,7 @@ async def close_alarm_form(visit: Visit, alarm: RaisedAlarm) -> None:
                 options = {"both": f"{owner} (the owner) and {own}", "own": f"only {own}"}
                 forms.select("Who can see the photo", "readers", options, "both")
             with elements.line(classes="beside decision"):
-                forms.submit_button("Continue")
+                forms.submit_button("Review")
                 elements.button("Cancel", dialog.close)
 
 

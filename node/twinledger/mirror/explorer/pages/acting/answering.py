@@ -147,5 +147,5 @@ def _decline(visit: Visit, approval: ApprovalDetail) -> None:
         with forms.form(submit):
             forms.reason_area(f"Your reason, for {words.authors(approval.asked.authors)}")
             with elements.line(classes="beside decision"):
-                forms.submit_button("Continue")
+                forms.submit_button("Review")
                 elements.button("Cancel", dialog.close)
