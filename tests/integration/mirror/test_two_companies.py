@@ -252,7 +252,7 @@ def test_axe_finds_nothing_serious_on_any_kind_of_page(scene):
 
 def test_on_a_devnet_one_switches_to_the_other_member_and_votes(mirrors, tab: Page, tmp_path):
     number = propose(mirrors[0], GrantNamespaces(("dtmi:shared",), "utility"))
-    with MirrorRun(mirrors[0].layout, tmp_path / "mirror") as trial:
+    with MirrorRun(mirrors[0].layout, tmp_path / "mirror", "--sign") as trial:
         trial.wait_for(as_admin(mirrors[0], lambda ledger: ledger.linearize()))
         visit(tab, f"{trial.url}/proposals/{number}")
         expect(tab.get_by_role("main")).to_contain_text("It has voted for this proposal")
