@@ -53,12 +53,12 @@ WARRANTY = "follows the twin ends only with utility require health <= 100"
 
 @pytest.fixture(scope="module")
 def mirrors(tmp_path_factory) -> Iterator[list[SigningMirror]]:
-    with companies(tmp_path_factory.mktemp("companies"), 2) as (utility, maker):
+    with companies(tmp_path_factory.mktemp("companies"), 2) as (utility, maintenance):
         aside(utility.person, "ana", Role.DELEGATE)
-        aside(maker.person, "ben", Role.DELEGATE)
-        aside(maker.person, "tom")
+        aside(maintenance.person, "ben", Role.DELEGATE)
+        aside(maintenance.person, "tom")
         write(utility, *adopted(definition(WARRANTY, "warranty", 'model "Pack"')))
-        yield [utility, maker]
+        yield [utility, maintenance]
 
 
 @dataclass
@@ -66,7 +66,7 @@ class Scene:
     """The two mirrors, and a browser of one size for whoever logs in."""
 
     utility: SigningMirror
-    maker: SigningMirror
+    maintenance: SigningMirror
     size: str
     browser_of: Callable
     axe: Callable[[Page], list[str]]
@@ -108,27 +108,27 @@ def test_a_twin_is_sold_with_the_rule_that_follows_it(scene):
     with scene.browser_of(scene.utility, "ana") as ana:
         visit(ana, f"{scene.utility.url}/twins/{pack}")
         press(ana, "Hand over")
-        dialog(ana).get_by_label("New owner").select_option("maker")
+        dialog(ana).get_by_label("New owner").select_option("maintenance")
         dialog(ana).get_by_label("Reason").fill(f"Order 4711 {MARKUP}")
         press(dialog(ana), "Review")
         assert "utility/ana" in scene.confirm(ana, "Offer it", "utility/warranty@1")
-    with scene.browser_of(scene.maker, "ben") as ben:
+    with scene.browser_of(scene.maintenance, "ben") as ben:
         sale = item(ben, f"Utility hands you {pack}. One rule comes with it.")
         expect(sale).to_contain_text(f"“Order 4711 {MARKUP}”")
         scene.check(ben, "inbox")
         press(sale, "Approve…")
         proof = scene.confirm(ben, "Approve", "require health <= 100", outcome="changes are made")
         expect(sale).to_have_count(0)
-    assert "maker/ben" in proof
-    assert as_admin(scene.maker, lambda ledger: ledger.twins.get(pack)).owner == "maker"
+    assert "maintenance/ben" in proof
+    assert as_admin(scene.maintenance, lambda ledger: ledger.twins.get(pack)).owner == "maintenance"
 
 
 def test_a_change_that_needs_a_sign_off_is_asked_for_and_approved(scene):
-    meter, parties = f"meter-{scene.size}", ["member:utility", "member:maker"]
+    meter, parties = f"meter-{scene.size}", ["member:utility", "member:maintenance"]
     write(
         scene.utility,
         op.create_twin(meter, set={"factor": 1.5}),
-        op.put_rule(meter, op.rule("member:maker", [Permission.READ])),
+        op.put_rule(meter, op.rule("member:maintenance", [Permission.READ])),
         op.put_sign_off(meter, op.sign_off(2, parties, [Permission.WRITE], path="reported/factor")),
     )
     with scene.browser_of(scene.utility, "ana") as ana:
@@ -140,59 +140,63 @@ def test_a_change_that_needs_a_sign_off_is_asked_for_and_approved(scene):
         scene.check(ana, "asking")
         press(dialog(ana), "Ask for approval")
         assert "utility/ana" in scene.confirm(ana, "Ask for approval", "“Calibrated”", "1.75")
-    with scene.browser_of(scene.maker, "ben") as ben:
+    with scene.browser_of(scene.maintenance, "ben") as ben:
         expect(item(ben, meter)).to_contain_text("1.75 (now 1.5)")
         item(ben, meter).get_by_role("link").click()
         ben.wait_for_url("**/approvals/*")
         settle(ben)
         scene.check(ben, "approval")
         press(ben, "Approve…")
-        assert "maker/ben" in scene.confirm(ben, "Approve", "1.75", outcome="changes are made")
-    history = as_admin(scene.maker, lambda ledger: list(ledger.twins.history(meter)))
-    assert set(history[-1].origin.authors) == {"utility/ana", "maker/ben"}
+        assert "maintenance/ben" in scene.confirm(
+            ben, "Approve", "1.75", outcome="changes are made"
+        )
+    history = as_admin(scene.maintenance, lambda ledger: list(ledger.twins.history(meter)))
+    assert set(history[-1].origin.authors) == {"utility/ana", "maintenance/ben"}
 
 
 def test_a_vote_passes_a_proposal_after_the_warnings_of_the_command_line(scene):
-    number = propose(scene.utility, GrantNamespaces((f"dtmi:maker:{scene.size}",), "utility"))
-    with scene.browser_of(scene.maker, "ben") as ben:
+    number = propose(scene.utility, GrantNamespaces((f"dtmi:maintenance:{scene.size}",), "utility"))
+    with scene.browser_of(scene.maintenance, "ben") as ben:
         expect(item(ben, "Utility proposes")).to_contain_text(f"“{MARKUP}”")
-        visit(ben, scene.maker.url)
+        visit(ben, scene.maintenance.url)
         scene.check(ben, "overview")
         ben.get_by_role("link", name="Waiting for you: 1 vote").click()
         settle(ben)
         scene.check(ben, "votes")
         press(item(ben, "Utility proposes"), "Vote for…")
-        warning = "maker could no longer register models under"
+        warning = "maintenance could no longer register models under"
         proof = scene.confirm(ben, "Vote for it", warning, outcome=f"Proposal {number} has passed")
-    assert "maker/ben" in proof
+    assert "maintenance/ben" in proof
 
 
 def test_a_vote_against_and_an_acceptance_on_their_own_pages_show_there_at_once(scene):
     number = propose(scene.utility, ChangeRules((("proposal_lifetime_us", 10**12),), ()))
     order = definition('when worn then create "Order" related by concerns', scene.size)
-    scene.maker.wait_for(write(scene.utility, op.add_rule(order, offer_to=["maker"])).height)
-    with scene.browser_of(scene.maker, "ben") as ben:
+    scene.maintenance.wait_for(
+        write(scene.utility, op.add_rule(order, offer_to=["maintenance"])).height
+    )
+    with scene.browser_of(scene.maintenance, "ben") as ben:
         offer = item(ben, f"Utility offers you the rule utility/{scene.size}@1")
         expect(offer.get_by_role("button")).to_have_text(["Accept…"])
         offer.scroll_into_view_if_needed()
         scene.check(ben, "offer")
-        visit(ben, f"{scene.maker.url}/proposals/{number}")
+        visit(ben, f"{scene.maintenance.url}/proposals/{number}")
         scene.check(ben, "proposal")
         press(ben, "Vote against…")
         scene.confirm(ben, "Vote against it", outcome="is rejected")
-        expect(ben.get_by_role("main")).to_contain_text("makeragainst")
-        visit(ben, f"{scene.maker.url}/rules/utility/{scene.size}")
+        expect(ben.get_by_role("main")).to_contain_text("maintenanceagainst")
+        visit(ben, f"{scene.maintenance.url}/rules/utility/{scene.size}")
         press(ben, "Accept…")
-        assert "maker/ben" in scene.confirm(ben, "Accept", "when worn")
-        expect(ben.get_by_role("main")).to_contain_text("accepted bymaker")
+        assert "maintenance/ben" in scene.confirm(ben, "Accept", "when worn")
+        expect(ben.get_by_role("main")).to_contain_text("accepted bymaintenance")
         expect(ben.get_by_role("button", name="Accept…")).to_have_count(0)
 
 
 def test_a_technician_closes_another_companys_work_order_with_a_photo_for_its_owner(scene):
     lift, rights = f"lift-{scene.size}", [Permission.READ, Permission.WRITE]
-    grant = op.put_rule(lift, op.rule("identity:maker/tom", rights))
+    grant = op.put_rule(lift, op.rule("identity:maintenance/tom", rights))
     write(scene.utility, op.create_twin(lift), grant, op.raise_event(lift, "service", "door"))
-    with scene.browser_of(scene.maker, "tom") as tom:
+    with scene.browser_of(scene.maintenance, "tom") as tom:
         expect(tom.get_by_role("main")).to_contain_text(f"{lift}: service (door)")
         scene.check(tom, "work")
         press(tom, f"Close service of {lift}")
@@ -203,10 +207,10 @@ def test_a_technician_closes_another_companys_work_order_with_a_photo_for_its_ow
         write(scene.utility, op.raise_event(lift, "service", "later"))
         press(dialog(tom), "Review")
         expect(dialog(tom).get_by_role("img", name="The photo")).to_have_js_property("width", 1)
-        readers = "for the company maker and the company utility"
+        readers = "for the company maintenance and the company utility"
         proof = scene.confirm(tom, "Close the alarm", "“New door seal”", "IMG_1.png", readers)
         expect(tom.get_by_role("main")).to_contain_text(f"{lift}: service (later)")
-    assert all(each in proof for each in ("maker/tom", "alarm-3.png", "New door seal")), proof
+    assert all(each in proof for each in ("maintenance/tom", "alarm-3.png", "New door seal")), proof
     with scene.browser_of(scene.utility, "ana") as ana:
         visit(ana, f"{scene.utility.url}/alarms?show=closed&twin={lift}")
         expect(ana.get_by_role("main")).to_contain_text("“New door seal”")
@@ -226,7 +230,7 @@ def test_axe_finds_nothing_serious_on_any_kind_of_page(scene):
         op.record(tank, {"level": [(1_700_000_000_000_000 + n * 10**9, n / 2) for n in range(5)]}),
         op.raise_event(tank, "full"),
     )
-    asking = op.ask_approval([op.retire_twin(tank)], ["member:maker"], "old")
+    asking = op.ask_approval([op.retire_twin(tank)], ["member:maintenance"], "old")
     number = write(scene.utility, asking).events[0].subject
     paths = (
         f"/ /inbox /search?q=tank /twins /twins/{tank} /compare /compare?model=Tank&value=level"
@@ -256,12 +260,12 @@ def test_on_a_devnet_one_switches_to_the_other_member_and_votes(mirrors, tab: Pa
         trial.wait_for(as_admin(mirrors[0], lambda ledger: ledger.linearize()))
         visit(tab, f"{trial.url}/proposals/{number}")
         expect(tab.get_by_role("main")).to_contain_text("It has voted for this proposal")
-        tab.get_by_label("Signing as").select_option("maker/admin")
+        tab.get_by_label("Signing as").select_option("maintenance/admin")
         with tab.expect_navigation():
             press(tab, "Switch")
         settle(tab)
         if folder := os.environ.get("TWINLEDGER_TEST_SCREENSHOTS"):
             tab.screenshot(path=f"{folder}/switch.png")
         press(tab, "Vote for…")
-        expect(dialog(tab)).to_contain_text("You sign as admin (maker)")
+        expect(dialog(tab)).to_contain_text("You sign as admin (maintenance)")
         sign(tab, "Vote for it", "has passed")

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final, TypeAlias
 
-from twinledger.client.connection.failures import Rejected
+from twinledger.client.connection.failures import NoEffect
 from twinledger.client.records.approvals import SIGNATURES_MISSING
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.transactions import OutcomeUnknown
@@ -183,9 +183,9 @@ class _Confirmation:
 
     def _failure(self, draft: Draft, error: LedgerError, *, is_unknown: bool) -> None:
         self.dialog.hold(False)
-        # Once it may have been sent, only the ledger's own rejection says that it had no effect.
+        # Once it may have been sent, only the ledger can say that it had no effect.
         is_open = is_unknown or isinstance(error, OutcomeUnknown) or error.code is Code.INTERNAL
-        if isinstance(error, Rejected) or not is_open:
+        if isinstance(error, NoEffect) or not is_open:
             with self._step("Not done", "attention"):
                 advice.problem(error)
                 elements.line("Nothing was changed.")
@@ -202,7 +202,7 @@ class _Confirmation:
     def _success(self, result: Result, draft: Draft, *, is_followed: bool) -> None:
         receipt = result.receipt
         self.dialog.hold(False)
-        with self._step("Done", "proven"):
+        with self._step("Done", "proven" if is_followed else ""):
             with elements.line("The ledger has recorded it in "):
                 elements.link("this transaction", f"/transactions/{receipt.transaction_id.hex()}")
                 elements.text(".")
