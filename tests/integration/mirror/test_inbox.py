@@ -2,6 +2,8 @@
 
 # ruff: noqa: F811 - imported fixtures
 
+import os
+import signal
 from collections.abc import Iterator
 from itertools import count
 
@@ -32,6 +34,7 @@ from tests.support.mirror.browser import (  # noqa: F401 - fixtures
 )
 from tests.support.mirror.signing import PASSWORD, SigningMirror
 from twinledger.client import operations as op
+from twinledger.devnet.control import Devnet
 from twinledger.mirror.web import logins
 
 MARKUP = "<img src=x onerror=hit()>"
@@ -209,3 +212,22 @@ def test_bad_input_and_a_closing_by_somebody_else_are_told_in_the_form(mirror, p
     write(mirror, op.close_alarm(twin_id, "leak", 2))
     press(dialog(tab), "Review")
     expect(dialog(tab)).to_contain_text("Somebody has closed it meanwhile")
+
+
+@pytest.mark.full
+def test_an_unknown_outcome_is_checked_again_and_takes_effect_once(mirror, person, tab: Page):
+    twin_id = leaking(mirror)
+    log_in(tab, mirror, person)
+    draft_closing(tab, twin_id, "mended")
+    pid = Devnet(mirror.layout).process(mirror.layout.node_of("utility")).pid
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        press(dialog(tab), "Close the alarm")
+        expect(dialog(tab)).to_contain_text("Waiting for the ledger")
+        tab.keyboard.press("Escape")
+        expect(dialog(tab)).to_contain_text("It is not known yet")
+    finally:
+        os.kill(pid, signal.SIGCONT)
+    press(dialog(tab), "Check again")
+    expect(dialog(tab)).to_contain_text("The ledger has recorded it")
+    assert closings(mirror, twin_id) == [(f"utility/{person}", "mended")]

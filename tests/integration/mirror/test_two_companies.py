@@ -40,7 +40,7 @@ from tests.support.mirror.signing import SigningMirror
 from tests.support.twins.build import model
 from twinledger.client import Permission, Role, proofs
 from twinledger.client import operations as op
-from twinledger.consortium.governance.changes import ChangeRules, GrantNamespaces
+from twinledger.consortium.governance.changes import ChangeRules, GrantNamespaces, RemoveMember
 
 pytestmark = [
     pytest.mark.full,
@@ -169,6 +169,18 @@ def test_a_vote_passes_a_proposal_after_the_warnings_of_the_command_line(scene):
     assert "maintenance/ben" in proof
 
 
+def test_the_checks_of_a_vote_reach_the_nodes_of_other_members(mirrors, chromium):
+    utility, maintenance = mirrors
+    number = propose(utility, RemoveMember("maintenance"))
+    with browser_of(chromium, maintenance, "ben", LAPTOP) as ben:
+        press(item(ben, "Remove maintenance"), "Vote for…")
+        expect(dialog(ben)).to_contain_text("You sign as")  # not: no remaining node answers
+        write(utility, op.withdraw(int(number)))
+        press(dialog(ben), "Vote for it")
+        expect(dialog(ben)).to_contain_text("Nothing was changed")
+        expect(dialog(ben)).to_contain_text("PROPOSAL_CLOSED")
+
+
 def test_a_vote_against_and_an_acceptance_on_their_own_pages_show_there_at_once(scene):
     number = propose(scene.utility, ChangeRules((("proposal_lifetime_us", 10**12),), ()))
     order = definition('when worn then create "Order" related by concerns', scene.size)
@@ -187,7 +199,7 @@ def test_a_vote_against_and_an_acceptance_on_their_own_pages_show_there_at_once(
         expect(ben.get_by_role("main")).to_contain_text("maintenanceagainst")
         visit(ben, f"{scene.maintenance.url}/rules/utility/{scene.size}")
         press(ben, "Accept…")
-        assert "maintenance/ben" in scene.confirm(ben, "Accept", "when worn")
+        assert "maintenance/ben" in scene.confirm(ben, "Accept", "when reported.worn")
         expect(ben.get_by_role("main")).to_contain_text("accepted bymaintenance")
         expect(ben.get_by_role("button", name="Accept…")).to_have_count(0)
 
@@ -260,9 +272,8 @@ def test_on_a_devnet_one_switches_to_the_other_member_and_votes(mirrors, tab: Pa
         trial.wait_for(as_admin(mirrors[0], lambda ledger: ledger.linearize()))
         visit(tab, f"{trial.url}/proposals/{number}")
         expect(tab.get_by_role("main")).to_contain_text("It has voted for this proposal")
-        tab.get_by_label("Signing as").select_option("maintenance/admin")
         with tab.expect_navigation():
-            press(tab, "Switch")
+            tab.get_by_label("Signing as").select_option("maintenance/admin")
         settle(tab)
         if folder := os.environ.get("TWINLEDGER_TEST_SCREENSHOTS"):
             tab.screenshot(path=f"{folder}/switch.png")

@@ -14,7 +14,7 @@ from nicegui import ui
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import with_own_names
 from twinledger.mirror.explorer import elements, viewer_zone, words
-from twinledger.mirror.explorer.acting import forms, waiting
+from twinledger.mirror.explorer.acting import waiting
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.following.progress import Progress
@@ -173,12 +173,11 @@ def _mirror_and_principal(visit: Visit) -> None:
 def _principal(visit: Visit, login: str | None) -> None:
     signs = can_sign(visit.request)
     if choices := choices_of(visit.request):
-        with Tag("form", "stack close switch", action="/switch", method="post"):
+        with Tag("form", "switch", action="/switch", method="post"):
             Tag("input", type="hidden", name="next", value=visit.address())
-            options = {each: words.authors([each]) for each in (*choices, visit.identity)}
+            options = {each: each for each in (*choices, visit.identity)}
             label = "Signing as" if signs else "Looking as"
-            forms.select(label, "identity", options, visit.identity)
-            Tag("button", "button", "Switch", type="submit")
+            elements.choice(label, "identity", options, visit.identity)
         return
     with elements.line():
         if login:

@@ -94,7 +94,7 @@ def rows_of(operation: Operation, models: Vocabularies) -> Iterator[Row]:
         sentence += f", and earlier ones of that name (up to version {message.through_version})"
     elif kind == "vote":
         side = "for" if message.approve else "against"
-        sentence = f"cast the signing company's vote {side} proposal {message.proposal}"
+        sentence = f"cast one company's vote {side} proposal {message.proposal}"
     yield Row(f"{capital(sentence)}.")
     twin_id = getattr(message, "twin_id", "") or getattr(message, "source_id", "")
     yield from _values(kind, message, models.get(twin_id, PLAIN))
@@ -228,6 +228,14 @@ def add_rows(rows: Iterable[Row]) -> None:
     _in_portions(list(rows), add)
 
 
+def add_reason(reason: str, author: str = "") -> None:
+    """Adds somebody's own words, set apart so that they cannot pass for the page's."""
+    with elements.line(classes="quotation"):
+        if author:
+            elements.note(f"The reason of {words.authors([author])}")
+        elements.line(f"“{reason}”", "exact")
+
+
 def add_exact(operations: Sequence[Operation], title: str = "The exact operations") -> None:
     """Adds the fold-out with the operations as JSON."""
     with Tag("details"):
@@ -247,8 +255,10 @@ def _in_portions(items: Sequence[Item], add: Callable[[Item], object]) -> None:
             for each in items[count : count + _AT_ONCE]:
                 add(each)
         count += _AT_ONCE
-        more.write(f"Show more: {max(0, len(items) - count):,} of {len(items):,} are not shown yet")
-        more.set_visibility(count < len(items))
+        if count < len(items):
+            more.write(f"Show more: {len(items) - count:,} of {len(items):,} are not shown yet")
+        else:
+            more.delete()
 
     more = elements.button("", extend)
     extend()

@@ -288,8 +288,7 @@ def vote_buttons(visit: Visit, detail: ProposalDetail) -> None:
         terms = proposed_terms(proposal.change).items()
         wording.add_rows([*map(wording.Row, detail.meaning), *starmap(wording.Row, terms)])
         if proposal.reason:
-            proposer = words.authors([proposal.proposer])
-            elements.line(f"{proposer} gives the reason “{proposal.reason}”", "exact")
+            wording.add_reason(proposal.reason, proposal.proposer)
 
     async def vote(verb: str, *, approves: bool) -> None:
         action = agreements.vote(proposal.number, proposal.plan, approves=approves)

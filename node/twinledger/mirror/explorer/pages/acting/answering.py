@@ -121,8 +121,7 @@ async def _approve(visit: Visit, approval: ApprovalDetail) -> None:
         return
 
     def details() -> None:
-        asker = words.authors(approval.asked.authors)
-        elements.line(f"{asker} gives the reason “{approval.reason}”", "exact")
+        wording.add_reason(approval.reason, approval.asked.authors[0])
         elements.Tag("h3", text="What happens once enough have approved")
         wording.add_rows(rows)
         add_following(listed)

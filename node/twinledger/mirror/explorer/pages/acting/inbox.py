@@ -112,7 +112,7 @@ def _item(headline: str, address: str, reason: str = "") -> Iterator[None]:
         with elements.line():
             elements.link(headline, address, "name")
         if reason:
-            elements.line(f"“{reason}”", "exact")
+            wording.add_reason(reason)
         yield
 
 
