@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from twinledger.client.wire import microseconds
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import HOUR_US, UNITS_US
 
 _RELATIVE_TIME: Final = re.compile(r"now(?:(?P<count>[+-][0-9]{1,7})(?P<unit>[smhd]))?")
@@ -25,6 +26,15 @@ def parse_time(text: str) -> tuple[int, bool]:
     time = datetime.fromisoformat(text)
     zoneless = time.tzinfo is None
     return microseconds(time.replace(tzinfo=UTC) if zoneless else time), zoneless
+
+
+def rfc_3339(text: str) -> str | None:
+    """Returns a time in the form that a model's dateTime needs; None unless it has a zone."""
+    try:
+        time_us, zoneless = parse_time(text)
+        return None if zoneless else Timestamp(time_us).isoformat()
+    except (ValueError, OverflowError):
+        return None
 
 
 def relative_time(text: str) -> int | None:

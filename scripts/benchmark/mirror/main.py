@@ -11,7 +11,7 @@ import psycopg
 
 from scripts.benchmark.machine import machine
 
-from . import graphs, questions, replay, triggers
+from . import graphs, questions, replay, triggers, writes
 from .parts import Figure, Setting
 
 PARTS: dict[str, Callable[[Setting], Iterable[Figure]]] = {
@@ -19,6 +19,7 @@ PARTS: dict[str, Callable[[Setting], Iterable[Figure]]] = {
     "questions": questions.measure,
     "graphs": graphs.measure,
     "triggers": triggers.measure,
+    "writes": writes.measure,
 }
 
 

@@ -33,6 +33,8 @@ from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.follower import Follower
 from twinledger.mirror.following.link import Source
 from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.signing.keys import Keys
+from twinledger.mirror.signing.signer import Signer
 from twinledger.mirror.web import guard, logins, server
 from twinledger.mirror.web.settings import Settings
 from twinledger.proofs.verify import verify
@@ -44,6 +46,7 @@ HOUR_US = 3_600_000_000
 DAY_US = 1_735_689_600_000_000
 """2025-01-01T00:00Z."""
 BYTES = "application/octet-stream"
+ALLOWED_ORIGIN = "https://app.example"
 SECRET = "the secret recipe"
 
 
@@ -57,6 +60,7 @@ class Rig:
     session: requests.Session
     database_url: str
     loop: asyncio.AbstractEventLoop
+    keys: Keys | None
     identities: dict[str, Identity] = field(default_factory=dict)
 
     def write(self, *operations: op.Operation, by: str | None = None) -> TransactionReceipt:
@@ -83,6 +87,15 @@ class Rig:
         self.write(op.admit_identity(identity.name, identity.public_key, role))
         logins.add(self.logins, name, identity.name, PASSWORD)
         return name
+
+    def token(self, name: str, role: Role = Role.OPERATOR, **options: Any) -> dict[str, str]:
+        """Admits utility/NAME, gives the mirror its key, and returns the header of its token."""
+        identity = self.identities[self.admit(name, role)]
+        assert self.keys is not None
+        identity.save(self.keys.file_of(identity.name))
+        options = {"signs": True} | options
+        _, token = logins.add_token(self.logins, f"{name}-token", identity.name, **options)
+        return {"Authorization": f"Bearer {token}"}
 
     def node_as(self, name: str) -> Any:
         """Returns a context with a client of the node itself."""
@@ -164,7 +177,8 @@ def restricted(twin_id: str, name: str, *readable: str) -> list[op.Operation]:
 
 
 @contextmanager
-def rig_in(folder: Path, database_url: str) -> Iterator[Rig]:
+def rig_in(folder: Path, database_url: str, *, signs: bool = False) -> Iterator[Rig]:
+    """With `signs`, the mirror signs for those of `Rig.token`, and allows `ALLOWED_ORIGIN`."""
     with ExitStack() as stack:
         patch = stack.enter_context(pytest.MonkeyPatch.context())
         patch.setattr(logins, "HASH_COST", (argon2id.OPSLIMIT_MIN, argon2id.MEMLIMIT_MIN))
@@ -175,22 +189,36 @@ def rig_in(folder: Path, database_url: str) -> Iterator[Rig]:
         stack.callback(database.close)
         mirror = Mirror(database, Follower(database, Source(lambda: profile, admin), folder))
         stack.callback(mirror.close)
-        settings = Settings("127.0.0.1:0", folder / "logins.json")
+        origins = (ALLOWED_ORIGIN,) if signs else ()
+        settings = Settings("127.0.0.1:0", folder / "logins.json", allowed_origins=origins)
+        keys = signer = None
+        if signs:
+            keys = Keys(folder / "signing-keys", admin.member)
+            keys.folder.mkdir()
+            signer = Signer(mirror, keys, folder)
         port = stack.enter_context(server.Port(settings))
         session = stack.enter_context(requests.Session())
         session.trust_env = False
-        loop = stack.enter_context(_running(mirror, settings, port))
+        loop = stack.enter_context(_running(mirror, settings, port, signer))
         until(lambda: mirror.follower.progress.caught_up, "the mirror to catch up")
         yield Rig(
-            node, ledger, mirror, port.url, folder / "logins.json", session, database_url, loop
+            node,
+            ledger,
+            mirror,
+            port.url,
+            folder / "logins.json",
+            session,
+            database_url,
+            loop,
+            keys,
         )
 
 
 @contextmanager
 def _running(
-    mirror: Mirror, settings: Settings, port: server.Port
+    mirror: Mirror, settings: Settings, port: server.Port, signer: Signer | None
 ) -> Iterator[asyncio.AbstractEventLoop]:
-    app = guard.guarded_application(mirror, settings)
+    app = guard.guarded_application(mirror, settings, signer)
     app.include_router(routes.router)
     app.include_router(aas.router)
     started: Future[asyncio.AbstractEventLoop] = Future()
@@ -204,6 +232,8 @@ def _running(
         ]
         await stop.wait()
         await cancel_and_wait(*tasks)
+        if signer:
+            await signer.close()
         await mirror.follower.close()
 
     thread = threading.Thread(target=lambda: asyncio.run(run()), daemon=True)

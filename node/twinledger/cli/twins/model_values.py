@@ -2,7 +2,6 @@
 
 import json
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from functools import partial
 from typing import Any, Final, TypeAlias, TypeVar
 
@@ -16,11 +15,10 @@ from twinledger.client import (
     PropertyValue,
     Rejected,
     Section,
-    Timestamp,
     Twin,
 )
 from twinledger.client.connection.warning import warn
-from twinledger.client.typed_times import parse_time
+from twinledger.client.typed_times import rfc_3339
 from twinledger.client.writing.enums import enum_values
 from twinledger.client.writing.relationships import RelationshipTypes
 from twinledger.ledger.errors import suppress_codes
@@ -189,8 +187,5 @@ def _forms(text: str, parse: _Parse) -> Iterator[str]:
     value = parse(text)
     if isinstance(value, int | float):  # not null, which is an attempt to delete
         yield json.dumps(text)
-    if isinstance(value, str):
-        with suppress(ValueError, OverflowError):  # it is no time
-            time_us, zoneless = parse_time(value)
-            if not zoneless:
-                yield Timestamp(time_us).isoformat()
+    if isinstance(value, str) and (time := rfc_3339(value)):
+        yield time

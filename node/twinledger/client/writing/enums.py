@@ -1,4 +1,7 @@
-"""Replaces the names of an enum's values with the values, which alone fit a model. It is pure."""
+"""Replaces the names of an enum's values with the values, which alone fit a model. It is pure.
+
+Likewise, a dateTime in any form of ISO 8601 with a zone gets that of RFC 3339.
+"""
 
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
@@ -6,8 +9,10 @@ from copy import deepcopy
 from twinledger.client.operations import Operation
 from twinledger.client.samples import Samples, batch_message, cut_into_batches
 from twinledger.client.sending.guards import named_values
+from twinledger.client.typed_times import rfc_3339
 from twinledger.client.wire import PropertyValue, batch_values, from_message, to_message
 from twinledger.twins.models.describing import Part, part_at
+from twinledger.twins.models.standard import STANDARD
 from twinledger.v1 import model_pb2, value_pb2
 
 
@@ -74,6 +79,9 @@ def enum_values(
 def _translated(
     value: PropertyValue, schema: model_pb2.Schema, schemas: Sequence[model_pb2.ComplexSchema]
 ) -> PropertyValue:
+    if schema.standard == "dateTime" and isinstance(value, str):
+        stays = STANDARD["dateTime"].fit(value) or value.removeprefix("-").isdecimal()
+        return value if stays else rfc_3339(value) or value
     if not schema.HasField("complex"):
         return value
     inner = schemas[schema.complex]

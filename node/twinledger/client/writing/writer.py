@@ -49,7 +49,9 @@ _BUSY: Final = (
 )
 
 
-class _Model(NamedTuple):
+class ResolvedModel(NamedTuple):
+    """A registered model: its parts by path, and its form for checking values."""
+
     parts: Mapping[str, Part]
     compiled: CompiledModel
 
@@ -69,7 +71,7 @@ class Writer:
         self.time_checks: TimeChecks = TimeChecks(session)
         self.warns: bool = True
         self._labels = Labels(session)
-        self._resolved: dict[str, _Model] = {}
+        self._resolved: dict[str, ResolvedModel] = {}
         self._amended: set[tuple[str, str]] = set()
         """The twins and paths whose last write was amended. A read spares the next a rejection."""
         self._turns = WeakValueDictionary[str, asyncio.Lock]()
@@ -97,7 +99,7 @@ class Writer:
         """
         result, model = {**values}, None
         async with best_effort(self._session, seconds):
-            model = await self._model(twin.model)
+            model = await self.model(twin.model)
         if model is None:
             return result
         for key, value in values.items():
@@ -279,11 +281,11 @@ class Writer:
                 resolved = None
                 if changed_twin(each) == twin_id:
                     model = each.create_twin.model or each.migrate_twin.model or model
-                    resolved = await self._model(model) if may_have_names(each) else None
+                    resolved = await self.model(model) if may_have_names(each) else None
                 named.append(with_enum_values(each, resolved.parts) if resolved else each)
         return reshaped(named, twin_id, twin) if len(named) == len(operations) else operations
 
-    async def _model(self, model_id: str) -> _Model | None:
+    async def model(self, model_id: str) -> ResolvedModel | None:
         """Returns a registered model; None for a free label."""
         if model_id.startswith(CHECKED_PREFIX) and model_id not in self._resolved:
             records, compiled = await self._models.resolve(model_id), dict[str, CompiledModel]()
@@ -291,7 +293,9 @@ class Writer:
                 compiled[key] = compile_model(read_model(record.model), compiled.get)
             if len(self._resolved) >= _MODELS_MAX:
                 self._resolved.clear()
-            self._resolved[model_id] = _Model(parts_by_path(model_id, records), compiled[model_id])
+            self._resolved[model_id] = ResolvedModel(
+                parts_by_path(model_id, records), compiled[model_id]
+            )
         return self._resolved.get(model_id)
 
     async def _twin(self, twin_id: str) -> Twin:

@@ -4,7 +4,7 @@ Include `routes.router` in an application made by `web`, which admits principals
 
 Read in this order: `dependencies` (who asks, and the shared parameters), `responses` (JSON, pages,
 proofs), then the routes: `twins`, `contents`, `series`, `chain`, `consortium`, `graphs`, `rules`,
-`predictions`, `submitting` with `write_warnings`, and `events`. `exporting` with `tables` writes
-CSV and Parquet. `description` with `schemas` makes the OpenAPI description, `page` shows it to
-people, and `routes` joins everything.
+`predictions`, `submitting` with `write_warnings`, the folder `writing`, and `events`. `exporting`
+with `tables` writes CSV and Parquet. `description` with `schemas` makes the OpenAPI description,
+`page` shows it to people, and `routes` joins everything.
 """

@@ -28,7 +28,11 @@ that same height. `format=csv` or `format=parquet` sends a whole list as a file.
 
 `proof=true` adds a verified proof to a single answer. `format=proof` sends it as a file that
 `twinledger verify` checks offline.
+
+A mirror that signs takes the plain writes below, as your identity. Any mirror takes a transaction
+that you have signed.
 """
+_INVALID: Final = str(HTTPStatus.UNPROCESSABLE_ENTITY.value)
 _ERRORS: Final = {
     HTTPStatus.BAD_REQUEST: (Code.BAD_REQUEST, "The request is not valid."),
     HTTPStatus.UNAUTHORIZED: (Code.LOGIN_REQUIRED, "The login is missing, wrong or revoked."),
@@ -47,7 +51,8 @@ _SECURITY: Final = {
     "token": {
         "type": "http",
         "scheme": "bearer",
-        "description": f"A signed read token for the method {MIRROR_METHOD}, in base64url.",
+        "description": "An application's token of `twinledger mirror token`; or, only to read, a"
+        f" signed read token for the method {MIRROR_METHOD}, in base64url.",
     },
 }
 
@@ -74,7 +79,8 @@ def description(routes: Sequence[BaseRoute]) -> dict[str, Any]:
     for operations in document["paths"].values():
         for operation in operations.values():
             # FastAPI's own answer to invalid parameters is replaced by `web.errors`.
-            operation["responses"].pop(str(HTTPStatus.UNPROCESSABLE_ENTITY.value), None)
+            if "Validation" in str(operation["responses"].get(_INVALID)):
+                del operation["responses"][_INVALID]
             operation["responses"] = {
                 status: {"$ref": f"#/components/responses/{status}"} for status in errors
             } | operation["responses"]

@@ -93,12 +93,14 @@ def _operation_rows(operation: Mapping[str, Any]) -> Iterator[str]:
     for name, body in bodies.items():
         if "content" in body:
             kinds = (
-                _type(each["schema"]) if media == "application/json" else _media(media)
+                _type(each["schema"]) if media.endswith("json") and each else _media(media)
                 for media, each in body["content"].items()
             )
-            yield _row(
-                name if name == "body" else f"→ {name}", ", ".join(kinds), body["description"]
-            )
+            text = body["description"]
+            if example := body["content"].get("application/json", {}).get("example"):
+                text += f" Example: `{json.dumps(example)}`."
+            label = name if name == "body" else f"→ {name}"
+            yield _row(label, ", ".join(dict.fromkeys(kinds)), text)
 
 
 def _media(media_type: str) -> str:

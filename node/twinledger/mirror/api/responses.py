@@ -107,6 +107,11 @@ def warnings_header(warnings: Sequence[str]) -> dict[str, str]:
     return {WARNINGS_HEADER: json.dumps(kept + rest)} if warnings else {}
 
 
+def entity_tag(version: int) -> str:
+    """Returns the ETag of a twin, which a write may send back as If-Match."""
+    return f'"{version}"'
+
+
 def attachment(stem: str, suffix: str) -> dict[str, str]:
     """Returns the header that makes a browser save an answer as a file."""
     return {"Content-Disposition": f'attachment; filename="{file_name(stem, suffix)}"'}

@@ -20,13 +20,14 @@ from twinledger.mirror.api import (
 )
 from twinledger.mirror.api.description import description
 from twinledger.mirror.api.page import page
+from twinledger.mirror.api.writing import routes as writing
 from twinledger.mirror.web.public_url import prefix_of
 from twinledger.mirror.web.settings import API_PREFIX
 
 router: Final = APIRouter(prefix=API_PREFIX, generate_unique_id_function=lambda route: route.name)
 
 for _part in (
-    *(twins, contents, series, graphs, chain, submitting, events),
+    *(writing, twins, contents, series, graphs, chain, submitting, events),
     *(rules, predictions, consortium),
 ):
     router.include_router(_part.router)

@@ -28,6 +28,7 @@ from twinledger.ledger.errors import LedgerError, invariant
 from twinledger.ledger.wire import is_repeated
 from twinledger.mirror.reading.answers import Link, ListedTwin, Page, TwinDetail
 from twinledger.mirror.reading.chain import Transaction
+from twinledger.mirror.reading.consortium import ProposalDetail
 from twinledger.twins.access_rules import Subject
 from twinledger.twins.series.range_totals import Totals
 from twinledger.v1 import operation_pb2, value_pb2
@@ -64,6 +65,7 @@ _PLAIN: Final[dict[object, Schema]] = {
     Timestamp: {"$ref": f"{_REFERENCE}TypedValue"},
 }
 _FURTHER_FIELDS: Final[dict[type, dict[str, Any]]] = {
+    ProposalDetail: {"plan_hash": bytes},
     Totals: {"mean": float | None},
     TransactionReceipt: {"cursor": Cursor},
 }
@@ -78,6 +80,10 @@ _PROPERTIES: Final = {
     "type": ["object", "null"],
     "description": "Its properties, if it has any. Null if the answer had no room for them.",
 }
+_SECTION: Final = {
+    "type": "object",
+    "description": "The values of `properties` in this section, nested as a PATCH changes them.",
+}
 _ABSENT_IF_EMPTY: Final[dict[type, tuple[str, ...]]] = {
     Link: ("properties",),
     Transaction: ("approval_attempts",),
@@ -90,7 +96,7 @@ _OPTIONAL_FIELDS: Final[dict[type, dict[str, Schema]]] = {
     TracedRelationship: {"properties": _PROPERTIES},
     ListedTwin: {"name": _NAME},
     TracedTwin: {"name": _NAME},
-    TwinDetail: {"name": _NAME, "names": _NAMES},
+    TwinDetail: {"name": _NAME, "names": _NAMES, "reported": _SECTION, "desired": _SECTION},
     TwinUpdate: {"twin_name": _NAME},
 }
 _OWN_FIELDS: Final[dict[type, dict[str, Any]]] = {

@@ -1,4 +1,4 @@
-"""The route that passes a signed transaction to the node. The mirror holds no principal's key."""
+"""The route that passes a signed transaction to the node. It needs no key at the mirror."""
 
 import asyncio
 from collections.abc import Sequence
@@ -104,6 +104,8 @@ async def post_transaction(
     Sending the same bytes again is always safe: they take effect once, and get the same receipt.
     Do so after any status from 500 on, rather than signing anew.
     """
+    if "if-match" in asker.request.headers:
+        raise LedgerError(Code.BAD_REQUEST, "If-Match is not signed; sign an expected_version")
     mirror = asker.mirror
     reader, rate = await asker.ask(lambda view: (view.reader, node_calls_per_second(view)))
     with await mirror.submissions.take(asker.identity, rate):

@@ -1,14 +1,16 @@
 """Routes for twins: lists with filters, one twin, one value, and its history."""
 
+import asyncio
 from collections.abc import Sequence
 from functools import partial
 from operator import attrgetter
-from typing import Annotated, Final
+from typing import Annotated, Any, Final
 
 from fastapi import APIRouter, Path, Query, Response
 
 from twinledger.client.proofs import Proof
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.json_form import to_json, value_to_json
 from twinledger.mirror.api.dependencies import (
     FILTERS,
     AllColumns,
@@ -24,6 +26,7 @@ from twinledger.mirror.api.exporting import ListOptions
 from twinledger.mirror.api.responses import (
     ProofOptions,
     describe,
+    entity_tag,
     json_answer,
     json_text,
     warnings_header,
@@ -52,6 +55,7 @@ from twinledger.mirror.reading.filtering import filters
 from twinledger.mirror.reading.filtering.filters import time_of
 from twinledger.mirror.reading.sql import selecting
 from twinledger.mirror.reading.view import View
+from twinledger.mirror.signing.actions.merging import document_of
 from twinledger.twins.content.records import Content
 
 router: Final = APIRouter(tags=["Twins"])
@@ -138,7 +142,7 @@ def _value_columns(paths: Sequence[str]) -> list[Column]:
 async def get_twin(
     asker: Asker, options: ProofOptions, twin: TwinId, at: At = None, time: Time = None
 ) -> Response:
-    """Returns all that you may read of a twin.
+    """Returns all that you may read of a twin. Its `ETag` is its version.
 
     A proof covers its own fields, values and outgoing relationships, at a height that the node
     still keeps. It does not cover incoming relationships, units and rules.
@@ -148,7 +152,15 @@ async def get_twin(
         raise LedgerError(Code.BAD_REQUEST, detail)
     whole = await asker.ask_at(at, twins.get, twin, time_us=time_of("time", time))
     prove = partial(proving.prove_twin, asker.mirror, asker.identity, twin, whole.height)
-    return await options.answer(whole, twin, prove)
+
+    def with_sections() -> Any:
+        sections = document_of((each.key, each.value) for each in whole.properties)
+        return to_json(whole) | {name: value_to_json(each) for name, each in sections.items()}
+
+    response = await options.answer(await asyncio.to_thread(with_sections), twin, prove)
+    if time is None:
+        response.headers["ETag"] = entity_tag(whole.version)
+    return response
 
 
 @router.get("/twins/{twin}/values/{path:path}", **describe(Value, proof=True))

@@ -6,6 +6,7 @@ They are always those of the newest height: the mirror keeps no earlier ones.
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import islice
+from typing import Any
 
 from sqlalchemy import select
 
@@ -17,6 +18,7 @@ from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.json_form import record_to_json
 from twinledger.ledger.roles import Role
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Page
@@ -48,6 +50,10 @@ class ProposalDetail:
     plan: Plan | None = None
     obstacle: str | None = None
     meaning: tuple[str, ...] = ()
+
+    def to_json(self) -> Any:
+        """Returns its JSON form, with the hash that a vote names."""
+        return record_to_json(self, plan_hash=self.proposal.plan)
 
 
 @dataclass(frozen=True, slots=True)

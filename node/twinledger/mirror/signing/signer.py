@@ -10,7 +10,7 @@ import logging
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final, NoReturn, TypeAlias
 from weakref import WeakValueDictionary
@@ -32,6 +32,7 @@ from twinledger.mirror.signing.clients import Clients
 from twinledger.mirror.signing.drafts import Draft, deciding
 from twinledger.mirror.signing.idempotency import Idempotency, Store, Stored
 from twinledger.mirror.signing.keys import Keys
+from twinledger.mirror.signing.lookups import Lookups
 from twinledger.mirror.signing.outcomes import outcome_of, wait_for_block
 
 FOLLOWING_S: Final = 5.0
@@ -100,12 +101,14 @@ class Signer:
     Attributes:
         is_trial: Whether it has a devnet's keys, among which the machine's own user may choose.
         identities: Returns the names of the identities that have a key file.
+        lookups: Answers what the actions of `actions.patches` must know of a twin.
     """
 
     def __init__(self, mirror: Mirror, keys: Keys, folder: Path) -> None:
         """`folder` is the mirror's. Raises CONFIG_INVALID if the stored requests cannot be used."""
         self.is_trial: bool = keys.is_trial
         self.identities: Callable[[], list[str]] = keys.identities
+        self.lookups: Lookups = Lookups(mirror)
         self._mirror = mirror
         self._store = Store(folder)
         self._clients = Clients(mirror, keys, _install_gate)
@@ -129,6 +132,14 @@ class Signer:
         operations, meant = tuple(deciding(sent)), tuple(deciding(transaction))
         return Draft(actor.identity, operations, simulation, tuple(warnings), action, meant)
 
+    async def effect(self, actor: Actor, draft: Draft) -> Simulation | None:
+        """Returns a draft's effect; for an approval, that of executing it. Raises like `draft`."""
+        if draft.action.trial is None:
+            return draft.simulation
+        async with self._clients.of(actor.identity) as ledger:
+            with redirected(lambda _text: None):  # the draft has these warnings
+                return await draft.action.trial(ledger)
+
     async def confirm(self, actor: Actor, draft: Draft) -> Result:
         """Submits exactly a draft's operations, once however often it is confirmed.
 
@@ -146,7 +157,7 @@ class Signer:
         new attempt.
 
         Raises:
-            Rejected: it had no effect.
+            Rejected: it had no effect. Its receipt has height 0 if it is in no block.
             OutcomeUnknown: it may yet take effect. With `once` it is safe to call again.
             LedgerError: NO_SIGNING_KEY, ADMIN_KEY_REFUSED, IDEMPOTENCY_KEY_REUSED,
                 IDEMPOTENCY_UNAVAILABLE, the actor's own error, or one of the action's call.
@@ -214,7 +225,13 @@ class Signer:
             return transaction
 
         with _gated(gate), redirected(request.warnings.setdefault):
-            receipt = await action.call(ledger, False)
+            try:
+                receipt = await action.call(ledger, False)
+            except Rejected as error:
+                last = request.transaction
+                if last is None or last.id != error.receipt.transaction_id:  # as of a simulation
+                    error.receipt = replace(error.receipt, height=0)
+                raise
         return Result(receipt, tuple(request.warnings))
 
 

@@ -76,6 +76,7 @@ class Admission:
         self._mirror, self._on_loopback = mirror, settings.host.is_loopback
         self._signer = signer
         self._logins = CurrentLogins(settings.logins)
+        self._logins_of_turn: list[dict[str, Login]] = []
         self._passwords = Passwords(self._logins)
         self._identities: Recent[IdentityName, _Reading] = Recent()
         self._for_principals = SingleFlight[IdentityRecord | LedgerError | None]()
@@ -180,7 +181,7 @@ class Admission:
     def _current_login(self, name: str, credential: bytes) -> Login | None:
         """Returns what the files now say of a login, or raises why a template cannot give it."""
         if not name.startswith(SSO_PREFIX):
-            return self._logins.all().get(name)
+            return self._all_logins().get(name)
         name, sso = name.removeprefix(SSO_PREFIX), self.sso.get()
         if not (sso and (grant := sso.grant_again(name, credential, self._taken_identities()))):
             return None
@@ -192,6 +193,13 @@ class Admission:
             if reading.record.role == Role.ADMIN:
                 raise not_mapped(name, f"would be the admin {grant.identity}")
         return _login_for(name, grant)
+
+    def _all_logins(self) -> dict[str, Login]:
+        """Reads the file once in a turn of the event loop, whose requests had arrived by then."""
+        if not self._logins_of_turn:
+            asyncio.get_running_loop().call_soon(self._logins_of_turn.clear)
+            self._logins_of_turn.append(self._logins.all())
+        return self._logins_of_turn[0]
 
     def _taken_identities(self) -> set[str]:
         own = self._mirror.follower.identity
@@ -209,7 +217,7 @@ class Admission:
 
     async def _by_application(self, token: str) -> Principal:
         wanted = token_hash(token)  # a hash, so the time of the search tells nothing of a token
-        login = next((it for it in self._logins.all().values() if it.password_hash == wanted), None)
+        login = next((it for it in self._all_logins().values() if it.password_hash == wanted), None)
         if login is None:
             raise LedgerError(Code.LOGIN_REQUIRED, "the token is unknown or was revoked")
         principal = Principal.of(login)

@@ -4,6 +4,7 @@ A route only raises `LedgerError`. The status follows from the error's entry in 
 Below /aas the same three stand in the `Result` that clients of that standard expect.
 """
 
+from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from http import HTTPStatus
 from typing import Final
@@ -13,13 +14,14 @@ from fastapi.exceptions import RequestValidationError
 from starlette.exceptions import HTTPException
 from starlette.requests import HTTPConnection
 from starlette.responses import JSONResponse, Response
+from starlette.routing import Match
 
 from twinledger.ledger.catalogue import CATALOGUE, entry
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror import access_log
 from twinledger.mirror.web.origins import is_for_api
-from twinledger.mirror.web.settings import AAS_PREFIX
+from twinledger.mirror.web.settings import AAS_PREFIX, API_PREFIX
 
 _BY_GRPC_STATUS: Final = {
     entry.INVALID: HTTPStatus.BAD_REQUEST,
@@ -132,11 +134,16 @@ async def _not_routed(request: HTTPConnection, error: HTTPException) -> Response
         return error_response(LedgerError(Code.URL_NOT_FOUND), path)
     detail, headers = error.detail, dict(error.headers or {})
     if error.status_code == HTTPStatus.METHOD_NOT_ALLOWED:
-        detail = (
-            f"this address takes no {request.scope['method']}; to change anything, post a signed"
-            " transaction (docs/rest.md)"
-        )
-        if is_for_api(request.scope) and headers.get("Allow") == "GET":
-            headers["Allow"] = "GET, HEAD"  # the guard answers HEAD, so no route knows of it
+        detail = f"this address takes no {request.scope['method']}; {API_PREFIX} lists all routes"
+        if is_for_api(request.scope):
+            headers["Allow"] = ", ".join(_methods(request))
     body = _body_at(path, LedgerError(Code.BAD_REQUEST, detail))
     return JSONResponse(body, error.status_code, headers)
+
+
+def _methods(request: HTTPConnection) -> Iterator[str]:
+    """Yields the methods of all routes at an address. The framework names only the first's."""
+    for method in ("GET", "POST", "PUT", "PATCH", "DELETE"):
+        scope = {"type": "http", "method": method, "path": request.scope["path"], "headers": []}
+        if any(route.matches({**scope})[0] is Match.FULL for route in request.app.routes):
+            yield "GET, HEAD" if method == "GET" else method  # the guard answers HEAD

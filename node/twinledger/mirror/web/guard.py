@@ -32,6 +32,9 @@ REQUESTS_OF_AN_ACCOUNT: Final = (500, 0.01)
 """The requests that are allowed at once, and the seconds after which there is one more."""
 OPEN_OF_AN_ACCOUNT_MAX: Final = 48
 """The most requests, streams and websockets of one login at a time."""
+WRITES_OF_AN_ACCOUNT: Final = (2000, 0.0005)
+OPEN_WRITES_OF_AN_ACCOUNT_MAX: Final = 128
+"""The same for the writes to the API of a login that signs. They are counted apart."""
 BODY: Final = (4 << 20, 30.0)
 """The most bytes in the body of a request, and the seconds in which they must arrive."""
 STRANGERS_BODY: Final = (16 << 10, 5.0)
@@ -53,8 +56,9 @@ class Guard:
         self._admission = Admission(mirror, settings, signer)
         self._entrance = entrance.Entrance(self._admission, settings)
         self._requests = TokenBucket(*REQUESTS_OF_AN_ACCOUNT)
+        self._writes = TokenBucket(*WRITES_OF_AN_ACCOUNT)
         self._messages = TokenBucket(*REQUESTS_OF_AN_ACCOUNT)
-        self._open: Counter[str] = Counter()
+        self._open: Counter[tuple[str, bool]] = Counter()
         self._allowed_origins = settings.allowed_origins
         self._public_url = settings.public_url
         self._answer_with_cors = origins.with_cors(self._answer, settings.allowed_origins)
@@ -127,27 +131,37 @@ class Guard:
         if principal.credential is None:  # the machine's own user
             yield
             return
-        account = principal.account
-        if wait_s := self._requests.wait_s(account):
-            detail = f"more than {1 / REQUESTS_OF_AN_ACCOUNT[1]:g} requests a second"
+        account, signs = principal.account, principal.may_sign and self._signer is not None
+        is_write = signs and origins.is_for_api(scope) and scope["method"] not in ("GET", "HEAD")
+        bucket, most = self._requests, OPEN_OF_AN_ACCOUNT_MAX
+        if is_write:
+            bucket, most = self._writes, OPEN_WRITES_OF_AN_ACCOUNT_MAX
+        if wait_s := bucket.wait_s(account):
+            _, interval_s = WRITES_OF_AN_ACCOUNT if is_write else REQUESTS_OF_AN_ACCOUNT
+            detail = f"more than {1 / interval_s:g} {'writes' if is_write else 'requests'} a second"
             raise LedgerError(Code.LOGIN_OVER_LIMIT, detail, int(wait_s * 1e6))
-        if self._open[account] >= OPEN_OF_AN_ACCOUNT_MAX:
-            detail = f"it has {OPEN_OF_AN_ACCOUNT_MAX} pages, streams and requests open"
+        if self._open[account, is_write] >= most:
+            detail = f"it has {most} {'writes' if is_write else 'pages, streams and requests'} open"
             raise LedgerError(Code.LOGIN_OVER_LIMIT, detail)
-        self._requests.take(account)
-        self._open[account] += 1
-        watching = asyncio.create_task(self._watch(scope, principal))
+        bucket.take(account)
+        self._open[account, is_write] += 1
+        watching: list[asyncio.TimerHandle | asyncio.Task[None]] = []
+
+        def watch() -> None:  # most requests end sooner, and need no task
+            watching.append(asyncio.create_task(self._watch(scope, principal)))
+
+        watching.append(asyncio.get_running_loop().call_later(RECHECK_S, watch))
         try:
             yield
         finally:
-            watching.cancel()
-            self._open -= Counter([account])
+            watching[-1].cancel()
+            self._open -= Counter([(account, is_write)])
 
     async def _watch(self, scope: Scope, principal: Principal) -> None:
         try:
             while True:
-                await asyncio.sleep(RECHECK_S)
                 await self._admission.confirm(principal)
+                await asyncio.sleep(RECHECK_S)
         except LedgerError as error:
             logger.info("ended an open request of %s: %s", principal.account, error.summary)
         except Exception:

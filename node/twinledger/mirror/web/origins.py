@@ -38,8 +38,11 @@ def with_cors(app: ASGIApp, allowed: tuple[str, ...]) -> ASGIApp:
     return CORSMiddleware(
         app,
         allow_origins=allowed,
-        allow_methods=("GET", "HEAD", "POST"),
-        allow_headers=("Authorization", "If-Range", "Last-Event-ID", "Range"),
+        allow_methods=("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"),
+        allow_headers=(
+            *("Authorization", "Idempotency-Key", "If-Match", "If-Range"),
+            *("Last-Event-ID", "Range"),
+        ),
         expose_headers=("*",),
     )
 

@@ -37,7 +37,9 @@ NO_JSON = {"stream_updates", "post_transaction", "get_file"}
 @pytest.fixture(scope="module", params=["sqlite", *only_full(["postgresql"])])
 def rig(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rig]:
     """A rig of its own, because some routes answer only under protocol 2."""
-    with rig_in(tmp_path_factory.mktemp("api"), empty_database(request, request.param)) as started:
+    with rig_in(
+        tmp_path_factory.mktemp("api"), empty_database(request, request.param), signs=True
+    ) as started:
         started.upgrade()
         yield started
 
@@ -137,7 +139,9 @@ def test_a_real_answer_of_every_route_has_exactly_the_described_fields(rig: Rig,
     operations = {
         each["operationId"]: each for path in document["paths"].values() for each in path.values()
     }
-    assert operations.keys() - NO_JSON == addresses.keys()
+    # The tests in the folder `writing` compare each answer of those routes with its description.
+    others = {name for name, each in operations.items() if each["tags"] != ["Writing"]}
+    assert others - NO_JSON == addresses.keys()
     components = {"components": {"schemas": closed(document)}}
     for name, paths in addresses.items():
         schema = operations[name]["responses"]["200"]["content"]["application/json"]["schema"]
@@ -176,12 +180,15 @@ def test_the_page_for_people_has_every_route_and_needs_nothing_from_elsewhere(ri
 def schemathesis(rig: Rig, folder: Path, *options: str, real_names: bool) -> None:
     """Runs Schemathesis. With `real_names` it gets past "not found", to the other parameters."""
     names = '"path.twin" = "pump-7"\n"path.path" = "flow"\n"path.series" = "flow"\n'
+    names += '"path.number" = 1\n"path.member" = "utility"\n' if "--header" in options else ""
     (folder / "schemathesis.toml").write_text(f"[parameters]\n{names}" if real_names else "")
     checks = "not_a_server_error,content_type_conformance,response_schema_conformance"
     command = [str(Path(sys.executable).with_name("schemathesis")), "run"]
     command += [f"{rig.url}/api/v1/openapi.json", "--checks", checks, *options]
     command += ["--exclude-operation-id", "stream_updates"]  # its answer never ends
     command += ["--generation-with-security-parameters", "false", "--request-timeout", "120"]
+    if "--header" not in options:
+        command += ["--exclude-tag", "Writing"]
     command += ["--suppress-health-check", "all", "--no-color"]
     done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout[-8000:] + done.stderr
@@ -203,3 +210,27 @@ def test_schemathesis_finds_no_server_error_in_a_long_run(
     phases = endurance(full="examples,fuzzing", soak="examples,coverage,fuzzing")
     options = ("--phases", phases, "--max-examples", endurance(full="10", soak="100"))
     schemathesis(rig, tmp_path, *options, real_names=real_names)
+
+
+@pytest.mark.full
+@pytest.mark.timeout(3600)
+@pytest.mark.usefixtures("addresses")
+def test_schemathesis_finds_no_server_error_in_the_writes_that_the_mirror_signs(
+    rig: Rig, tmp_path: Path
+):
+    header = f"Authorization: {rig.token('d-erp')['Authorization']}"
+    options = ("--phases", "examples,coverage,fuzzing", "--include-tag", "Writing")
+    options += ("--max-examples", endurance(full="20", soak="200"), "--header", header)
+    schemathesis(rig, tmp_path, *options, real_names=True)
+    updates = rig.get("/twins/pump-7/history")["items"]
+    assert any(each["update"]["origin"]["authors"] == ["utility/d-erp"] for each in updates)
+
+
+def test_each_example_of_a_write_fits_its_schema():
+    document = routes.document()
+    for operations in document["paths"].values():
+        for operation in operations.values():
+            body = operation.get("requestBody", {}).get("content", {}).get("application/json")
+            if body and operation["tags"] == ["Writing"]:
+                schema = body["schema"] | {"components": document["components"]}
+                jsonschema_rs.Draft202012Validator(schema).validate(body["example"])

@@ -142,14 +142,14 @@ def test_answers_cannot_be_framed_sniffed_stored_or_shared(served):
 
 
 def test_a_refused_method_is_answered_with_all_that_the_address_takes(served):
-    assert served.request("DELETE", "/api/v1/twins").headers["Allow"] == "GET, HEAD"
+    assert served.request("DELETE", "/api/v1/twins").headers["Allow"] == "GET, HEAD, POST"
     assert served.get("/api/v1/transactions").headers["Allow"] == "POST"
 
 
 def test_the_errors_of_the_framework_have_the_form_of_all_others(served):
     assert refusal(served.get("/api/none")) == (404, "URL_NOT_FOUND")
     assert refusal(served.request("DELETE", WHO)) == (405, "BAD_REQUEST")
-    assert "signed transaction" in served.request("PATCH", WHO).json()["message"]
+    assert "takes no PATCH" in served.request("PATCH", WHO).json()["message"]
     invalid = served.get(WHO + "?number=x")
     assert refusal(invalid) == (400, "BAD_REQUEST")
     assert "number: " in invalid.json()["message"]

@@ -1,7 +1,8 @@
 """The things that a person or an application can ask the mirror to sign.
 
 An action takes effect by one transaction, apart from the recounts that a correction needs. This
-module has the general ones; `twins` changes twins, and `agreements` answers other members.
+module has the general ones; `twins` and `patches` (with `merging`) change twins, and
+`agreements` answers other members.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
@@ -9,7 +10,9 @@ from dataclasses import dataclass
 
 from twinledger.client.ledger import Ledger
 from twinledger.client.operations import Operation
+from twinledger.client.records.approvals import AskedApproval
 from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.simulations import Simulation
 from twinledger.client.sending.asking import EXPIRES_SECONDS
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -23,10 +26,12 @@ class Action:
             is True for a draft. The call then ends at its first transaction, and must not have
             staged any content. Both calls must come to the same operations.
         is_simulated: False if the call tries its operations out by itself.
+        trial: Returns the effect of such a call, or None if the actor may not see it.
     """
 
     call: Callable[[Ledger, bool], Awaitable[TransactionReceipt]]
     is_simulated: bool = True
+    trial: Callable[[Ledger], Awaitable[Simulation | None]] | None = None
 
 
 def submit(*operations: Operation) -> Action:
@@ -42,16 +47,22 @@ def ask_approval(
 ) -> Action:
     """Puts an action up for the approval of those whose signatures it needs, or of `approvers`."""
 
-    async def call(ledger: Ledger, _is_draft: bool) -> TransactionReceipt:
-        asked = await ledger.approvals.ask_for(
+    async def ask(ledger: Ledger, *, dry_run: bool) -> AskedApproval:
+        return await ledger.approvals.ask_for(
             lambda: action.call(ledger, False),  # asking stages nothing
             reason=reason,
             approvers=approvers,
             expires_seconds=expires_seconds,
+            dry_run=dry_run,
         )
-        return present(asked.receipt)
 
-    return Action(call, is_simulated=False)
+    async def call(ledger: Ledger, _is_draft: bool) -> TransactionReceipt:
+        return present((await ask(ledger, dry_run=False)).receipt)
+
+    async def trial(ledger: Ledger) -> Simulation | None:
+        return (await ask(ledger, dry_run=True)).preview.simulation
+
+    return Action(call, is_simulated=False, trial=trial)
 
 
 def present(receipt: TransactionReceipt | None) -> TransactionReceipt:

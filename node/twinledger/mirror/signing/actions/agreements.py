@@ -6,6 +6,7 @@ from twinledger.client.connection.warning import warn
 from twinledger.client.governing.review import check_approval, proposal_to_vote_on
 from twinledger.client.ledger import Ledger, session_of
 from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.simulations import Simulation
 from twinledger.mirror.signing.actions import Action, present
 
 
@@ -18,7 +19,10 @@ def approve(number: int, approval_hash: bytes) -> Action:
             await ledger.submit(operations.approve(number, approval_hash))
         return present(answered.receipt)
 
-    return Action(call, is_simulated=False)
+    async def trial(ledger: Ledger) -> Simulation | None:
+        return (await ledger.approvals.preview(number)).simulation
+
+    return Action(call, is_simulated=False, trial=trial)
 
 
 def decline(number: int, reason: str = "") -> Action:

@@ -6,13 +6,18 @@ from functools import partial
 from twinledger.arguments.forms import Time
 from twinledger.client import operations
 from twinledger.client.content.private_paths import overlap
-from twinledger.client.ledger import Ledger, session_of
+from twinledger.client.correcting.corrector import Corrected
+from twinledger.client.ledger import Ledger, session_of, writer_of
 from twinledger.client.operations import Change, Operation
+from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.twin_rules import in_order_for_rules
 from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.simulations import Simulation
 from twinledger.client.samples import Pairs, samples_by_series
-from twinledger.client.wire import Value, from_message
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.client.wire import PropertyValue, Value, from_message
+from twinledger.client.writing.enums import enum_values
+from twinledger.client.writing.relationships import RelationshipTypes
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.mirror.signing.actions import Action
 from twinledger.twins.operations.exposure import path_of
 
@@ -64,6 +69,34 @@ def _by_section(changes: Sequence[Change]) -> dict[str, dict[str, Value]]:
     return sections
 
 
+def relate(
+    source_id: str,
+    name: str,
+    target_id: str,
+    properties: Mapping[str, PropertyValue],
+    *,
+    expected_version: int | None = None,
+    observed_at: Time | None = None,
+) -> Action:
+    """Adds a relationship, whose name is in the ledger's form."""
+
+    async def call(ledger: Ledger, _is_draft: bool) -> TransactionReceipt:
+        typed, model = {**properties}, None
+        if properties:
+            with suppress_codes(Code.TWIN_NOT_FOUND):  # it may write what it may not read
+                source = await PlainReads(session_of(ledger)).twin(source_id, None)
+                model = await writer_of(ledger).model(source.model)
+        if model:  # the ledger checks them, but stores them as they are signed
+            types = RelationshipTypes(model.compiled, model.parts)
+            for key, value in properties.items():
+                named = enum_values(value, model.parts, f"{name}/{key}")
+                typed[key] = types.type_of(name, key).conform(named)
+        relating = partial(operations.relate, source_id, name, target_id, observed_at=observed_at)
+        return await ledger.submit(relating(properties=typed, expected_version=expected_version))
+
+    return Action(call)
+
+
 def record(
     twin_id: str, samples: Mapping[str, Pairs], *, expected_version: int | None = None
 ) -> Action:
@@ -91,19 +124,22 @@ def correct(
 ) -> Action:
     """Gives a sample another value, or withdraws it."""
 
-    async def call(ledger: Ledger, is_draft: bool) -> TransactionReceipt:
+    async def run(ledger: Ledger, *, dry_run: bool) -> Corrected:
         sample = twin_id, series, time
         if withdrawn:
-            result = await ledger.twins.withdraw(*sample, reason=reason, old=old, dry_run=is_draft)
-        else:
-            result = await ledger.twins.correct(
-                *sample, value, reason=reason, old=old, dry_run=is_draft
-            )
+            return await ledger.twins.withdraw(*sample, reason=reason, old=old, dry_run=dry_run)
+        return await ledger.twins.correct(*sample, value, reason=reason, old=old, dry_run=dry_run)
+
+    async def trial(ledger: Ledger) -> Simulation | None:
+        return (await run(ledger, dry_run=True)).simulation
+
+    async def call(ledger: Ledger, is_draft: bool) -> TransactionReceipt:
+        result = await run(ledger, dry_run=is_draft)
         if is_draft:  # the first real transaction may be a recount
             await ledger.submit(operations.correct_samples(twin_id, series, result.changes, reason))
         return result.receipts[-1]
 
-    return Action(call, is_simulated=False)
+    return Action(call, is_simulated=False, trial=trial)
 
 
 def command(
@@ -146,6 +182,10 @@ def attach(
     return Action(call)
 
 
-def transfer(twin_id: str, new_owner: str) -> Action:
+def transfer(twin_id: str, new_owner: str, *, expected_version: int | None = None) -> Action:
     """Hands a twin over with the rules that follow it. It works only through `ask_approval`."""
-    return Action(lambda ledger, _is_draft: ledger.access.transfer(twin_id, new_owner))
+    return Action(
+        lambda ledger, _is_draft: ledger.access.transfer(
+            twin_id, new_owner, expected_version=expected_version
+        )
+    )

@@ -1,0 +1,161 @@
+"""Reads what all plain writes share: parameters, If-Match, Idempotency-Key and the body's bytes.
+
+It does without FastAPI's dependencies, which would cost more than signing does.
+"""
+
+import json
+import re
+from collections.abc import Collection
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final
+
+from fastapi import Request
+
+from twinledger.client.records.receipts import Wait
+from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import escape_twin_id
+from twinledger.ledger.json_form import refuse
+from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror.api.writing.bodies import time_us_of
+from twinledger.mirror.signing.idempotency import Idempotency
+from twinledger.mirror.signing.signer import Actor, Signer
+
+IF_MATCH: Final = "If-Match"
+IDEMPOTENCY_KEY: Final = "Idempotency-Key"
+KEY: Final = re.compile(r"[!-~]{1,255}")
+LISTS: Final = ("readers", "approvers")
+"""The parameters that take several subjects, repeated or between commas."""
+_TAG: Final = re.compile(r'(W/)?"([!#-~]*)"')
+_VERSION: Final = re.compile(r"[1-9][0-9]{0,17}")
+_NUMBER: Final = re.compile(r"[1-9][0-9]{0,18}")
+_UNHONOURED: Final = ("If-None-Match", "If-Unmodified-Since", "Content-Range", "Content-Encoding")
+
+
+@dataclass
+class Write:
+    """One request to write.
+
+    Attributes:
+        request: The request.
+        signer: The mirror's signer.
+        actor: The caller.
+        media_type: The body's type, without parameters.
+        raw: The body.
+    """
+
+    request: Request
+    signer: Signer
+    actor: Actor
+    media_type: str = ""
+    raw: bytes = b""
+
+    def check(self, accepted: Collection[str]) -> None:
+        """Refuses what would be ignored. `accepted` are the route's parameters and headers."""
+        query = self.request.query_params
+        for name in query:
+            if name not in accepted or name in (IF_MATCH, IDEMPOTENCY_KEY):
+                known = ", ".join(each for each in accepted if each.islower())
+                refuse("", f"no parameter {excerpt(name)} here; there is {known}")
+            if name not in LISTS and len(query.getlist(name)) > 1:
+                refuse(name, "it is given twice")
+        if "approvers" in query and "ask" not in query:
+            refuse("approvers", "it needs ask, with the reason for them")
+        given = set(self.request.headers.keys())
+        for name in _UNHONOURED if IF_MATCH in accepted else (IF_MATCH, *_UNHONOURED):
+            if name.lower() in given:
+                refuse(name, "this route cannot honour that header")
+        _ = self.is_dry_run, self.waits_for_mirror, self.key
+
+    @cached_property
+    def twin_id(self) -> str:
+        """The twin in the path, in the ledger's form."""
+        return escape_twin_id(self.request.path_params["twin"])
+
+    @property
+    def number(self) -> int:
+        """The number in the path."""
+        text = self.request.path_params["number"]
+        if not _NUMBER.fullmatch(text) or int(text) > INT_MAX:
+            refuse("number", f"{excerpt(text)} is not a number from 1 on")
+        return int(text)
+
+    @cached_property
+    def is_dry_run(self) -> bool:
+        """Whether nothing is to be signed."""
+        return self._choice("dry_run", "false", "true") == "true"
+
+    @cached_property
+    def waits_for_mirror(self) -> bool:
+        """Whether the answer waits until the mirror's own answers show the write."""
+        return self._choice("wait", Wait.CERTIFIED, Wait.COMMITTED) == Wait.CERTIFIED
+
+    @property
+    def observed_at(self) -> int | None:
+        """The time at which the values were observed."""
+        return time_us_of("observed_at", self.request.query_params.get("observed_at"))
+
+    def subjects(self, name: str) -> list[str] | None:
+        """Returns a parameter of `LISTS`; None if it is absent."""
+        texts = self.request.query_params.getlist(name)
+        return [each for text in texts for each in text.split(",")] or None
+
+    @cached_property
+    def expected_version(self) -> int | None:
+        """The version in If-Match. It is None for `*` too: no write finds a twin that is absent.
+
+        Raises:
+            LedgerError: BAD_REQUEST; VERSION_MISMATCH for a tag that no twin has.
+        """
+        text = self._header(IF_MATCH)
+        if text in (None, "*"):
+            return None
+        tag = _TAG.fullmatch(text or "")
+        if tag is None:
+            refuse(IF_MATCH, 'expected * or one version in double quotes, such as "7"')
+        if tag[1]:
+            detail = 'a weak tag never matches; send the version alone, such as "7"'
+            raise LedgerError(Code.VERSION_MISMATCH, detail)
+        if not _VERSION.fullmatch(tag[2]):
+            raise LedgerError(Code.VERSION_MISMATCH, f"{excerpt(tag[2])} is no version of a twin")
+        return int(tag[2])
+
+    @cached_property
+    def key(self) -> str | None:
+        """The idempotency key."""
+        key = self._header(IDEMPOTENCY_KEY)
+        if key is not None and not KEY.fullmatch(key):
+            refuse(IDEMPOTENCY_KEY, "expected 1 to 255 ASCII characters, without spaces")
+        return key
+
+    def once(self, step: str = "") -> Idempotency | None:
+        """Returns the idempotency of its first transaction, or of a later `step`.
+
+        The request counts as it was sent, so a time such as `now` is the same in a repetition.
+        """
+        if self.key is None:
+            return None
+        request = self.request
+        query = sorted(request.query_params.multi_items(), key=lambda pair: pair[0])
+        head = (
+            request.method,
+            request.scope["path"],
+            [pair for pair in query if pair[0] not in ("wait", "dry_run")],
+            self._header(IF_MATCH),
+            self.media_type,
+        )
+        key = f"{self.key} {step}" if step else self.key  # no caller's key has a space
+        return Idempotency(key, json.dumps(head).encode() + self.raw)
+
+    def _header(self, name: str) -> str | None:
+        texts = self.request.headers.getlist(name)
+        if len(texts) > 1:
+            refuse(name, "it is given twice")
+        return texts[0] if texts else None
+
+    def _choice(self, name: str, default: str, other: str) -> str:
+        text = self.request.query_params.get(name, default).lower()
+        if text not in (default, other):
+            refuse(name, f"expected {default} or {other}")
+        return text

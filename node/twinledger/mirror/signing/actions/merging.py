@@ -1,0 +1,143 @@
+"""Turns a JSON Merge Patch (RFC 7396) into changes of a twin's properties. It is pure.
+
+The patched document has the objects `reported` and `desired`. In it, an object looks the same
+whether the twin stores it whole (``site``) or by fields (``site/town``). A patch keeps that form,
+and stores a new object whole. Every path here begins with its section.
+"""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Any, TypeAlias
+
+from twinledger.client.wire import PropertyValue
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.escapes import escape_path, escape_segment, path_name, segment_name
+from twinledger.ledger.names import Section
+from twinledger.ledger.untrusted import excerpt
+
+Patch: TypeAlias = Mapping[str, PropertyValue]
+"""The new value, the patch or None, by the path of a property directly below a section."""
+
+
+def document_of(properties: Iterable[tuple[str, PropertyValue]]) -> dict[str, Any]:
+    """Returns the document that has these paths and values."""
+    document: dict[str, Any] = {section.value: {} for section in Section}
+    for path, value in properties:
+        section, top, *below = path.split("/")
+        *folders, name = [section, path_name(top), *(segment_name(each) for each in below)]
+        parent = document
+        for folder in folders:
+            parent = parent.setdefault(folder, {})
+        parent[name] = value
+    return document
+
+
+def patch_of(reported: Mapping[str, PropertyValue], desired: Mapping[str, PropertyValue]) -> Patch:
+    """Returns the patch of two sections with own names. Raises BAD_PATH."""
+    patch: dict[str, PropertyValue] = {}
+    for section, members in (("reported", reported), ("desired", desired)):
+        for name, value in members.items():
+            if "/" in (segment := escape_path(name)):
+                detail = f"{excerpt(name)} is a path; write each of its parts as a nested object"
+                raise LedgerError(Code.BAD_PATH, detail)
+            if f"{section}/{segment}" in patch:
+                raise LedgerError(Code.BAD_PATH, f"{excerpt(name)} is given in two spellings")
+            patch[f"{section}/{segment}"] = value
+    return patch
+
+
+def merged(target: PropertyValue, patch: PropertyValue) -> PropertyValue:
+    """Returns a value after a patch, as section 2 of the RFC defines it."""
+    if not isinstance(patch, dict):
+        return patch
+    result = {**target} if isinstance(target, dict) else {}
+    for name, value in patch.items():
+        if value is None:
+            result.pop(name, None)
+        else:
+            result[name] = merged(result.get(name), value)
+    return result
+
+
+def dependent(patch: Patch) -> Iterator[tuple[str, PropertyValue]]:
+    """Yields the nulls and objects at any depth, whose effect depends on what the twin has."""
+    for path, value in patch.items():
+        if value is None or isinstance(value, dict):
+            yield path, value
+        for name, item in value.items() if isinstance(value, dict) else ():
+            with suppress_codes(Code.BAD_PATH):  # only a whole object can have such a key
+                yield from dependent({f"{path}/{escape_segment(name)}": item})
+
+
+@dataclass(slots=True, kw_only=True)
+class Merge:
+    """A twin as its writer knows it, and the changes that `add` has found.
+
+    Attributes:
+        public: Its public values.
+        private: Whether each private property is erased.
+        opened: The private values into which the patch merges an object.
+        unreadable: The paths of `dependent` at which the twin may have a value that is not known.
+        components: The paths that its model lets nobody set whole.
+        deletions: The paths to delete, before the values are set.
+        values: The values to set.
+        needs_version: Whether those would undo a write that came after the twin was read.
+    """
+
+    public: Mapping[str, PropertyValue] = field(default_factory=dict)
+    private: Mapping[str, bool] = field(default_factory=dict)
+    opened: Mapping[str, PropertyValue] = field(default_factory=dict)
+    unreadable: Collection[str] = ()
+    components: Collection[str] = ()
+    deletions: list[str] = field(default_factory=list)
+    values: dict[str, PropertyValue] = field(default_factory=dict)
+    needs_version: bool = False
+
+    def add(self, patch: Patch) -> None:
+        """Adds the changes of a patch.
+
+        Raises:
+            LedgerError: PROPERTY_IS_PRIVATE if it would remove a private property; BAD_PATH.
+        """
+        self._add_all(patch, [*self.public, *self.private], 2)
+
+    def _add_all(self, patch: Patch, paths: Iterable[str], depth: int) -> None:
+        """`paths` are the twin's, and those of the patch have `depth` segments."""
+        below: dict[str, list[str]] = {}
+        for path in paths:
+            segments = path.split("/", depth)
+            if len(segments) > depth:
+                below.setdefault("/".join(segments[:depth]), []).append(path)
+        for path, value in patch.items():
+            fields = below.get(path, [])
+            if not isinstance(value, dict):
+                self._replace(path, value, fields)
+            elif path in self.public or path in self.private:
+                self._set_whole(path, merged(self.public.get(path, self.opened.get(path)), value))
+            elif fields or path in self.components or path in self.unreadable:
+                self._add_fields(path, value, fields, depth)
+            else:
+                self._set_whole(path, merged(None, value))
+
+    def _add_fields(self, path: str, patch: Patch, fields: list[str], depth: int) -> None:
+        members = {f"{path}/{escape_segment(name)}": value for name, value in patch.items()}
+        deletions, values = len(self.deletions), len(self.values)
+        self._add_all(members, fields, depth + 1)
+        is_emptied = len(self.values) == values and len(self.deletions) - deletions == len(fields)
+        if is_emptied and path not in self.components and path not in self.unreadable:
+            self._set_whole(path, {})  # the RFC keeps an object whose last member is deleted
+
+    def _set_whole(self, path: str, value: PropertyValue) -> None:
+        self.values[path], self.needs_version = value, True
+
+    def _replace(self, path: str, value: PropertyValue, fields: list[str]) -> None:
+        for each in (path, *fields):
+            is_lost = value is not None and each != path  # a public value would take its place
+            if each in self.private and (is_lost or (value is None and not self.private[each])):
+                detail = f"{each} cannot be removed by a patch; erasing it needs the command line"
+                raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
+        self.deletions += [each for each in fields if each in self.public]
+        if value is not None:
+            self.values[path] = value
+        elif path in self.public or (path in self.unreadable and not fields):
+            self.deletions.append(path)

@@ -1,0 +1,233 @@
+"""The actions that create and change a twin from nested JSON. Twins' ids are in the ledger's form.
+
+A patch that only sets public values is sent without reading its twin. Any other is merged into the
+twin as the own member's node has it, and again if another write came between.
+"""
+
+import asyncio
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Final
+
+from twinledger.client import operations
+from twinledger.client.connection.failures import Rejected
+from twinledger.client.content.private_paths import overlap, private_paths_of
+from twinledger.client.ledger import Ledger, sender_of, session_of, writer_of
+from twinledger.client.operations import Change, Operation
+from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.twins import Twin
+from twinledger.client.wire import PropertyValue
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.names import Section
+from twinledger.mirror.signing.actions import Action
+from twinledger.mirror.signing.actions.merging import Merge, Patch, dependent
+from twinledger.mirror.signing.lookups import Lookups
+
+ATTEMPTS_MAX: Final = 8
+TURN_S: Final = 15.0
+"""How long a patch that reads its twin waits for earlier ones of the same twin."""
+_OF_AN_OLD_READ: Final = frozenset(
+    {Code.VERSION_MISMATCH, Code.PATH_CONFLICT, Code.PROPERTY_NOT_FOUND, Code.PROPERTY_IS_PRIVATE}
+)
+"""The rejections that a new reading of the twin may avoid."""
+
+
+class NothingToChange(Exception):  # noqa: N818 - it is a result
+    """Ends a patch that needs no transaction. `version` is the twin's."""
+
+    def __init__(self, version: int) -> None:
+        super().__init__(version)
+        self.version = version
+
+
+def create(
+    twin_id: str,
+    model: str,
+    public: Patch,
+    *,
+    private: Patch,
+    readers: Sequence[str],
+    observed_at: int | None = None,
+) -> Action:
+    """Creates a twin, if `private` could follow as a `MergePatch`. A draft has both."""
+
+    async def call(ledger: Ledger, is_draft: bool) -> TransactionReceipt:
+        components = await _components(ledger, model, {**public, **private})
+        plain, secret = Merge(components=components), Merge(components=components)
+        plain.add(public)
+        secret.add(private)
+        changes = _settings(plain.values)
+        steps = [operations.create_twin(twin_id, changes, model=model, observed_at=observed_at)]
+        if secret.values:
+            for path in secret.values:
+                if any(overlap(path, each) for each in plain.values):
+                    raise LedgerError(Code.BAD_REQUEST, f"{path} is given as public and as private")
+            reported, desired = _by_section(secret.values)
+            puts = await ledger.content.stage(
+                twin_id, reported, desired=desired, readers=readers, dry_run=True
+            )
+            if is_draft:
+                return await ledger.submit(*steps, *puts)
+            await ledger.simulate(*steps, *puts)
+        return await ledger.submit(*steps)
+
+    return Action(call)
+
+
+@dataclass(frozen=True, slots=True)
+class MergePatch:
+    """A patch of a twin. A private property stays so; with `readers`, all its values are private.
+
+    Its action raises `NothingToChange` if it sets no value, and deletes none that exists.
+    """
+
+    lookups: Lookups
+    twin_id: str
+    patch: Patch
+    readers: Sequence[str] | None = None
+    expected_version: int | None = None
+    observed_at: int | None = None
+
+    def action(self) -> Action:
+        """Returns its action."""
+        return Action(self._call)
+
+    async def _call(self, ledger: Ledger, is_draft: bool) -> TransactionReceipt:
+        known = await self.lookups.paths(self.twin_id, self.patch)
+        if known.is_current and not is_draft and self._is_plain(known.private):
+            try:
+                return await ledger.submit(self._update(_settings(self.patch)))
+            except Rejected as error:
+                if error.code not in (Code.PATH_CONFLICT, Code.PROPERTY_IS_PRIVATE):
+                    raise
+        turn = self.lookups.turn(self.twin_id)
+        try:
+            async with asyncio.timeout(TURN_S):
+                await turn.acquire()
+        except TimeoutError:
+            raise LedgerError(Code.OVERLOADED, f"too many patches of {self.twin_id} wait") from None
+        try:
+            return await self._read_and_write(ledger, known.private, is_draft)
+        finally:
+            turn.release()
+
+    def _is_plain(self, private: Iterable[str]) -> bool:
+        return (
+            self.readers is None
+            and bool(self.patch)
+            and not any(dependent(self.patch))
+            and not any(overlap(path, each) for each in private for path in self.patch)
+        )
+
+    async def _read_and_write(
+        self, ledger: Ledger, private: Mapping[str, bool], is_draft: bool
+    ) -> TransactionReceipt:
+        twin, attempts = await self._twin(ledger), 0
+        while True:
+            steps = await self._operations(ledger, twin, private, is_draft)
+            try:
+                return await ledger.submit(*steps)
+            except Rejected as error:
+                attempts += 1
+                if error.code not in _OF_AN_OLD_READ or twin is None or attempts == ATTEMPTS_MAX:
+                    raise
+                previous, twin = twin, await self._twin(ledger)
+                if twin is None or twin.version == previous.version:
+                    raise
+
+    async def _twin(self, ledger: Ledger) -> Twin | None:
+        """Returns the newest twin, or None. A device may write what it may not read."""
+        await ledger.linearize()
+        with suppress_codes(Code.TWIN_NOT_FOUND):
+            return await PlainReads(session_of(ledger)).twin(self.twin_id, None)
+        return None
+
+    async def _operations(
+        self, ledger: Ledger, twin: Twin | None, private: Mapping[str, bool], is_draft: bool
+    ) -> list[Operation]:
+        if twin and self.expected_version not in (None, twin.version):
+            raise LedgerError(Code.VERSION_MISMATCH, f"{twin.id} is at version {twin.version}")
+        merge = await self._merge(ledger, twin, private)
+        if not (merge.deletions or merge.values):
+            if twin is None:
+                raise LedgerError(Code.TWIN_NOT_FOUND, self.twin_id)
+            raise NothingToChange(twin.version)
+        version = twin.version if twin and merge.needs_version else self.expected_version
+        are_all_private = self.readers is not None
+        secret = {k: v for k, v in merge.values.items() if are_all_private or k in merge.private}
+        changes = [operations.delete_property(*_parts(path)) for path in merge.deletions]
+        changes += _settings({k: v for k, v in merge.values.items() if k not in secret})
+        steps = [self._update(changes, version)] if changes else []
+        if secret:
+            reported, desired = _by_section(secret)
+            stage = partial(ledger.content.stage, self.twin_id, reported, desired=desired)
+            steps += await stage(
+                readers=self.readers or (),
+                expected_version=None if steps else version,
+                observed_at=self.observed_at,
+                dry_run=is_draft,
+            )
+        return steps
+
+    async def _merge(self, ledger: Ledger, twin: Twin | None, known: Mapping[str, bool]) -> Merge:
+        """`known` are the private paths that the mirror has, also the hidden ones."""
+        parts = dict(dependent(self.patch))
+        merge = Merge(private=known, unreadable=parts)
+        if twin:
+            me = sender_of(ledger).signer().identity
+            visible = {each.path: each.erased for each in twin.contents}
+            hidden = {path: erased for path, erased in known.items() if path not in visible}
+            still_private = private_paths_of(twin, me.partition("/")[0])
+            merge = Merge(
+                public={f"{each.section}/{each.path}": each.value for each in twin.properties},
+                private=hidden | {path: visible[path] for path in still_private},
+                components=await _components(ledger, twin.model, self.patch),
+            )
+            if twin.partial and parts:
+                merge.unreadable = await self.lookups.unreadable(me, self.twin_id, parts)
+        opened = merge.opened = dict[str, PropertyValue]()
+        for path, is_erased in merge.private.items():
+            if not is_erased and isinstance(parts.get(path), dict):
+                name, section = _parts(path)
+                opened[path] = await ledger.content.get(self.twin_id, name, section=section)
+        merge.add(self.patch)
+        return merge
+
+    def _update(self, changes: Sequence[Change], version: int | None = None) -> Operation:
+        return operations.update_twin(
+            self.twin_id,
+            changes,
+            expected_version=version or self.expected_version,
+            observed_at=self.observed_at,
+        )
+
+
+async def _components(ledger: Ledger, model_id: str, patch: Patch) -> set[str]:
+    """Returns the paths of a model's components, if the patch has any object."""
+    has_objects = any(isinstance(value, dict) for value in patch.values())
+    model = await writer_of(ledger).model(model_id) if has_objects else None
+    tops = {path.partition("/")[0] for path in model.parts if "/" in path} if model else set()
+    return {f"{section}/{top}" for section in Section for top in tops}
+
+
+def _parts(path: str) -> tuple[str, Section]:
+    section, _, name = path.partition("/")
+    return name, Section(section)
+
+
+def _settings(values: Mapping[str, PropertyValue]) -> list[Change]:
+    return [
+        operations.set_property(name, value, section)
+        for (name, section), value in zip(map(_parts, values), values.values(), strict=True)
+    ]
+
+
+def _by_section(values: Patch) -> tuple[Patch, Patch]:
+    """Returns the reported and the desired values, by their paths without the section."""
+    sections: dict[Section, dict[str, PropertyValue]] = {section: {} for section in Section}
+    for path, value in values.items():
+        name, section = _parts(path)
+        sections[section][name] = value
+    return sections[Section.REPORTED], sections[Section.DESIRED]

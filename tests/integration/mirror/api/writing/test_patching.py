@@ -1,0 +1,233 @@
+"""PATCH is RFC 7396, whichever form the twin has, and keeps private values private."""
+
+import json
+import logging
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+import requests
+
+from tests.support.mirror.rig import restricted
+from tests.support.mirror.writing import Application
+from twinledger.client import LedgerWarning
+from twinledger.client import operations as op
+from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.ledger.roles import Role
+from twinledger.mirror.signing import lookups
+from twinledger.twins.access_rules import Effect, Permission
+
+APPENDIX_A = [
+    ({"a": "b"}, {"a": "c"}, {"a": "c"}),
+    ({"a": "b"}, {"b": "c"}, {"a": "b", "b": "c"}),
+    ({"a": "b"}, {"a": None}, {}),
+    ({"a": "b", "b": "c"}, {"a": None}, {"b": "c"}),
+    ({"a": ["b"]}, {"a": "c"}, {"a": "c"}),
+    ({"a": "c"}, {"a": ["b"]}, {"a": ["b"]}),
+    ({"a": {"b": "c"}}, {"a": {"b": "d", "c": None}}, {"a": {"b": "d"}}),
+    ({"a": [{"b": "c"}]}, {"a": [1]}, {"a": [1]}),
+    (["a", "b"], ["c", "d"], ["c", "d"]),
+    ({"a": "b"}, ["c"], ["c"]),
+    ({"a": "foo"}, None, None),
+    ({"a": "foo"}, "bar", "bar"),
+    ({"e": None}, {"a": 1}, {"e": None, "a": 1}),
+    ([1, 2], {"a": "b", "c": None}, {"a": "b"}),
+    ({}, {"a": {"bb": {"ccc": None}}}, {"a": {"bb": {}}}),
+]
+MODEL = {
+    "@context": "dtmi:dtdl:context;3",
+    "@id": "dtmi:utility:Pump;1",
+    "@type": "Interface",
+    "contents": [
+        {"@type": "Property", "name": "flow", "schema": "double"},
+        {"@type": "Property", "name": "due", "schema": "dateTime"},
+        {
+            "@type": "Property",
+            "name": "mode",
+            "schema": {
+                "@type": "Enum",
+                "valueSchema": "integer",
+                "enumValues": [{"name": "Eco", "enumValue": 2}],
+            },
+        },
+        {
+            "@type": "Relationship",
+            "name": "feeds",
+            "properties": [{"@type": "Property", "name": "length", "schema": "double"}],
+        },
+        {
+            "@type": "Component",
+            "name": "motor",
+            "schema": {
+                "@id": "dtmi:utility:Motor;1",
+                "@type": "Interface",
+                "contents": [{"@type": "Property", "name": "speed", "schema": "integer"}],
+            },
+        },
+    ],
+}
+
+
+def by_fields(path, value):
+    if not (isinstance(value, dict) and value):
+        return {path: value}
+    return {k: v for name, it in value.items() for k, v in by_fields(f"{path}/{name}", it).items()}
+
+
+@pytest.mark.parametrize("stored", [lambda path, value: {path: value}, by_fields])
+def test_the_examples_of_the_rfc_hold_for_whole_objects_and_for_fields(rig, erp, stored):
+    twin_id, cases = erp.twin(), {f"p{n}": case for n, case in enumerate(APPENDIX_A)}
+    values = {k: v for name, case in cases.items() for k, v in stored(name, case[0]).items()}
+    rig.write(op.update_twin(twin_id, set=values))
+    assert erp.reported(twin_id) == {name: case[0] for name, case in cases.items()}
+    erp.patch(twin_id, {name: case[1] for name, case in cases.items()})
+    assert erp.reported(twin_id) == {n: it[2] for n, it in cases.items() if it[2] is not None}
+
+
+def test_a_plain_value_replaces_an_object_that_is_stored_by_fields(rig, erp):
+    twin_id = erp.twin()
+    rig.write(op.update_twin(twin_id, set={"site/town": "Aalen", "site/hall": 2}))
+    erp.patch(twin_id, {"site": "unknown"})
+    assert erp.reported(twin_id) == {"site": "unknown"}
+
+
+def test_what_get_gives_can_be_sent_back_with_own_names_and_typed_values(rig, erp):
+    values = {"Flow [l/s]": 1.0, "a\\/b": {"$bytes": "aGk="}, "links": {"https://x/": {"a b": 1}}}
+    created = erp.send("POST /twins", {"id": "AHU 1/2", "reported": values, "desired": {"n": 1}})
+    assert (created.status_code, created.headers["ETag"]) == (201, '"1"')
+    twin = rig.get(rig.url + created.headers["Location"])
+    assert (twin["name"], twin["reported"], twin["desired"]) == ("AHU 1/2", values, {"n": 1})
+    body = json.dumps({"reported": twin["reported"], "desired": {"n": None}}).encode()
+    erp.write("PATCH /twins/AHU%201%2F2", body, Content_Type="application/merge-patch+json")
+    twin = rig.get("/twins/AHU%201%2F2")
+    assert (twin["reported"], twin["desired"], twin["version"]) == (values, {}, 2)
+
+
+@pytest.mark.parametrize("patch", [{}, {"reported": {}}, {"desired": {"absent": None}}])
+def test_a_patch_without_a_change_succeeds_and_signs_nothing(erp, patch):
+    twin_id = erp.twin()
+    written = erp.write(f"PATCH /twins/{twin_id}", patch)
+    assert (written["receipt"], written["version"]) == (None, 1)
+    assert erp.refusal(f"PATCH /twins/{twin_id}", patch, If_Match='"2"')[0] == 412
+    assert erp.refusal("PATCH /twins/none", patch) == (404, "TWIN_NOT_FOUND")
+
+
+def test_concurrent_patches_of_one_object_lose_no_member(rig, erp):
+    twin_id = erp.twin()
+
+    def add(number):
+        url, body = f"{rig.url}/api/v1/twins/{twin_id}", {"reported": {"o": {f"k{number}": 1}}}
+        with requests.Session() as session:
+            session.trust_env = False
+            return session.patch(url, json=body, headers=erp.headers, timeout=60).status_code
+
+    with ThreadPoolExecutor(6) as pool:
+        assert set(pool.map(add, range(6))) == {200}
+    assert erp.reported(twin_id) == {"o": {f"k{number}": 1 for number in range(6)}}
+
+
+def test_a_write_between_reading_and_signing_is_not_undone(rig, erp, monkeypatch):
+    twin_id, read = erp.twin({"o": {"a": 1}}), PlainReads.twin
+
+    async def overtaken(self, *arguments):
+        twin = await read(self, *arguments)
+        if twin.version == 1:
+            await rig.mirror.follower.ledger.twins.update(twin_id, set={"o": {"a": 1, "b": 2}})
+        return twin
+
+    monkeypatch.setattr(PlainReads, "twin", overtaken)
+    erp.patch(twin_id, {"o": {"c": 3}})
+    assert erp.reported(twin_id) == {"o": {"a": 1, "b": 2, "c": 3}}
+
+
+def test_a_patch_of_plain_values_does_not_read_its_twin(erp, monkeypatch):
+    twin_id = erp.twin()
+    monkeypatch.setattr(lookups, "FOLLOWING_S", 60)
+    monkeypatch.delattr(PlainReads, "twin")
+    monkeypatch.setattr(lookups, "RECENT_S", 60)
+    assert erp.patch(twin_id, {"flow": 1, "tags": [None]})["version"] == 2
+    monkeypatch.setattr(lookups, "FOLLOWING_S", 0)  # a public value needs no wait either
+    assert erp.patch(twin_id, {"flow": 2})["version"] == 3
+
+
+def test_values_get_the_types_of_the_model(rig, erp):
+    with pytest.warns(LedgerWarning, match="only under protocol 2"):
+        rig.ledger.models.add(MODEL)
+    twin_id = erp.twin({"flow": 5, "motor": {"speed": 1}}, model=MODEL["@id"])
+    erp.patch(twin_id, {"due": "2027-03-01T09:00+01:00", "mode": "Eco", "motor": {"speed": 2}})
+    assert json.dumps(erp.reported(twin_id), sort_keys=True) == (
+        '{"due": "2027-03-01T08:00:00Z", "flow": 5.0, "mode": 2, "motor": {"speed": 2}}'
+    )
+    link = {"name": "feeds", "target": erp.twin(), "properties": {"length": 3}}
+    erp.write(f"POST /twins/{twin_id}/relationships", link)
+    assert str(rig.get(f"/twins/{twin_id}")["outgoing"][0]["properties"]) == "{'length': 3.0}"
+    answer = erp.send(f"PATCH /twins/{twin_id}", {"reported": {"due": "2027-03-01T09:00"}})
+    assert (answer.json()["code"], answer.json()["receipt"]["outcome"]) == (
+        "MODEL_VIOLATION",
+        "REJECTED",
+    )
+
+
+def assert_private(rig, twin_id, secret, caplog):
+    """Asserts that a text is in no block, no stored request and no log."""
+    assert secret not in json.dumps(rig.get(f"/twins/{twin_id}"))
+    files = [*rig.logins.parent.glob("idempotency.sqlite*"), *rig.logins.parent.glob("mirror.sql*")]
+    assert len(files) > 2
+    assert not any(secret.encode() in file.read_bytes() for file in files)
+    assert secret not in str([vars(each) for each in caplog.records])
+
+
+def test_private_values_are_made_at_creation_or_later_and_stay_private(rig, erp, caplog):
+    caplog.set_level(logging.DEBUG, "twinledger")
+    private = {"reported": {"deal": {"price": "hush-1", "days": 3}}, "readers": ["member:utility"]}
+    body = {"id": "with-deal", "reported": {"flow": 1}, "private": private}
+    first, again = (erp.send("POST /twins", body, Idempotency_Key="deal") for _ in range(2))
+    assert (first.status_code, again.status_code, again.json()["repeated"]) == (201, 201, True)
+    assert again.json()["receipt"] == first.json()["receipt"]
+    erp.write("PATCH /twins/with-deal?readers=member:utility", {"reported": {"cost": "hush-2"}})
+    patch = {"flow": 2, "cost": "hush-3", "deal": {"price": "hush-4"}}
+    erp.patch("with-deal", patch, Idempotency_Key="deal-2")
+    assert erp.reported("with-deal") == {"flow": 2}
+    assert rig.get("/twins/with-deal/values/cost")["value"] == "hush-3"
+    assert rig.get("/twins/with-deal/values/deal")["value"] == {"price": "hush-4", "days": 3}
+    removal = {"reported": {"cost": None}}
+    assert erp.refusal("PATCH /twins/with-deal", removal) == (409, "PROPERTY_IS_PRIVATE")
+    assert_private(rig, "with-deal", "hush-", caplog)
+
+
+def test_no_twin_is_created_if_its_private_values_could_not_follow(rig, erp):
+    private = {"reported": {"price": 1}, "readers": ["member:nobody"]}
+    assert not erp.send("POST /twins", {"id": "unborn", "private": private}).ok
+    assert rig.refusal("/twins/unborn")[0] == 404
+
+
+@pytest.mark.parametrize("following_s", [60, 0], ids=["current", "lagging"])
+def test_a_path_that_was_erased_a_moment_ago_stays_private(
+    rig, erp, caplog, monkeypatch, following_s
+):
+    twin_id = erp.twin()
+    monkeypatch.setattr(lookups, "FOLLOWING_S", following_s)
+    if not following_s:
+        monkeypatch.setattr(lookups, "_known_paths", lambda *_: {twin_id: lookups.KnownPaths()})
+    monkeypatch.setattr(lookups, "RECENT_S", 60)
+    erp.patch(twin_id, {"flow": 1})
+    rig.ledger.content.set(twin_id, {"price": 1})
+    rig.ledger.submit(op.erase_content(twin_id, "reported/price"))
+    erp.patch(twin_id, {"price": "mum-1"}, Idempotency_Key=twin_id)
+    assert rig.get(f"/twins/{twin_id}/values/price")["value"] == "mum-1"
+    assert_private(rig, twin_id, "mum-1", caplog)
+
+
+def test_a_writer_neither_discloses_nor_overwrites_what_it_cannot_see(rig, erp, caplog):
+    twin_id, blind = erp.twin({"o": {"a": 1}, "old": 1}), Application(rig, "blind", Role.DEVICE)
+    erp.write(f"PATCH /twins/{twin_id}?readers=member:utility", {"reported": {"price": 1}})
+    grant = op.rule("identity:utility/blind", [Permission.WRITE], path="reported")
+    hiding = op.rule(grant.subject, [Permission.READ], path="reported", effect=Effect.REVOKE)
+    rig.write(op.put_rule(twin_id, grant), op.put_rule(twin_id, hiding))
+    for twin_is in ("visible", "hidden"):
+        blind.patch(twin_id, {"price": "unseen-1"}, Idempotency_Key=twin_is)
+        assert rig.get(f"/twins/{twin_id}/values/price")["value"] == "unseen-1"
+        assert blind.refusal(f"PATCH /twins/{twin_id}", {"reported": {"o": {"b": 2}}})[0] == 409
+        rig.write(*restricted(twin_id, "blind"))
+    blind.patch(twin_id, {"old": None})
+    assert erp.reported(twin_id) == {"o": {"a": 1}}
+    assert_private(rig, twin_id, "unseen-1", caplog)
