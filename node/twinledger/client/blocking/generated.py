@@ -1487,6 +1487,7 @@ class SyncImports:
         self,
         plan: ImportPlan,
         *,
+        exactly: bool = False,
         progress: ProgressCallback | None = None,
         timeout_seconds: Seconds | None = None,
     ) -> ImportResult:
@@ -1495,7 +1496,9 @@ class SyncImports:
         See `Imports.run`.
         """
         return self._thread.run(
-            self._async.run(plan, progress=progress, timeout_seconds=timeout_seconds)
+            self._async.run(
+                plan, exactly=exactly, progress=progress, timeout_seconds=timeout_seconds
+            )
         )
 
     def load(

@@ -296,7 +296,7 @@ class Delivery:
         return await self._attempt(operations, longest)
 
     async def _attempt(self, operations: Sequence[Operation], lifetime: int) -> TransactionReceipt:
-        transaction = self._sender.draft(operations, (), lifetime).signed()
+        transaction = await self._sender.sign_expiring(operations, lifetime)
         self._journal.add(transaction)
         is_settled, sent_at = False, time.monotonic()
         try:

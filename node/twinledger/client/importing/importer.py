@@ -65,7 +65,7 @@ class Importer:
         request = Request(await self._read(sources, of_files), mapping.model or "", choices)
         return await self._compare(request, Journal(self.session.chain_id).mark())
 
-    async def run(self, plan: ImportPlan) -> ImportResult:
+    async def run(self, plan: ImportPlan, *, exactly: bool) -> ImportResult:
         """See `Imports.run`."""
         work = _work_of(plan)
         if work.chain_id != self.session.chain_id:
@@ -78,7 +78,9 @@ class Importer:
         async with journal.locked(lambda: self._wait("another import")) as mark:
             if mark != work.mark or await self._is_outdated(work):
                 await journal.settle(self.session, lambda: self._wait("an interrupted import"))
-                plan = await self._compare(work.request, mark)
+                earlier, plan = plan, await self._compare(work.request, mark)
+                if exactly and plan != earlier:
+                    raise LedgerError(Code.CONFIRMATION_OUTDATED, "the ledger has changed since")
                 plan.check()
             return await self._send(plan, journal)
 

@@ -80,6 +80,7 @@ class Imports:
         self,
         plan: ImportPlan,
         *,
+        exactly: bool = False,
         progress: ProgressCallback | None = None,
         timeout_seconds: Seconds | None = None,
     ) -> ImportResult:
@@ -89,14 +90,15 @@ class Imports:
         have changed since the plan. `timeout_seconds` applies to each transaction.
 
         Raises:
-            LedgerError: as `ImportPlan.check`, before anything is sent;
+            LedgerError: as `ImportPlan.check`, before anything is sent; then also, with `exactly`,
+                CONFIRMATION_OUTDATED if comparing again gives another plan;
                 IMPORT_INCOMPLETE, with the cause and what was recorded.
         """
         from twinledger.client.importing.importer import Importer  # noqa: PLC0415
 
         refuse_if_asking("an import is many transactions")
         importer = Importer(self._session, self._sender, self._reads, progress, timeout_seconds)
-        return await importer.run(plan)
+        return await importer.run(plan, exactly=exactly)
 
     async def load(
         self, *sources: Any, timeout_seconds: Seconds | None = None, **options: Any

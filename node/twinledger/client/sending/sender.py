@@ -188,6 +188,16 @@ class Sender:
         finally:
             streams.calls -= 1
 
+    async def sign_expiring(
+        self, operations: Sequence[Operation], lifetime_seconds: float
+    ) -> SignedTransaction:
+        """Signs a transaction with a lifetime of its own, at once and without warnings."""
+
+        async def sign(sent: Sequence[Operation]) -> SignedTransaction:
+            return self.draft(sent, (), lifetime_seconds).signed()
+
+        return await (self.around_sign(operations, sign) if self.around_sign else sign(operations))
+
     async def warn_before(
         self,
         operations: Sequence[Operation],

@@ -15,7 +15,7 @@ from twinledger.files.user_files import errors_naming, replace_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
 
-_FILE_BYTES_MAX: Final = 2**20
+MAPPING_BYTES_MAX: Final = 2**20
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -83,17 +83,22 @@ class TableMapping:
             LedgerError: BAD_REQUEST, naming the file.
         """
         with errors_naming(path, Code.BAD_REQUEST), path.open("rb") as file:
-            raw = file.read(_FILE_BYTES_MAX + 1)
-        if len(raw) > _FILE_BYTES_MAX:
-            raise LedgerError(Code.BAD_REQUEST, f"{path} is too large to be a mapping")
+            raw = file.read(MAPPING_BYTES_MAX + 1)
+        mapping = cls.parse(raw, str(path))
+        return replace(mapping, tags=mapping.tags and path.resolve().parent / mapping.tags)
+
+    @classmethod
+    def parse(cls, raw: bytes, name: str) -> "TableMapping":
+        """Reads the bytes of a saved mapping, or raises BAD_REQUEST with its name."""
+        if len(raw) > MAPPING_BYTES_MAX:
+            raise LedgerError(Code.BAD_REQUEST, f"{name} is too large to be a mapping")
         try:
-            mapping = cls.of(tomllib.loads(plain_text(raw).decode()))
+            return cls.of(tomllib.loads(plain_text(raw).decode()))
         except (ValueError, RecursionError) as error:
-            detail = f"{path} is not a mapping in TOML: {error}"
+            detail = f"{name} is not a mapping in TOML: {error}"
             raise LedgerError(Code.BAD_REQUEST, detail) from None
         except LedgerError as error:
-            raise LedgerError(error.code, f"{path}: {error.detail}") from None
-        return replace(mapping, tags=mapping.tags and path.resolve().parent / mapping.tags)
+            raise LedgerError(error.code, f"{name}: {error.detail}") from None
 
     def save(self, path: Path) -> None:
         """Writes the given options. A file of tags in or below its folder can move with it.
@@ -101,13 +106,17 @@ class TableMapping:
         Raises:
             LedgerError: CONFIG_INVALID if the file cannot be written.
         """
-        given = self.given()
-        if self.tags is not None:
-            tags, folder = self.tags.resolve(), path.resolve().parent
-            given["tags"] = str(tags.relative_to(folder) if tags.is_relative_to(folder) else tags)
+        tags, folder = self.tags and self.tags.resolve(), path.resolve().parent
+        if tags and tags.is_relative_to(folder):
+            tags = tags.relative_to(folder)
+        replace_file(path, replace(self, tags=tags).to_toml())
+
+    def to_toml(self) -> bytes:
+        """Returns the given options as `parse` reads them."""
+        given = self.given() | ({"tags": str(self.tags)} if self.tags else {})
         # TOML reads these values as JSON writes them, except that it forbids a bare U+007F.
         lines = [f"{key} = {json.dumps(it, ensure_ascii=False)}\n" for key, it in given.items()]
-        replace_file(path, "".join(lines).replace("\x7f", "\\u007f").encode(errors="replace"))
+        return "".join(lines).replace("\x7f", "\\u007f").encode(errors="replace")
 
     def merged(self, other: "TableMapping") -> "TableMapping":
         """Returns this mapping with the options that `other` gives in place of its own."""

@@ -252,6 +252,15 @@ MIRROR: dict[Code, Entry] = {
         "Nothing was changed. Begin again, and check what is shown.",
         STATE,
     ),
+    Code.FORM_INCOMPLETE: Entry("The form lacks something", "Nothing was signed.", INVALID),
+    Code.VALUE_CHANGED: Entry(
+        "Somebody else has changed this value meanwhile",
+        "To replace it all the same, review your change again.",
+        STATE,
+    ),
+    Code.IMPORT_STOPPED: Entry(
+        "You stopped the import", "Import the file again to record the rest.", STATE
+    ),
     Code.IDEMPOTENCY_KEY_REUSED: Entry(
         "This idempotency key was used for another request",
         "Repeat a request exactly as it was, and give each new one a new key.",

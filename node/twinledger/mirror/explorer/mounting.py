@@ -9,6 +9,7 @@ from starlette.types import Scope
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.explorer import frame
+from twinledger.mirror.explorer.editing import creating, importing
 from twinledger.mirror.explorer.frame import Page
 from twinledger.mirror.explorer.pages import (
     approvals,
@@ -46,6 +47,8 @@ PAGES: Final = (
     Page("/search", "", search.show),
     Page("/twins", "Twins", twins.show),
     Page("/twins/{twin}", "Twins", twin.show),
+    Page(creating.PATH, "Twins", creating.show),
+    Page(importing.PATH, "Twins", importing.show),
     Page("/compare", "Compare", compare.show),
     Page("/map", "Map", map_page.show),
     Page("/graph", "Graph", graph.show),

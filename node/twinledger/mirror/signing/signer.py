@@ -7,8 +7,8 @@ The gate of a draft ends the call instead. Without a gate, nothing is signed.
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager, nullcontext
 from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -163,6 +163,22 @@ class Signer:
                 IDEMPOTENCY_UNAVAILABLE, the actor's own error, or one of the action's call.
         """
         return await self._submit(_Request(actor, once, None), action)
+
+    @asynccontextmanager
+    async def lent(self, actor: Actor, *, signs: bool) -> AsyncIterator[Ledger]:
+        """Yields an actor's client for the many transactions of `imports`, and for nothing else."""
+
+        async def gate(operations: Sequence[Operation], sign: Sign) -> SignedTransaction:
+            actor.check()
+            transaction = await sign(operations)
+            _log_signature(actor, transaction, operations)
+            return transaction
+
+        actor.check()
+        async with self._clients.of(actor.identity) as ledger:
+            # Its warnings are in the plan already, and would otherwise go to the mirror's log.
+            with _gated(gate) if signs else nullcontext(), redirected(lambda _warning: None):
+                yield ledger
 
     async def followed(self, receipt: TransactionReceipt) -> bool:
         """Waits until the mirror's answers include a receipt's block; False if that takes long."""

@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.explorer import elements, frame, units, vocabulary, words
+from twinledger.mirror.explorer.editing import creating
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import sentences
 from twinledger.mirror.explorer.visit import Visit
@@ -119,7 +120,10 @@ async def show_model(visit: Visit) -> None:
     model_id, first = visit.request.path_params["model"], visit.number("from") or 0
     model = await visit.ask(described, model_id, first)
     subtitle = label(model.record.model.labels.description)
+    may_create = await creating.may_create(visit)
     with frame.heading(model.words.kind, subtitle, above=frame.section("Models")).actions:
+        if may_create:
+            creating.link(model_id)
         elements.link("Show its twins", elements.address("/twins", {"model": model_id}), "button")
         elements.link("Compare", elements.address("/compare", {"model": model_id}), "button")
     with frame.columns() as (wide, narrow):

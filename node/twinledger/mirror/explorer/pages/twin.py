@@ -2,7 +2,7 @@
 
 import asyncio
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeAlias
 
 from nicegui import background_tasks
 
@@ -19,6 +19,8 @@ from twinledger.mirror.explorer import (
     vocabulary,
     words,
 )
+from twinledger.mirror.explorer.editing import notes, rights, toolbar
+from twinledger.mirror.explorer.editing.rights import Rights
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import (
     approvals,
@@ -37,11 +39,14 @@ from twinledger.mirror.reading import facets, history, twins
 from twinledger.mirror.reading.answers import Span, TwinDetail, Value, is_series
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.view import View
+from twinledger.mirror.web.principals import can_sign
 
 _CHARTS_MAX: Final = 3
 _HISTORY_PAGE: Final = 7
 _SETTLED_S: Final = 0.6
 """The slider rests this long before the node is asked for a proof."""
+_FIRST_ON_PHONES: Final = "stack first-on-phones"
+_Values: TypeAlias = tuple[TwinDetail | None, list[ContentDetail], Rights]
 
 
 def _opening(view: View, twin_id: str) -> tuple[TwinDetail, Span | None, Vocabulary]:
@@ -77,7 +82,8 @@ def _marks_of_change(twin: TwinDetail | None) -> tuple[object, ...]:
 
 def _is_document(twin: TwinDetail) -> bool:
     """Returns whether a twin has files, and no private values, which would say more about it."""
-    return bool(twin.contents) and all(is_file(each.path) for each in twin.contents)
+    own = [each for each in twin.contents if not notes.kind_of(each.path)]
+    return bool(own) and all(is_file(each.path) for each in own)
 
 
 def values_to_chart(twin: TwinDetail, model: Vocabulary, chosen: str) -> list[Value]:
@@ -143,17 +149,21 @@ class _TwinPage:
         self._proving: asyncio.Task[None] | None = None
         charted = values_to_chart(newest, model, visit.parameter("chart"))
         self._main_key = charted[0].key if charted else ""
+        self._notes_read: list[twin_contents.Note] = []
+        self._toolbar = Region("its buttons", self._load_rights, self._draw_toolbar)
         with frame.columns() as (wide, narrow):
             with wide:
                 self.alarms = Region(
                     "open alarms",
                     lambda: visit.ask(alarms.of_twin, self._id),
                     partial(alarms.twin_card, visit, self._id),
+                    _FIRST_ON_PHONES,
                 )
                 self.approvals = Region(
                     "open approvals",
                     lambda: visit.ask(approvals.open_on, self._id),
                     partial(approvals.twin_card, self._id),
+                    _FIRST_ON_PHONES,
                 )
                 self.predictions = Region(
                     "predictions",
@@ -163,7 +173,12 @@ class _TwinPage:
                 self._charts = [ValueChart(visit, newest, each) for each in charted]
                 with elements.card("History", f"times in {viewer_zone.name()}") as history_card:
                     self._history = Region("history", self._load_history, self._draw_history, "")
-                self._values = Region("its values", self._load_twin, self._draw_values)
+                self._values = Region(
+                    "its values", self._load_twin, self._draw_values, _FIRST_ON_PHONES
+                )
+                self._notes = Region(
+                    "its notes", self._load_notes, partial(twin_contents.notes, visit)
+                )
                 # Apart from the values, or each reading would load the pictures again.
                 draw_files = partial(twin_contents.files, visit)
                 self._files = Region("its files", self._load_files, draw_files)
@@ -181,10 +196,12 @@ class _TwinPage:
     async def move(self) -> None:
         """Shows everything at the slider's time."""
         self._older = None
+        await self._toolbar.reload()
         await self._values.reload()
         for chart in self._charts:
             await chart.show(self._twin, self._slider.at_us)
         await self._history.reload()
+        await self._notes.reload()
         await self._files.reload()
         await self._rules.reload()
         await self._around.reload()
@@ -202,7 +219,9 @@ class _TwinPage:
         if self._slider.at_us is not None:
             return
         before = _marks_of_change(self._twin)
+        await self._toolbar.keep_up()
         await self._values.keep_up()
+        await self._notes.keep_up()
         await self._files.keep_up()
         if self._twin and self._twin.version != before[0]:
             for chart in self._charts:
@@ -219,26 +238,42 @@ class _TwinPage:
             claim = claims.of_value(self._visit, self._id, value, self._words)
             await verifying.explain(self._visit, claim, self._proof, brief=True)
 
-    async def _load_twin(self) -> tuple[TwinDetail | None, list[ContentDetail]]:
+    async def _load_rights(self) -> Rights:
+        if self._slider.at_us is not None or not can_sign(self._visit.request):
+            return rights.NONE
+        return await self._visit.ask(rights.on_twin, self._id)
+
+    def _draw_toolbar(self, allowed: Rights) -> None:
+        toolbar.buttons(self._visit, self._id, self._words, allowed)
+
+    async def _load_twin(self) -> _Values:
         twin = self._twin = await self._visit.ask(_as_of, self._id, self._slider.at_us)
         if twin is None:
-            return None, []
+            return None, [], rights.NONE
         if twin.model != self._words.model:
             self._words = await self._visit.ask(vocabulary.of_model, twin.model)
         opened = await twin_contents.open_listed(self._visit, twin, files=False)
-        return twin_cards.without_height(twin), opened
+        return twin_cards.without_height(twin), opened, await self._load_rights()
 
-    def _draw_values(self, answer: tuple[TwinDetail | None, list[ContentDetail]]) -> None:
-        twin, opened = answer
+    def _draw_values(self, answer: _Values) -> None:
+        twin, opened, allowed = answer
         if twin is None:
             with elements.card():
                 advice = "Move the slider to the right."
                 elements.empty(f"{self._id} did not exist yet at this time.", advice)
             return
-        twin_cards.values(
-            self._visit, twin, self._words, opened, [chart.key for chart in self._charts]
-        )
+        charted = [chart.key for chart in self._charts]
+        add_button = partial(toolbar.value_button, self._visit, self._id, self._words, allowed)
+        twin_cards.values(self._visit, twin, self._words, opened, charted, add_button)
         twin_cards.commands(self._visit, twin, self._words)
+
+    async def _load_notes(self) -> list[twin_contents.Note]:
+        """Returns the notes, which are fetched again only if one is new, changed or was refused."""
+        records = twin_contents.newest_notes(self._twin) if self._twin else []
+        known = [each.detail for each in self._notes_read]
+        if records != [each.record for each in known] or any(each.refusal for each in known):
+            self._notes_read = await twin_contents.read_notes(self._visit, records)
+        return self._notes_read
 
     async def _load_files(self) -> list[ContentDetail]:
         if self._twin is None:

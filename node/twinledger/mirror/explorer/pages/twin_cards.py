@@ -1,7 +1,8 @@
 """The cards on a twin's page that only list things: values, commands, connections and rights."""
 
 import json
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
 from itertools import groupby
 from operator import attrgetter
@@ -48,8 +49,12 @@ def values(
     model: Vocabulary,
     opened: Sequence[ContentDetail],
     charted: Collection[str],
+    add_button: Callable[[str], None],
 ) -> None:
-    """Adds the values, each with its author, both clocks and Verify. `opened` are private ones."""
+    """Adds the values, each with its author, both clocks and Verify.
+
+    `opened` are the private ones. `add_button` adds the button that changes a key, if it has one.
+    """
     wanted = visit.parameter("values")
     file_count = sum(is_file(each.path) for each in twin.contents)
     every: dict[str, Value | ContentDetail] = {**twin.values}
@@ -68,9 +73,9 @@ def values(
             with elements.table(("Name", "Value", "Reported", ""), numeric=[3]) as cell:
                 for each in matching[:_VALUES_MAX]:
                     if isinstance(each, Value):
-                        _public_row(visit, cell, twin.id, model, each, charted, desired)
+                        _public_row(visit, cell, twin.id, model, each, charted, desired, add_button)
                     else:
-                        _private_row(visit, cell, model, each)
+                        _private_row(visit, cell, model, each, add_button)
         else:
             elements.empty("It has no values that you may read.")
 
@@ -83,6 +88,7 @@ def _public_row(
     value: Value,
     charted: Collection[str],
     desired: Mapping[str, Value],
+    add_button: Callable[[str], None],
 ) -> None:
     key = value.key
     with cell():
@@ -91,7 +97,7 @@ def _public_row(
         else:
             elements.text(model.name(key))
         _technical_name(model, key)
-    with cell(), elements.line():
+    with cell(), _beside_button(add_button, key):
         _value(model, key, value.value, value.unit)
         wanted = desired.get(value.path) if key.startswith("reported/") else None
         if wanted and wanted.value != value.value:
@@ -104,13 +110,17 @@ def _public_row(
 
 
 def _private_row(
-    visit: Visit, cell: Callable[[], Tag], model: Vocabulary, detail: ContentDetail
+    visit: Visit,
+    cell: Callable[[], Tag],
+    model: Vocabulary,
+    detail: ContentDetail,
+    add_button: Callable[[str], None],
 ) -> None:
     with cell():
         elements.text(model.name(detail.record.path))
         twin_contents.lock()
         _technical_name(model, detail.record.path)
-    with cell(), elements.line():
+    with cell(), _beside_button(add_button, detail.record.path):
         if detail.refusal:
             twin_contents.refusal(detail)
         else:
@@ -122,6 +132,14 @@ def _private_row(
         twin_contents.audience(visit, detail.record)
     with cell():
         verifying.button(visit, claims.of_content(visit, detail))
+
+
+@contextmanager
+def _beside_button(add_button: Callable[[str], None], key: str) -> Iterator[None]:
+    with elements.line(classes="editable"):
+        with elements.line():
+            yield
+        add_button(key)
 
 
 def _technical_name(model: Vocabulary, key: str) -> None:

@@ -1,15 +1,19 @@
-"""Private values and files on a twin's page: their cells, the card of files, and the holders."""
+"""Private values and files on a twin's page: their cells, notes, files, and the holders."""
 
+import asyncio
 from collections.abc import Awaitable, Sequence
+from contextlib import aclosing
+from dataclasses import replace
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from twinledger.client.records.content import HolderState, HolderStatus
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.content.reference import is_file
-from twinledger.ledger.errors import Code
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import path_name
 from twinledger.mirror.explorer import claims, elements, verifying, words
+from twinledger.mirror.explorer.editing.notes import kind_of
 from twinledger.mirror.explorer.elements import Tag, Tone
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.reading import contents
@@ -21,6 +25,9 @@ from twinledger.twins.content.records import Content
 
 LISTED_MAX: Final = 100
 _PREVIEWS_MAX: Final = 6
+_NOTES_MAX: Final = 10
+_NOTE_BYTES_MAX: Final = 16_000
+_NOTE_LINES_MAX: Final = 50
 _PICTURE_BYTES_MAX: Final = 8 << 20
 """A larger picture is loaded only at a click."""
 _REFUSALS: Final = {
@@ -41,6 +48,13 @@ _STATES: Final[dict[HolderState, tuple[str, Tone]]] = {
 }
 
 
+class Note(NamedTuple):
+    """A note, and its text unless that is refused or too long."""
+
+    detail: ContentDetail
+    text: str | None
+
+
 async def open_listed(visit: Visit, twin: TwinDetail, *, files: bool) -> list[ContentDetail]:
     """Returns the first of the files, or of the private values, that match the page's search."""
     wanted = visit.parameter("values").lower()
@@ -49,6 +63,10 @@ async def open_listed(visit: Visit, twin: TwinDetail, *, files: bool) -> list[Co
         for each in twin.contents
         if is_file(each.path) == files and wanted in path_name(each.path).lower()
     ]
+    if files:  # the newest photos come first, and have their previews
+        noted = {each.path for each in newest_notes(twin)}
+        listed = [each for each in listed if each.path not in noted]
+        listed.sort(key=lambda each: -each.number if kind_of(each.path) == "photo" else 0)
     return await contents.open_all(visit.mirror, visit.identity, listed[:LISTED_MAX])
 
 
@@ -137,6 +155,55 @@ def inline_file(visit: Visit, detail: ContentDetail) -> None:
         _preview(detail, at_once=_is_small_picture(detail))
 
 
+def newest_notes(twin: TwinDetail) -> list[Content]:
+    """Returns the records of the notes that have a card of their own, the newest first."""
+    notes = [it for it in twin.contents if kind_of(it.path) == "note" and not it.erased]
+    return sorted(notes, key=lambda each: -each.number)[:_NOTES_MAX]
+
+
+async def read_notes(visit: Visit, records: Sequence[Content]) -> list[Note]:
+    """Returns notes with their texts, as far as the viewer gets them."""
+    notes = []
+    for detail in await contents.open_all(visit.mirror, visit.identity, records):
+        try:
+            notes.append(Note(detail, await _text_of(visit, detail)))
+        except LedgerError as error:
+            notes.append(Note(replace(detail, refusal=error.code.value), None))
+    return notes
+
+
+async def _text_of(visit: Visit, detail: ContentDetail) -> str | None:
+    if detail.refusal or detail.size > _NOTE_BYTES_MAX:
+        return None
+    chunks = contents.chunks(visit.mirror, visit.identity, detail.record.reference)
+    try:
+        async with asyncio.timeout(contents.ASKING_S), aclosing(chunks):
+            return b"".join([each async for each in chunks]).decode(errors="replace")
+    except TimeoutError:
+        raise LedgerError(Code.CONTENT_UNAVAILABLE) from None
+
+
+def notes(visit: Visit, listed: Sequence[Note]) -> None:
+    """Adds the card of notes, if there are any."""
+    if not listed:
+        return
+    with elements.card("Notes", "older ones are under Files" * (len(listed) == _NOTES_MAX)):
+        for detail, text in listed:
+            with elements.line(classes="entry"):
+                with elements.line(classes="grows"):
+                    if text is None:
+                        _describe(visit, detail)
+                    else:
+                        for line in text.splitlines()[:_NOTE_LINES_MAX]:
+                            elements.line(line.expandtabs(), "exact")
+                        if len(text.splitlines()) > _NOTE_LINES_MAX:
+                            elements.link(
+                                "Download all of it", _address(detail.record), download=""
+                            )
+                        _author_and_audience(visit, detail.record)
+                verifying.button(visit, claims.of_content(visit, detail))
+
+
 def _is_small_picture(detail: ContentDetail) -> bool:
     return detail.media_type in PICTURES and detail.size <= _PICTURE_BYTES_MAX
 
@@ -158,6 +225,10 @@ def _describe(visit: Visit, detail: ContentDetail) -> None:
         elements.link(name, _address(record), "value", download="", title="Download it")
         lock()
         elements.text(words.size(detail.size), "quiet")
+    _author_and_audience(visit, record)
+
+
+def _author_and_audience(visit: Visit, record: Content) -> None:
     with elements.note():
         elements.authors("by ", record.origin.authors, ", ")
         when = words.moment(record.origin.block_time_us)

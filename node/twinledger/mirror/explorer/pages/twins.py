@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.escapes import escape_path, twin_name
 from twinledger.mirror.explorer import claims, elements, frame, verifying, vocabulary, words
+from twinledger.mirror.explorer.editing import creating, importing
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import sentences
 from twinledger.mirror.explorer.visit import Region, Visit
@@ -147,7 +148,11 @@ async def show(visit: Visit) -> None:
     """Fills the page."""
     choices = await visit.ask(load_facets, visit.parameter("model"))
     sort, after = visit.parameter("sort", "id"), visit.parameter("after") or None
+    may_create = await creating.may_create(visit)
     with frame.heading("Twins").actions:
+        if may_create:
+            creating.link(visit.parameter("model"))
+            elements.link("Import", importing.PATH, "button")
         switch(visit, "Compare over a period", "/compare")
     kinds(visit, choices)
     with elements.form("/twins", role="search"):

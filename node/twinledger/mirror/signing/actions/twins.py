@@ -1,7 +1,9 @@
 """The actions that change a twin. Ids and paths are in the ledger's form or own names."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
+from typing import NamedTuple
 
 from twinledger.arguments.forms import Time
 from twinledger.client import operations
@@ -17,8 +19,10 @@ from twinledger.client.samples import Pairs, samples_by_series
 from twinledger.client.wire import PropertyValue, Value, from_message
 from twinledger.client.writing.enums import enum_values
 from twinledger.client.writing.relationships import RelationshipTypes
+from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.mirror.signing.actions import Action
+from twinledger.twins.content.records import Content
 from twinledger.twins.operations.exposure import path_of
 
 
@@ -56,6 +60,33 @@ def update(
         return await ledger.submit(*steps)
 
     return Action(call)
+
+
+def mark_of(
+    key: str, public: Mapping[str, CanonicalValue], contents: Iterable[Content]
+) -> frozenset[object]:
+    """Returns what a twin has at, above and below a key. Samples and other keys do not count."""
+    values = [(path, encode(each)) for path, each in public.items() if overlap(path, key)]
+    private = [(it.path, it.number, it.erased) for it in contents if overlap(it.path, key)]
+    return frozenset([*values, *private])
+
+
+def if_unchanged(action: Action, twin_id: str, key: str, mark: frozenset[object]) -> Action:
+    """Raises VALUE_CHANGED instead of acting unless a key still has its `mark_of`.
+
+    The ledger's own condition, the twin's version, would fail at each sample of a device. This one
+    is checked just before signing, so it misses a change that is on its way at that moment.
+    """
+
+    async def call(ledger: Ledger, is_draft: bool) -> TransactionReceipt:
+        await session_of(ledger).linearize(None)
+        twin = await PlainReads(session_of(ledger)).twin(twin_id, None)
+        public = {f"{each.section}/{each.path}": each.value for each in twin.properties}
+        if mark_of(key, public, twin.contents) != mark:
+            raise LedgerError(Code.VALUE_CHANGED, f"{key} of {twin_id}")
+        return await action.call(ledger, is_draft)
+
+    return replace(action, call=call)
 
 
 def _by_section(changes: Sequence[Change]) -> dict[str, dict[str, Value]]:
@@ -178,6 +209,25 @@ def attach(
             dry_run=is_draft,
         )
         return await ledger.submit(put, *then)
+
+    return Action(call)
+
+
+class File(NamedTuple):
+    """A file to attach."""
+
+    name: str
+    media_type: str
+    content: bytes
+
+
+def attach_all(twin_id: str, files: Sequence[File], *, readers: Sequence[str]) -> Action:
+    """Attaches several files, all or none."""
+
+    async def call(ledger: Ledger, is_draft: bool) -> TransactionReceipt:
+        stage = partial(ledger.content.stage_file, twin_id, readers=readers, dry_run=is_draft)
+        puts = [await stage(it.content, name=it.name, media_type=it.media_type) for it in files]
+        return await ledger.submit(*puts)
 
     return Action(call)
 

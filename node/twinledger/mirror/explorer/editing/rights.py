@@ -1,0 +1,54 @@
+"""Decides which buttons somebody gets. The ledger decides again when it is asked to act."""
+
+from typing import NamedTuple
+
+from twinledger.mirror.reading import consortium
+from twinledger.mirror.reading.view import View
+from twinledger.twins.access import KEEPERS
+from twinledger.twins.access_rules import Effect, Permission
+
+
+class Rights(NamedTuple):
+    """The paths of one twin at which an identity's permissions begin or end.
+
+    Attributes:
+        decisions: The permissions at the whole twin, and at each path that has an access rule.
+    """
+
+    decisions: dict[str, Permission]
+
+    def allow(self, permission: Permission, path: str) -> bool:
+        """Returns whether a permission holds at a path."""
+        while path and path not in self.decisions:
+            path = path.rpartition("/")[0]
+        return permission in self.decisions.get(path, Permission(0))
+
+    def allow_some(self, permission: Permission, *tops: str) -> bool:
+        """Returns whether a permission holds anywhere at or below a path such as `reported`."""
+        below = (each for each in self.decisions if each.partition("/")[0] in tops)
+        return any(self.allow(permission, each) for each in (*tops, *below))
+
+
+NONE = Rights({})
+
+
+def on_twin(view: View, twin_id: str) -> Rights:
+    """Returns the reader's rights on a twin, as far as the protocol has them; none if retired."""
+    twin = view.twin(twin_id)
+    if twin.retired:
+        return NONE
+    access, usable = view.visibility.access(twin), [Permission.WRITE, Permission.COMMAND]
+    if consortium.protocol_in_force(view) > 1:  # a twin is handed over through an approval
+        usable += [Permission.CORRECT, Permission.TRANSFER]
+    paths = {"", *(path for effect in Effect for path in access.policy.paths_with(effect))}
+    return Rights(
+        {
+            path: Permission(sum(x for x in usable if access.decide(view.reader, x, path).allowed))
+            for path in paths
+        }
+    )
+
+
+def may_create(view: View) -> bool:
+    """Returns whether the reader's role may create twins."""
+    return view.reader.role in KEEPERS
