@@ -29,7 +29,7 @@ class Absent(Enum):
 
 
 ABSENT: Final = Absent.VALUE
-Maybe: TypeAlias = CanonicalValue | Absent
+Maybe: TypeAlias = "CanonicalValue | Absent"
 
 
 class Locale(NamedTuple):

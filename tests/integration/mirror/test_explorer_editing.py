@@ -1,0 +1,440 @@
+"""The forms that change twins and import files, in a real browser."""
+
+import base64
+import os
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from datetime import UTC, datetime
+from itertools import count
+
+import pytest
+from playwright.sync_api import Page, expect
+
+from tests.support.mirror.accessibility import axe  # noqa: F401 - fixture
+from tests.support.mirror.browser import (  # noqa: F401 - fixtures
+    LAPTOP,
+    PHONE,
+    chromium,
+    scrolls_sideways,
+    settle,
+    tab,
+    visit,
+    watched,
+)
+from tests.support.mirror.mirror_run import submit
+from tests.support.mirror.signing import PASSWORD, SigningMirror
+from tests.support.nodes.devnets import running_devnet
+from twinledger.client import Role, Timestamp, connect_sync, operations
+
+pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
+full = pytest.mark.full
+
+MARKUP = "<img src=x onerror=hit()>"
+PUMP = "dtmi:utility:Pump;1"
+PIXEL = base64.b64decode(
+    "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGAWjR9awAAAABJRU5ErkJggg=="
+)
+MODES = {
+    "@type": "Enum",
+    "valueSchema": "integer",
+    "enumValues": [
+        {"name": "off", "enumValue": 10, "displayName": "Off"},
+        {"name": "eco", "enumValue": 20, "displayName": f"Eco {MARKUP}"},
+    ],
+}
+BOX = {
+    "@type": "Object",
+    "fields": [
+        {"name": "len", "schema": "double", "displayName": "Length"},
+        {"name": "wall", "schema": "string", "displayName": f"Wall {MARKUP}"},
+    ],
+}
+
+
+def content(kind, name, label, schema, **more):
+    return {"@type": kind, "name": name, "displayName": label, "schema": schema, **more}
+
+
+MODEL = {
+    "@context": "dtmi:dtdl:context;2",
+    "@id": PUMP,
+    "@type": "Interface",
+    "displayName": f"Pump {MARKUP}",
+    "contents": [
+        content(["Property", "Length"], "depth", "Depth", "double", unit="metre", writable=True),
+        content("Property", "serial", "Serial number", "string", description=f"See {MARKUP}"),
+        content("Property", "mode", "Mode", MODES),
+        content("Property", "sealed", "Sealed", "boolean"),
+        content("Property", "serviced", "Last service", "dateTime"),
+        content("Property", "box", "Housing", BOX),
+        content("Property", "price", "Price", "double"),
+        content("Telemetry", "flow", "Flow", "double"),
+        {
+            "@type": "Command",
+            "name": "run",
+            "displayName": "Run",
+            "request": {"name": "seconds", "displayName": "Run time", "schema": "integer"},
+            "response": {"name": "outcome", "schema": "string"},
+        },
+    ],
+}
+NUMBERS = count()
+
+
+def hour(number):
+    return datetime(2026, 3, 13, number, tzinfo=UTC)
+
+
+@pytest.fixture(scope="module")
+def company(tmp_path_factory) -> Iterator[SigningMirror]:
+    """A mirror that signs for ana, with the admin's client as `ledger`."""
+    folder = tmp_path_factory.mktemp("editing")
+
+    def start():
+        layout = stack.enter_context(running_devnet(folder / "D", 2, preview=True)).layout
+        mirror = stack.enter_context(SigningMirror(layout, folder / "mirror", "utility"))
+        mirror.person("ana", Role.DELEGATE)
+        mirror.person("audrey", Role.AUDITOR)
+        admin = layout.identity("utility/admin")
+        mirror.ledger = stack.enter_context(connect_sync(profile=layout.profile, identity=admin))
+        mirror.ledger.models.add(MODEL)
+        return mirror
+
+    # Playwright's event loop may be running in this thread.
+    with ExitStack() as stack, ThreadPoolExecutor(1) as thread:
+        stack.enter_context(pytest.MonkeyPatch.context()).setenv("XDG_STATE_HOME", str(folder))
+        try:
+            yield thread.submit(start).result()
+        finally:
+            thread.submit(stack.close).result()
+
+
+class Person:
+    """Somebody at the company's mirror. Each form and confirmation is checked on the way."""
+
+    def __init__(self, page: Page, company, faults, name="ana"):
+        self.page, self.company, self.faults = page, company, faults
+        self.dialog = page.get_by_role("dialog").last
+        page.goto(f"{company.url}/twins")
+        page.get_by_label("Name").fill(name)
+        page.get_by_label("Password").fill(PASSWORD)
+        self.press("Log in")
+        settle(page)
+
+    def __getattr__(self, name):
+        """Calls `twins`, `content` and so on of the admin's client."""
+        part, _, method = name.partition("__")
+        function = getattr(getattr(self.company.ledger, part), method)
+
+        def call(*arguments, **options):
+            with ThreadPoolExecutor(1) as thread:
+                thread.submit(self.company.ledger.linearize).result()
+                result = thread.submit(function, *arguments, **options).result()
+                self.company.wait_for(thread.submit(self.company.ledger.linearize).result())
+            return result
+
+        return call
+
+    def twin(self, model=PUMP, **values):
+        twin_id = f"pump-{next(NUMBERS)}"
+        self.twins__create(twin_id, model=model, set=values)
+        return twin_id
+
+    def open(self, path):
+        visit(self.page, self.company.url + path)
+
+    def press(self, name):
+        self.page.get_by_role("button", name=name, exact=True).last.click()
+
+    def field(self, label):
+        return self.page.get_by_label(label, exact=True).last
+
+    def check(self, name):
+        assert self.faults(self.page) == []
+        assert not scrolls_sideways(self.page)
+        assert self.page.locator("img[src=x]").count() == 0
+        if folder := os.environ.get("TWINLEDGER_TEST_SCREENSHOTS"):
+            self.page.screenshot(path=f"{folder}/{name}-{self.page.viewport_size['width']}.png")
+
+    def sign(self, verb, *words, through="Review", closes=True):
+        self.check(f"{verb}-form")
+        self.press(through)
+        for each in ("You sign as", *words):
+            expect(self.dialog).to_contain_text(each)
+        self.check(f"{verb}-confirmation")
+        self.press(verb)
+        if closes:
+            expect(self.dialog).to_contain_text("The ledger has recorded it")
+            expect(self.page.get_by_role("dialog")).to_have_count(1)
+            self.press("Continue")
+            expect(self.dialog).to_be_hidden()
+
+    def upload(self, label, name, media_type, content):
+        self.field(label).set_input_files({"name": name, "mimeType": media_type, "buffer": content})
+
+
+@pytest.fixture(params=[LAPTOP, PHONE], ids=["laptop", "phone"])
+def ana(request, chromium, company, axe) -> Iterator[Person]:  # noqa: F811
+    context = chromium.new_context(
+        viewport=request.param, timezone_id="Europe/Berlin", reduced_motion="reduce"
+    )
+    with context, watched(context.new_page()) as page:
+        yield Person(page, company, axe)
+
+
+def test_a_value_is_changed_on_a_devnets_mirror(served, tab):  # noqa: F811
+    with ThreadPoolExecutor(1) as thread:
+        creation = operations.create_twin("edited", set={"flow": 1.5})
+        served.wait_for(thread.submit(submit, served.layout, creation).result().height)
+    visit(tab, f"{served.url}/twins/edited")
+    tab.get_by_role("button", name="Change flow").click()
+    tab.get_by_role("textbox", name="flow").fill("2,25")
+    tab.get_by_role("button", name="Review").click()
+    tab.get_by_role("button", name="Save").click()
+    expect(tab.locator(".editable .value")).to_have_text("2.25")
+
+
+@full
+def test_a_twin_is_created_from_its_models_page_with_only_the_fields_that_were_filled(ana):
+    name = f"{MARKUP} {next(NUMBERS)}"
+    ana.open(f"/models/{PUMP}")
+    ana.page.get_by_role("link", name="New twin").click()
+    ana.page.wait_for_url("**/new-twin?*")
+    settle(ana.page)
+    ana.field("Name of the twin").fill(name)
+    ana.field("Depth (m)").fill("1,000")
+    ana.field("Serial number").fill("0071")
+    ana.field("Mode").select_option(label=f"Eco {MARKUP}")
+    ana.field("Last service (Europe/Berlin)").fill("2026-10-25T02:30")
+    ana.field(f"Wall {MARKUP}").fill(MARKUP)
+    ana.press("Review")
+    expect(ana.page.get_by_role("alert")).to_contain_text("may have thousands or decimals")
+    ana.field("Depth (m)").fill("6,5")
+    ana.press("Review")
+    expect(ana.page.get_by_role("alert")).to_contain_text("skip or repeat")
+    ana.field("Last service (Europe/Berlin)").fill("2026-03-13T09:00")
+    ana.sign("Create", "6.5", closes=False)
+    expect(ana.page.get_by_role("heading", level=1)).to_have_text(name)
+    assert ana.twins__get(name).reported == {
+        "depth": 6.5,
+        "serial": "0071",
+        "mode": 20,
+        "box": {"wall": MARKUP},
+        "serviced": Timestamp(int(hour(8).timestamp()) * 10**6),
+    }
+
+
+@full
+def test_a_twin_without_a_model_gets_values_that_keep_their_types(ana):
+    name = f"plain-{next(NUMBERS)}"
+    ana.page.get_by_role("link", name="New twin").click()
+    ana.page.wait_for_url("**/new-twin")
+    settle(ana.page)
+    ana.field("Name of the twin").fill(name)
+    ana.sign("Create", closes=False)
+    ana.press("Add a value")
+    ana.field("Name").fill("Zähler")
+    ana.field("Type").select_option("long")
+    ana.page.locator("[name='long.0']").fill("7")
+    ana.sign("Save")
+    ana.press("Change Zähler")
+    ana.dialog.get_by_role("textbox").fill("8")
+    ana.sign("Save", "7 → 8")
+    (value,) = ana.twins__get(name).reported.values()
+    assert (value, type(value)) == (8, int)
+
+
+@full
+def test_a_form_outlasts_samples_and_tells_of_somebody_elses_change(ana):
+    pump = ana.twin(box={"len": 1.0, "wall": "steel"})
+    ana.open(f"/twins/{pump}")
+    ana.press("Change Housing")
+    ana.field("Length").fill("2,5")
+    ana.twins__record(pump, {"flow": [(hour(8), 4.25)]})
+    ana.twins__update(pump, set={"box": {"len": 1.0, "wall": "foam"}})
+    expect(ana.page.locator("main")).to_contain_text("foam")
+    expect(ana.field("Length")).to_have_value("2,5")
+    ana.press("Review")
+    expect(ana.dialog).to_contain_text("Somebody else has changed this value meanwhile")
+    ana.twins__record(pump, {"flow": [(hour(9), 4.5)]})
+    ana.sign("Save")
+    assert ana.twins__get(pump).reported == {"box": {"len": 2.5, "wall": "foam"}}
+
+
+@full
+def test_a_desired_value_and_a_reading_are_added_and_a_private_value_stays_private(ana):
+    pump = ana.twin(depth=3.0)
+    ana.content__set(pump, {"price": 900.0})
+    ana.open(f"/twins/{pump}")
+    ana.press("Change Price")
+    expect(ana.dialog).to_contain_text("It stays private. It is for utility")
+    expect(ana.field("Price")).to_have_value("900")
+    ana.field("Price").fill("950")
+    ana.sign("Save", "950")
+    for option, label, verb in (
+        ("desired/depth", "Depth (desired) (m)", "Save"),
+        ("telemetry/flow", "Flow", "Record"),
+    ):
+        ana.press("Add a value")
+        ana.field("Value").select_option(option)
+        ana.field(label).fill("4")
+        ana.sign(verb)
+    twin = ana.twins__get(pump)
+    assert {(each.section, each.path): each.value for each in twin.properties} == {
+        ("reported", "depth"): 3.0,
+        ("desired", "depth"): 4.0,
+    }
+    assert (ana.content__get(pump, "price"), twin.series[0].value) == (950.0, 4.0)
+
+
+@full
+def test_a_reading_is_corrected_and_an_old_one_withdrawn(ana):
+    pump = ana.twin()
+    ana.twins__record(pump, {"flow": [(hour(n), float(n)) for n in range(12)]})
+    ana.open(f"/twins/{pump}")
+    ana.press("Correct Flow")
+    ana.dialog.get_by_role("button", name="Correct 10 of").wait_for()
+    ana.check("readings")
+    ana.dialog.get_by_role("button", name="Correct 10 of").click()
+    ana.field("Reason").fill(MARKUP)
+    ana.field("Flow").fill("10,5")
+    ana.sign("Correct", "10.5")
+    ana.press("Correct Flow")
+    ana.field("Earlier readings, from (Europe/Berlin)").fill("2026-03-13T02:00")
+    ana.press("Show")
+    ana.dialog.get_by_role("button", name="Correct 1 of").click()
+    ana.field("Reason").fill("a test run")
+    ana.sign("Withdraw", through="Withdraw it instead")
+    values = [value for _, value in ana.twins__samples(pump, "flow")]
+    assert values == [0, *range(2, 10), 10.5, 11]
+
+
+@full
+def test_a_command_shows_its_answer(ana):
+    pump = ana.twin()
+    ana.open(f"/twins/{pump}")
+    ana.press("Send a command")
+    ana.field("The device must answer within").select_option("3600")
+    ana.press("Review")
+    expect(ana.dialog).to_contain_text("The form lacks something: enter “Run time”")
+    ana.field("Run time").fill("90")
+    ana.sign("Send", "90", closes=False)
+    expect(ana.dialog).to_contain_text("Waiting for a device to answer")
+    answer = operations.answer_command(pump, "run", 2, MARKUP)
+    with ThreadPoolExecutor(1) as thread:
+        thread.submit(ana.company.ledger.submit, answer).result()
+    expect(ana.dialog).to_contain_text(MARKUP)
+    ana.check("answer")
+
+
+@full
+def test_a_note_and_a_photo_of_ten_megabytes_appear_on_the_page(ana):
+    pump, photo = ana.twin(depth=3.0), PIXEL + os.urandom(10_000_000)
+    ana.twins__record(pump, {"flow": [(hour(8), 1.0), (hour(9), 2.0)]})
+    ana.open(f"/twins/{pump}")
+    ana.press("Add a note or a photo")
+    ana.upload("Photo", "large.png", "image/png", bytes(25_000_001))
+    ana.press("Review")
+    expect(ana.dialog).to_contain_text("at most 25 MB")
+    ana.field("Note").fill(f"Seal replaced\n{MARKUP}")
+    ana.upload("Photo", f"{MARKUP}.png", "image/png", photo)
+    ana.sign("Add", "Seal replaced", "10\N{NO-BREAK SPACE}MB", "It is for utility")
+    notes = ana.page.locator("section", has=ana.page.get_by_role("heading", name="Notes"))
+    expect(notes).to_contain_text(f"Seal replaced{MARKUP}by ana")
+    address = ana.page.get_by_title("Download it").get_attribute("href")
+    assert ana.page.request.get(ana.company.url + address).body() == photo
+    ana.page.evaluate("scrollTo(0, 0)")
+    ana.check("twin")
+    values, history = (ana.page.get_by_role("heading", name=it) for it in ("Values", "History"))
+    is_first = values.bounding_box()["y"] < history.bounding_box()["y"]
+    assert is_first == (ana.page.viewport_size == PHONE)
+
+
+@full
+def test_a_twin_is_offered_to_another_member(ana):
+    pump, (other,) = ana.twin(), set(ana.company.layout.members) - {"utility"}
+    ana.open(f"/twins/{pump}")
+    ana.press("Hand over")
+    ana.field("New owner").select_option(other)
+    ana.field("Reason").fill(f"Sold {MARKUP}")
+    ana.sign("Offer it", other, MARKUP)
+    expect(ana.page.locator("main")).to_contain_text(f"Sold {MARKUP}")
+    assert ana.twins__get(pump).owner == "utility"
+
+
+@full
+def test_a_changed_form_signs_only_what_its_confirmation_shows(ana):
+    pump = ana.twin(mode=10, serial="A")
+    ana.open(f"/twins/{pump}")
+    ana.press("Change Mode")
+    ana.field("Mode").evaluate(
+        """(list) => {
+            list.add(new Option("Other", "30", true, true));
+            for (const name of ["name", "twin", "key", "value.1"]) list.form.append(
+                Object.assign(document.createElement("input"), {type: "hidden", name, value: "x"}));
+        }"""
+    )
+    ana.press("Review")
+    expect(ana.dialog).to_contain_text("is none of its options")
+    ana.field("Mode").evaluate("(list) => { list.disabled = true; }")
+    ana.press("Review")
+    expect(ana.dialog).to_contain_text("enter another value")
+    ana.field("Mode").evaluate("(list) => { list.disabled = false; list.value = '1'; }")
+    ana.press("Review")
+    expect(ana.dialog).to_contain_text("You sign as")
+    ana.page.locator("[name='value.0']").evaluate("(list) => { list.value = '0'; }")
+    ana.press("Save")
+    expect(ana.dialog).to_contain_text("The ledger has recorded it")
+    assert ana.twins__get(pump).reported == {"mode": 20, "serial": "A"}
+
+
+@full
+def test_there_are_no_buttons_in_the_past_on_a_retired_twin_or_without_the_right(company, tab):  # noqa: F811
+    ana = Person(tab, company, None)
+    pump, retired = ana.twin(depth=3.0), ana.twin(depth=3.0)
+    ana.twins__retire(retired)
+    buttons = tab.locator(".edit, [aria-label='Change this twin'] button")
+    ana.open(f"/twins/{pump}")
+    expect(buttons).to_have_count(5)
+    tab.get_by_role("slider").press("ArrowLeft")
+    expect(buttons).to_have_count(0)
+    ana.open(f"/twins/{retired}")
+    assert buttons.count() == 0
+    tab.context.clear_cookies()
+    audrey = Person(tab, company, None, "audrey")
+    assert tab.get_by_role("link", name="New twin").count() == 0
+    audrey.open(f"/twins/{pump}")
+    assert buttons.count() == 0
+
+
+@full
+def test_an_import_asks_what_is_ambiguous_and_records_its_plan(ana):
+    pump = ana.twin(model="")
+    table = f"Zeit;{MARKUP}\n13.03.2026 08:50;73,9\n13.03.2026 08:55;74\n13.03.2026 09:00;1\nx;2\n"
+    ana.page.get_by_role("link", name="Import").click()
+    ana.page.wait_for_url("**/import")
+    settle(ana.page)
+    ana.upload("File", f"{MARKUP}.csv", "text/csv", table.encode())
+    ana.press("Show the plan")
+    expect(ana.page.get_by_role("alert")).to_contain_text("“Twin”")
+    ana.check("import-questions")
+    ana.field("Twin").fill(pump)
+    ana.field("Time zone").fill("Europe/Berlin")
+    ana.press("Show the plan")
+    with ana.page.expect_download() as rows:
+        ana.press("Download the rows left out")
+    assert rows.value.path().read_text().rstrip().endswith(",x,2")
+    with ana.page.expect_download() as saved:
+        ana.press("Save the options")
+    ana.field("Twin").fill("")
+    expect(ana.page.get_by_role("heading", name="The plan")).to_be_hidden()
+    ana.field("Saved options").set_input_files(saved.value.path())
+    ana.field("Skip refused rows").select_option("yes")
+    ana.press("Show the plan")
+    expect(ana.page.locator(".plan")).to_contain_text("new 3 samples in 1 series")
+    ana.check("import-plan")
+    ana.press("Record 3 samples")
+    expect(ana.page.locator("main")).to_contain_text("Recorded 3 samples, in 1 transaction")
+    samples = ana.twins__samples(pump, ana.twins__get(pump).series[0].name)
+    assert [value for _, value in samples] == [73.9, 74, 1]
