@@ -22,7 +22,7 @@ from tests.support.mirror.browser import (  # noqa: F401 - fixtures
     visit,
     watched,
 )
-from tests.support.mirror.mirror_run import submit
+from tests.support.mirror.mirror_run import MirrorRun, submit
 from tests.support.mirror.signing import PASSWORD, SigningMirror
 from tests.support.nodes.devnets import running_devnet
 from twinledger.client import Role, Timestamp, connect_sync, operations
@@ -183,16 +183,24 @@ def ana(request, chromium, company, axe) -> Iterator[Person]:  # noqa: F811
         yield Person(page, company, axe)
 
 
-def test_a_value_is_changed_on_a_devnets_mirror(served, tab):  # noqa: F811
-    with ThreadPoolExecutor(1) as thread:
-        creation = operations.create_twin("edited", set={"flow": 1.5})
-        served.wait_for(thread.submit(submit, served.layout, creation).result().height)
-    visit(tab, f"{served.url}/twins/edited")
-    tab.get_by_role("button", name="Change flow").click()
-    tab.get_by_role("textbox", name="flow").fill("2,25")
-    tab.get_by_role("button", name="Review").click()
-    tab.get_by_role("button", name="Save").click()
-    expect(tab.locator(".editable .value")).to_have_text("2.25")
+def test_a_value_is_changed_and_a_note_added_under_protocol_1(served, tab, tmp_path):  # noqa: F811
+    with MirrorRun(served.layout, tmp_path / "mirror", "--sign") as mirror:
+        with ThreadPoolExecutor(1) as thread:
+            creation = operations.create_twin("edited", set={"flow": 1.5})
+            mirror.wait_for(thread.submit(submit, served.layout, creation).result().height)
+        visit(tab, f"{mirror.url}/twins/edited")
+        toolbar = tab.get_by_role("group", name="Change this twin").get_by_role("button")
+        expect(toolbar).to_have_text(["Add a note or a photo", "Add a value", "Send a command"])
+        for opening, label, text, verb, selector, result in (
+            ("Change flow", "flow", "2,25", "Save", ".editable .value", "2.25"),
+            ("Add a note or a photo", "Note", MARKUP, "Add", ".entry .exact", MARKUP),
+        ):
+            tab.get_by_role("button", name=opening).click()
+            tab.get_by_role("textbox", name=label).fill(text)
+            for name in ("Review", verb, "Continue"):
+                tab.get_by_role("button", name=name, exact=True).click()
+            expect(tab.locator(selector)).to_have_text(result)
+        tab.goto("about:blank")
 
 
 @full
@@ -323,20 +331,21 @@ def test_a_command_shows_its_answer(ana):
     expect(ana.dialog).to_contain_text("Waiting for a device to answer")
     answer = operations.answer_command(pump, "run", 2, MARKUP)
     with ThreadPoolExecutor(1) as thread:
-        thread.submit(ana.company.ledger.submit, answer).result()
+        device = thread.submit(ana.company.admit, f"device-{pump}", Role.DEVICE).result()
+        thread.submit(ana.company.ledger.submit, answer, authors=[device]).result()
     expect(ana.dialog).to_contain_text(MARKUP)
     ana.check("answer")
 
 
 @full
 def test_a_note_and_a_photo_of_ten_megabytes_appear_on_the_page(ana):
-    pump, photo = ana.twin(depth=3.0), PIXEL + os.urandom(10_000_000)
+    pump, photo = ana.twin(depth=3.0), PIXEL + os.urandom(10_000_000 - len(PIXEL))
     ana.twins__record(pump, {"flow": [(hour(8), 1.0), (hour(9), 2.0)]})
     ana.open(f"/twins/{pump}")
     ana.press("Add a note or a photo")
     ana.upload("Photo", "large.png", "image/png", bytes(25_000_001))
     ana.press("Review")
-    expect(ana.dialog).to_contain_text("at most 25 MB")
+    expect(ana.dialog).to_contain_text("more than 25 MB")
     ana.field("Note").fill(f"Seal replaced\n{MARKUP}")
     ana.upload("Photo", f"{MARKUP}.png", "image/png", photo)
     ana.sign("Add", "Seal replaced", "10\N{NO-BREAK SPACE}MB", "It is for utility")
@@ -409,13 +418,14 @@ def test_there_are_no_buttons_in_the_past_on_a_retired_twin_or_without_the_right
 
 
 @full
-def test_an_import_asks_what_is_ambiguous_and_records_its_plan(ana):
+def test_an_import_asks_what_is_ambiguous_and_records_its_plan(ana, tmp_path):
     pump = ana.twin(model="")
     table = f"Zeit;{MARKUP}\n13.03.2026 08:50;73,9\n13.03.2026 08:55;74\n13.03.2026 09:00;1\nx;2\n"
     ana.page.get_by_role("link", name="Import").click()
     ana.page.wait_for_url("**/import")
     settle(ana.page)
-    ana.upload("File", f"{MARKUP}.csv", "text/csv", table.encode())
+    (file := tmp_path / f"{MARKUP}.csv").write_text(table)
+    ana.field("File").set_input_files(file)
     ana.press("Show the plan")
     expect(ana.page.get_by_role("alert")).to_contain_text("“Twin”")
     ana.check("import-questions")
@@ -434,6 +444,12 @@ def test_an_import_asks_what_is_ambiguous_and_records_its_plan(ana):
     ana.press("Show the plan")
     expect(ana.page.locator(".plan")).to_contain_text("new 3 samples in 1 series")
     ana.check("import-plan")
+    file.write_text(f"{table}y;3\n")
+    ana.press("Show the plan")
+    expect(ana.page.get_by_role("alert")).to_contain_text("choose it again")
+    ana.field("File").set_input_files([])
+    ana.field("File").set_input_files(file)
+    ana.press("Show the plan")
     ana.press("Record 3 samples")
     expect(ana.page.locator("main")).to_contain_text("Recorded 3 samples, in 1 transaction")
     samples = ana.twins__samples(pump, ana.twins__get(pump).series[0].name)

@@ -45,6 +45,10 @@ class Dialog:
         """Closes it."""
         self._window.close()
 
+    def ignore_outside_clicks(self) -> None:
+        """Keeps it open at a stray tap beside it, which would lose what was typed."""
+        self._window.props["no-backdrop-dismiss"] = True
+
     def hold(self, is_held: bool) -> None:
         """Keeps the user from closing it, or lets them again."""
         self._window.props.set_bool("persistent", is_held)

@@ -131,7 +131,7 @@ def test_buttons_follow_the_rights_at_each_path(rig):
     auditor, twin_id = rig.actor(Role.AUDITOR).identity, rig.twin()
     subject = f"identity:{auditor}"
     rule = operations.rule(subject, [Permission.WRITE], path="desired/speed")
-    rig.write(operations.change_policy(twin_id, add=[rule]))
+    rig.write(operations.put_rule(twin_id, rule))
     allowed = rig.run(rig.mirror.ask(auditor, rights.on_twin, twin_id))
     paths = ["desired/speed/max", "desired/speedy", "reported/speed", "file"]
     assert [allowed.allow(Permission.WRITE, each) for each in paths] == [True, False, False, False]

@@ -98,12 +98,13 @@ async def _confirm(
             readers=[f"member:{each}" for each in readers],
             then=[operations.close_alarm(*closing)],
         )
-        details = partial(_preview, photo)
+        details = partial(preview, photo)
     title = f"Close {alarm.name} of {alarm.twin_id}?"
     await confirm(visit, title, action, verb="Close the alarm", then=finish, details=details)
 
 
-def _preview(photo: Upload) -> None:
+def preview(photo: Upload) -> None:
+    """Adds the photo that was chosen in the open form."""
     with elements.line(classes="photo"):
         picture = Tag("img", alt="The photo")
         elements.note(f"{photo.name}, {words.size(len(photo.content))}")

@@ -84,7 +84,7 @@ class FileField:
         """Returns the file that is chosen now, or None. Call it while the field is on the page.
 
         Raises:
-            LedgerError: TOO_LARGE, OVERLOADED, BAD_REQUEST, REQUEST_TIMEOUT; as `signing_of`.
+            LedgerError: FILE_TOO_LARGE, OVERLOADED, BAD_REQUEST, REQUEST_TIMEOUT; as `signing_of`.
         """
         signing_of(self._visit.request)[1].check()
         if self._is_reading:
@@ -113,6 +113,8 @@ class FileField:
                     known_type = media_type if _MEDIA_TYPE.fullmatch(media_type) else ""
                     upload = Upload(plain_name(name), known_type, await self._content(size))
                     self._last = serial, upload
+                else:  # a browser refuses to read a file that was edited after it was chosen
+                    await self._content(min(size, 1))
                 return self._last[1]
             case _:
                 self.release()
@@ -121,8 +123,8 @@ class FileField:
     def _reserve(self, size: int) -> None:
         account = principal_of(self._visit.request).account
         if size > self._bytes_max:
-            detail = f"a file has at most {self._bytes_max / 1e6:g} MB here; use the command line"
-            raise LedgerError(Code.TOO_LARGE, detail)
+            detail = f"it has more than {self._bytes_max / 1e6:.3g} MB"
+            raise LedgerError(Code.FILE_TOO_LARGE, detail)
         own = sum(each for holder, each in _held.values() if holder == account)
         total = sum(each for _, each in _held.values())
         if own + size > BYTES_OF_AN_ACCOUNT_MAX or total + size > BYTES_MAX:

@@ -54,7 +54,7 @@ OPTIONS: Final = {
     "sheet": _Option("Sheet"),
     "encoding": _Option("Encoding", "cp1250"),
     "separator": _Option("Separator of cells", "; or tab"),
-    "header_row": _Option("Line of the header", "0 if there is none"),
+    "header_row": _Option("Line of the header", "3, or 0 if there is none"),
     "on_conflict": _Option("On a conflict", "", _CONFLICTS),
     "correct": _Option("Reason to correct conflicting readings"),
     "skip_refused": _Option("Skip refused rows", "", _YES),
@@ -99,6 +99,7 @@ def add_fields(keys: Collection[str], texts: forms.Fields) -> None:
     with elements.line(classes="options"):
         for key in keys:
             (label, example, choices), text = OPTIONS[key], texts.get(key, "")
+            example = example and f"such as {example}"
             if choices:
                 forms.select(label, key, choices, text)
             elif _OF_TABLES.get(key) == ():

@@ -32,6 +32,7 @@ def dialog(visit: Visit, title: str) -> Iterator[Dialog]:
     """Opens a dialog, which no reload of the page touches. An error replaces its content."""
     opened = Dialog(visit.overlay, title)
     opened.body.set(aria_live=None)
+    opened.ignore_outside_clicks()
     with opened.body:
         opened.heading(title)
         try:
@@ -60,7 +61,8 @@ def chooser(
             except LedgerError as error:
                 advice.problem(error)
 
-    elements.choice(label, "", options, chosen, redraw)
+    with elements.line(classes="entering"):
+        elements.choice(label, "", options, chosen, redraw)
     box = elements.line(classes="stack")
     redraw(chosen)
 

@@ -13,8 +13,8 @@ from typing import Final
 
 from twinledger.ledger.content.reference import READERS_MAX
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.explorer import elements, words
-from twinledger.mirror.explorer.acting import forms, wording
+from twinledger.mirror.explorer import elements
+from twinledger.mirror.explorer.acting import closing, forms, wording
 from twinledger.mirror.explorer.acting.confirmation import confirm
 from twinledger.mirror.explorer.acting.uploads import FileField, Upload
 from twinledger.mirror.explorer.editing import inputs
@@ -104,6 +104,6 @@ def _files(text: str, photo: Upload | None) -> list[actions.File]:
 
 def _add_details(text: str, photo: Upload | None, readers: Sequence[str]) -> None:
     rows = [wording.Row("Note", f"“{forms.one_line(text)}”")] if text else []
-    if photo:
-        rows.append(wording.Row("Photo", f"{photo.name}, {words.size(len(photo.content))}"))
     wording.add_rows([*rows, wording.Row(audience_text(readers))])
+    if photo:
+        closing.preview(photo)
