@@ -24,7 +24,7 @@ from twinledger.mirror.web.headers import PICTURES
 from twinledger.twins.content.records import Content
 
 _PREVIEW: Final = """setTimeout(() => {
-    const file = document.querySelector(".closing input[type=file]")?.beingSent;
+    const file = document.querySelector(".q-dialog input[type=file]")?.beingSent;
     if (file) getHtmlElement(%d)?.setAttribute("src", URL.createObjectURL(file));
 })"""
 

@@ -7,6 +7,7 @@ and no larger limit in the guard, and only the principal who opened the page can
 import base64
 import copy
 import re
+import time
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
@@ -22,8 +23,10 @@ PHOTO_BYTES_MAX: Final = 25_000_000
 BYTES_OF_AN_ACCOUNT_MAX: Final = 128_000_000
 BYTES_MAX: Final = 384_000_000
 """The most that all pages hold together."""
-_PART_BYTES: Final = 128 << 10
+_SMALL_PART_BYTES: Final = 128 << 10
 """On a slow line a larger part would hold up the socket's heartbeat."""
+_LARGE_PART_BYTES: Final = 512 << 10
+_QUICK_BYTES_PER_S: Final = 250_000
 _PART_S: Final = 30.0
 _CAMERA_S: Final = 300.0
 """A phone suspends the page while its camera is open. The page is kept for so long."""
@@ -133,10 +136,10 @@ class FileField:
         _held[self._key] = account, size
 
     async def _content(self, size: int) -> bytes:
-        parts = []
-        for start in range(0, size, _PART_BYTES):
+        parts, start, step = [], 0, _SMALL_PART_BYTES
+        while start < size:
             self._status.write(f"Uploading… {start * 10 // size * 10} %")
-            end = min(start + _PART_BYTES, size)
+            end, began_s = min(start + step, size), time.monotonic()
             answer = await self._ask(_PART % (self._input.id, start, end))
             try:
                 part = base64.b64decode(answer, validate=True)
@@ -146,6 +149,8 @@ class FileField:
                 detail = "the browser cannot read the file, which may have changed; choose it again"
                 raise LedgerError(Code.BAD_REQUEST, detail)
             parts.append(part)
+            is_quick = time.monotonic() - began_s < step / _QUICK_BYTES_PER_S
+            start, step = end, _LARGE_PART_BYTES if is_quick else _SMALL_PART_BYTES
         return b"".join(parts)
 
     async def _ask(self, script: str) -> Any:
