@@ -136,7 +136,10 @@ class _ValueForm:
             elif not stored.mark and not key.startswith("telemetry"):
                 own = visit.identity.partition("/")[0]
                 options = {"": "Everybody who may read the twin", "own": f"Private: only {own}"}
-                forms.select("Who can read it", "readers", options)
+                # A desired price says as much as the private, reported one.
+                paths = [it.path.partition("/")[2] for it in twin.contents]
+                has_private = any(overlap(it, key.partition("/")[2]) for it in paths)
+                forms.select("Who can read it", "readers", options, "own" if has_private else "")
 
     async def _submit(self, fields: forms.Fields) -> None:
         key = self._key

@@ -268,10 +268,11 @@ class _TwinPage:
         twin_cards.commands(self._visit, twin, self._words)
 
     async def _load_notes(self) -> list[twin_contents.Note]:
-        """Returns the notes, which are fetched again only if one is new, changed or was refused."""
+        """Returns the notes, which are fetched again only if one is new, changed or has failed."""
         records = twin_contents.newest_notes(self._twin) if self._twin else []
         known = [each.detail for each in self._notes_read]
-        if records != [each.record for each in known] or any(each.refusal for each in known):
+        has_failed = any(each.refusal not in (None, Code.NOT_A_READER) for each in known)
+        if has_failed or records != [each.record for each in known]:
             self._notes_read = await twin_contents.read_notes(self._visit, records)
         return self._notes_read
 
