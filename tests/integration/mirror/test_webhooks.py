@@ -8,6 +8,7 @@ import pytest
 
 from tests.support.cli.commands import answer
 from tests.support.cli.user import until
+from tests.support.mirror.browser import launched, visit
 from tests.support.mirror.mirror_run import MirrorRun, submit
 from tests.support.mirror.receiving import Receiving, status, write_webhooks
 from tests.support.nodes.devnets import running_devnet
@@ -93,3 +94,19 @@ def test_after_kills_and_a_rebuild_under_load_every_event_was_delivered_in_order
         "erp",
         positions[-1][0],
     )
+
+
+@pytest.mark.full
+def test_a_signing_mirror_logs_a_page_and_the_proof_that_is_saved_from_it(served, tmp_path):
+    height = submit(served.layout, op.create_twin("logged", set={"flow": 1.5})).height
+    with MirrorRun(served.layout, tmp_path / "mirror", "--sign") as mirror, launched() as browser:
+        mirror.wait_for(height)
+        visit(page := browser.new_page(), f"{mirror.url}/twins/logged")
+        page.get_by_role("button", name="Verify").first.click()
+        with page.expect_download() as download:
+            page.get_by_role("button", name="Save as file").click()
+        name = download.value.suggested_filename
+    lines = [*map(json.loads, (mirror.folder / "access.jsonl").read_text().splitlines())]
+    expected = [("read", None), ("read", name), ("export", name)]
+    assert [(each["action"], each.get("file")) for each in lines] == expected
+    assert {(each["path"], each["address"]) for each in lines} == {("/twins/logged", "127.0.0.1")}
