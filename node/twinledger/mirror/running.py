@@ -3,7 +3,7 @@
 import asyncio
 import logging
 import signal
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import AsyncExitStack
 from functools import partial
 from http import HTTPStatus
@@ -96,9 +96,7 @@ async def run(
     """
     if settings.public_url:
         settings.public_url.require_unlike(OWN_PATHS)
-    stop = asyncio.Event()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    stop = _stop_on_signals()
     async with AsyncExitStack() as stack:
         port = stack.enter_context(server.Port(settings))
         listener = probes and stack.enter_context(plain_http.listening_socket(*probes, "--probes"))
@@ -133,10 +131,21 @@ async def run(
         tasks = [asyncio.create_task(part) for part in parts]
         stack.push_async_callback(cancel_and_wait, *tasks)
         on_serving(port.url)
-        ended, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-        for task in ended:
-            task.result()
+        await _until_one_ends(tasks)
     _logger.info("stopped")
+
+
+def _stop_on_signals() -> asyncio.Event:
+    stop = asyncio.Event()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    return stop
+
+
+async def _until_one_ends(tasks: Sequence[asyncio.Task[object]]) -> None:
+    ended, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    for task in ended:
+        task.result()
 
 
 async def _answer_probe(mirror: Mirror, path: str) -> plain_http.Answer:
