@@ -17,6 +17,7 @@ from playwright.sync_api import Page, expect
 
 from tests.integration.mirror import depot
 from tests.support.cli.user import until
+from tests.support.mirror.acting import PNG, dialog, press, sign
 from tests.support.mirror.browser import PHONE, chromium, scrolls_sideways, settle, tab, visit
 from tests.support.mirror.mirror_run import MirrorRun, submit
 from tests.support.nodes.devnets import running_devnet
@@ -85,8 +86,11 @@ def _site(folder: Path) -> Iterator[Site]:
         layout = stack.enter_context(running_devnet(folder / "D", 2)).layout
         ana = Identity.generate("utility/ana")
         submit(layout, admit_identity(ana.name, ana.public_key, Role.OPERATOR))
+        (folder / "keys").mkdir()
+        ana.save(folder / "keys" / "utility.ana.key")
+        signing = ["--sso", folder / "sso.toml", "--sign", "--keys", folder / "keys"]
         site = Site(proxy, depot.fill(layout), {})
-        for prefix, more in {"/ledger": ["--sso", folder / "sso.toml"], "/b/c": []}.items():
+        for prefix, more in {"/ledger": signing, "/b/c": []}.items():
             own = folder / prefix.replace("/", "")
             depot.add_logins(own)
             mirror = MirrorRun(layout, own, "--public-url", proxy.url + prefix, *more)
@@ -130,6 +134,7 @@ def test_no_address_on_any_kind_of_page_leaves_the_prefix(site, page, prefix, is
     site.proxy.is_rewriting, base = is_rewriting, site.proxy.url + prefix
     log_in(page, f"{base}/twins?q=charger")
     waiting = ["/nowhere", "/search?q=charger", "/graph?twin=charger-1", "/twins/safe-1"]
+    waiting += ["/inbox", "/import"]
     seen = set(map(kind_of, (each.partition("?")[0] for each in waiting)))
     while waiting:
         visit(page, base + waiting.pop())
@@ -207,3 +212,19 @@ def test_people_log_in_at_a_real_provider_one_after_the_other(site, page):
     assert not scrolls_sideways(page)
     page.goto(target)
     expect(page.get_by_role("heading", name="Log in")).to_be_visible()
+
+
+def test_somebody_from_the_provider_signs_a_photo_under_the_prefix(site, page):
+    site.proxy.is_rewriting = True
+    page.goto(f"{site.proxy.url}/ledger/twins/van-1")
+    sign_on(page, "ana")
+    settle(page)
+    press(page, "Add a note or a photo")
+    photo = {"name": "seal.png", "mimeType": "image/png", "buffer": PNG}
+    dialog(page).get_by_label("Photo", exact=True).set_input_files(photo)
+    press(dialog(page), "Review")
+    transaction_id = sign(page, "Add", "The ledger has recorded it").hex()
+    picture = page.locator("main img").first
+    picture.scroll_into_view_if_needed()
+    expect(picture).to_have_js_property("naturalWidth", 1)
+    assert '"utility/ana"' in site.get(f"/ledger/api/v1/transactions/{transaction_id}").text
