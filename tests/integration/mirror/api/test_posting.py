@@ -148,3 +148,8 @@ def test_why_a_rule_failed_is_only_for_those_who_read_everything(rig: Rig):
         )
         assert (own["code"], own["detail"]) == ("RULE_ERROR", "")
         assert "zero" in admins["detail"]
+
+
+def test_a_mirror_that_does_not_sign_says_so_to_a_plain_write(rig: Rig):
+    answer = rig.request("/twins", method="POST", json={"id": "unsigned"})
+    assert (answer.status_code, answer.json()["code"]) == (403, "SIGNING_OFF")

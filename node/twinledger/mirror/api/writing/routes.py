@@ -60,7 +60,8 @@ async def create_twin(write: Write, body: bodies.NewTwin) -> Response:
         try:
             second = await run(write, patch.action(), twin_id, "private")
         except LedgerError as error:
-            error.detail += f". {twin_id} was created; this is about its private values"
+            created = f"{twin_id} was created; this is about its private values"
+            error.detail = f"{error.detail}. {created}" if error.detail else created
             raise
         if second.receipt:
             written = replace(

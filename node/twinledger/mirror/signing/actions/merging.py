@@ -7,7 +7,7 @@ and stores a new object whole. Every path here begins with its section.
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Any, TypeAlias
+from typing import Any, Final, TypeAlias
 
 from twinledger.client.wire import PropertyValue
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
@@ -15,6 +15,7 @@ from twinledger.ledger.escapes import escape_path, escape_segment, path_name, se
 from twinledger.ledger.names import Section
 from twinledger.ledger.untrusted import excerpt
 
+MEMBERS_MAX: Final = 10_000
 Patch: TypeAlias = Mapping[str, PropertyValue]
 """The new value, the patch or None, by the path of a property directly below a section."""
 
@@ -22,18 +23,26 @@ Patch: TypeAlias = Mapping[str, PropertyValue]
 def document_of(properties: Iterable[tuple[str, PropertyValue]]) -> dict[str, Any]:
     """Returns the document that has these paths and values."""
     document: dict[str, Any] = {section.value: {} for section in Section}
+    made: dict[int, object] = {}
     for path, value in properties:
         section, top, *below = path.split("/")
         *folders, name = [section, path_name(top), *(segment_name(each) for each in below)]
         parent = document
         for folder in folders:
-            parent = parent.setdefault(folder, {})
+            # By the devices' clocks, a whole value and fields below it may hold at the same time.
+            if id(parent.get(folder)) not in made:
+                whole = parent.get(folder)
+                parent[folder] = {**whole} if isinstance(whole, dict) else {}
+                made[id(parent[folder])] = parent[folder]
+            parent = parent[folder]
         parent[name] = value
     return document
 
 
 def patch_of(reported: Mapping[str, PropertyValue], desired: Mapping[str, PropertyValue]) -> Patch:
-    """Returns the patch of two sections with own names. Raises BAD_PATH."""
+    """Returns the patch of two sections with own names. Raises BAD_PATH or TOO_LARGE."""
+    if _count(reported) + _count(desired) > MEMBERS_MAX:
+        raise LedgerError(Code.TOO_LARGE, f"its objects have over {MEMBERS_MAX:,} members together")
     patch: dict[str, PropertyValue] = {}
     for section, members in (("reported", reported), ("desired", desired)):
         for name, value in members.items():
@@ -44,6 +53,10 @@ def patch_of(reported: Mapping[str, PropertyValue], desired: Mapping[str, Proper
                 raise LedgerError(Code.BAD_PATH, f"{excerpt(name)} is given in two spellings")
             patch[f"{section}/{segment}"] = value
     return patch
+
+
+def _count(members: Mapping[str, PropertyValue]) -> int:
+    return len(members) + sum(_count(it) for it in members.values() if isinstance(it, dict))
 
 
 def merged(target: PropertyValue, patch: PropertyValue) -> PropertyValue:
@@ -132,8 +145,10 @@ class Merge:
 
     def _replace(self, path: str, value: PropertyValue, fields: list[str]) -> None:
         for each in (path, *fields):
-            is_lost = value is not None and each != path  # a public value would take its place
-            if each in self.private and (is_lost or (value is None and not self.private[each])):
+            if each in self.private and value is not None and each != path:
+                detail = f"{each} is private, so {path} cannot get a value that is no object"
+                raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
+            if value is None and self.private.get(each) is False:
                 detail = f"{each} cannot be removed by a patch; erasing it needs the command line"
                 raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
         self.deletions += [each for each in fields if each in self.public]

@@ -12,7 +12,7 @@ from typing import Final
 
 from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
-from twinledger.client.content.private_paths import overlap, private_paths_of
+from twinledger.client.content.private_paths import private_paths_of
 from twinledger.client.ledger import Ledger, sender_of, session_of, writer_of
 from twinledger.client.operations import Change, Operation
 from twinledger.client.reading.plain_reads import PlainReads
@@ -24,6 +24,7 @@ from twinledger.ledger.names import Section
 from twinledger.mirror.signing.actions import Action
 from twinledger.mirror.signing.actions.merging import Merge, Patch, dependent
 from twinledger.mirror.signing.lookups import Lookups
+from twinledger.twins.operations.exposure import PutPaths
 
 ATTEMPTS_MAX: Final = 8
 TURN_S: Final = 15.0
@@ -61,10 +62,11 @@ def create(
         changes = _settings(plain.values)
         steps = [operations.create_twin(twin_id, changes, model=model, observed_at=observed_at)]
         if secret.values:
-            for path in secret.values:
-                if any(overlap(path, each) for each in plain.values):
+            meets = PutPaths((twin_id, path) for path in secret.values).meets
+            for path in plain.values:
+                if meets(twin_id, path):
                     raise LedgerError(Code.BAD_REQUEST, f"{path} is given as public and as private")
-            reported, desired = _by_section(secret.values)
+            reported, desired = _by_section(ledger, secret.values)
             puts = await ledger.content.stage(
                 twin_id, reported, desired=desired, readers=readers, dry_run=True
             )
@@ -114,11 +116,12 @@ class MergePatch:
             turn.release()
 
     def _is_plain(self, private: Iterable[str]) -> bool:
+        meets = PutPaths((self.twin_id, path) for path in private).meets
         return (
             self.readers is None
             and bool(self.patch)
             and not any(dependent(self.patch))
-            and not any(overlap(path, each) for each in private for path in self.patch)
+            and not any(meets(self.twin_id, path) for path in self.patch)
         )
 
     async def _read_and_write(
@@ -161,7 +164,7 @@ class MergePatch:
         changes += _settings({k: v for k, v in merge.values.items() if k not in secret})
         steps = [self._update(changes, version)] if changes else []
         if secret:
-            reported, desired = _by_section(secret)
+            reported, desired = _by_section(ledger, secret)
             stage = partial(ledger.content.stage, self.twin_id, reported, desired=desired)
             steps += await stage(
                 readers=self.readers or (),
@@ -224,8 +227,10 @@ def _settings(values: Mapping[str, PropertyValue]) -> list[Change]:
     ]
 
 
-def _by_section(values: Patch) -> tuple[Patch, Patch]:
-    """Returns the reported and the desired values, by their paths without the section."""
+def _by_section(ledger: Ledger, values: Patch) -> tuple[Patch, Patch]:
+    """Returns the reported and the desired private values, by their paths without the section."""
+    if len(values) >= (most := session_of(ledger).limits.max_operations):  # before any is staged
+        raise LedgerError(Code.TOO_LARGE, f"a request has fewer than {most:,} private values")
     sections: dict[Section, dict[str, PropertyValue]] = {section: {} for section in Section}
     for path, value in values.items():
         name, section = _parts(path)

@@ -9,11 +9,13 @@ import requests
 
 from tests.support.mirror.rig import restricted
 from tests.support.mirror.writing import Application
-from twinledger.client import LedgerWarning
+from twinledger.client import Code, LedgerError, LedgerWarning
 from twinledger.client import operations as op
+from twinledger.client.content import staging
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.ledger.roles import Role
 from twinledger.mirror.signing import lookups
+from twinledger.mirror.signing.actions.merging import document_of
 from twinledger.twins.access_rules import Effect, Permission
 
 APPENDIX_A = [
@@ -198,6 +200,26 @@ def test_no_twin_is_created_if_its_private_values_could_not_follow(rig, erp):
     private = {"reported": {"price": 1}, "readers": ["member:nobody"]}
     assert not erp.send("POST /twins", {"id": "unborn", "private": private}).ok
     assert rig.refusal("/twins/unborn")[0] == 404
+
+
+def test_a_repetition_adds_the_private_values_that_a_creation_left_out(rig, erp, monkeypatch):
+    async def unavailable(*_):
+        raise LedgerError(Code.CONTENT_UNAVAILABLE)
+
+    body = {"id": "half", "private": {"reported": {"price": 7}}}
+    with monkeypatch.context() as patch:
+        patch.setattr(staging._Upload, "run", unavailable)
+        failed = erp.send("POST /twins", body, Idempotency_Key="half")
+    assert (failed.status_code, "half was created" in failed.json()["message"]) == (503, True)
+    assert erp.send("POST /twins", body, Idempotency_Key="half").status_code == 201
+    assert rig.get("/twins/half/values/price")["value"] == 7
+
+
+def test_a_document_has_a_whole_value_and_fields_below_it_without_changing_the_value():
+    whole = {"x": 1}
+    values = [("desired/a", 5), ("desired/a/b", 1), ("reported/o", whole), ("reported/o/y", 2)]
+    assert document_of(values) == {"reported": {"o": {"x": 1, "y": 2}}, "desired": {"a": {"b": 1}}}
+    assert whole == {"x": 1}
 
 
 @pytest.mark.parametrize("following_s", [60, 0], ids=["current", "lagging"])

@@ -18,7 +18,7 @@ from twinledger.client import Role, connect_sync, operations
 from twinledger.consortium.governance.changes import ChangeRules
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
-WRITERS, KILLS, BETWEEN_KILLS = 16, 4, 120
+WRITERS, TWINS, KILLS, BETWEEN_KILLS = 16, 100, 4, 120
 
 
 @pytest.fixture(scope="module")
@@ -78,9 +78,11 @@ def test_every_request_with_a_key_takes_effect_once_although_the_mirror_is_kille
 
     def send(session, number):
         """Repeats a request until it has an answer, as docs/rest.md says."""
-        path, body = f"/twins/meter-{number % 8}/samples/n", {"value": number}
-        if number % 3 == 0:
-            path, body = f"/twins/meter-{number % 8}/commands", {"name": "go", "value": number}
+        twin = f"/twins/meter-{number % TWINS}"
+        path, body = f"{twin}/samples/n", {"value": number}
+        if number % 3 == 0:  # a twin takes only a few open commands of one sender
+            path, body = f"{twin}/commands", {"name": "go", "value": number}
+        received = []
         headers = token | {"Idempotency-Key": f"request-{number}"}
 
         def attempt():
@@ -89,21 +91,24 @@ def test_every_request_with_a_key_takes_effect_once_although_the_mirror_is_kille
                     f"{mirror.url}/api/v1{path}", json=body, headers=headers, timeout=WITHIN_S
                 )
             except (requests.ConnectionError, requests.exceptions.ChunkedEncodingError):
-                return None
+                return False
             assert answer.ok or answer.status_code > 500, answer.text
-            return answer.json() if answer.ok else None
+            received.append(answer)
+            return answer.ok
 
-        return until(attempt, f"an answer to {number}")
+        until(attempt, f"an answer to {number}")
+        return received[-1].json()
 
     def keep_writing():
         with requests.Session() as session:
             session.trust_env = False
             while not stop.is_set():
-                answers[number] = send(session, number := next(numbers))
+                number = next(numbers)
+                answers[number] = send(session, number)
 
     with SigningMirror(layout, tmp_path / "mirror", layout.default_member) as mirror:
         token = mirror.application("gateway")
-        submit(layout, *(operations.create_twin(f"meter-{each}") for each in range(8)))
+        submit(layout, *(operations.create_twin(f"meter-{each}") for each in range(TWINS)))
         with ThreadPoolExecutor(WRITERS) as pool:
             writers = [pool.submit(keep_writing) for _ in range(WRITERS)]
             try:
@@ -124,7 +129,7 @@ def test_every_request_with_a_key_takes_effect_once_although_the_mirror_is_kille
 
     with connect_sync(profile=layout.profile, identity=layout.identity()) as ledger:
         ledger.linearize()
-        updates = [it for each in range(8) for it in ledger.twins.history(f"meter-{each}")]
+        updates = [it for each in range(TWINS) for it in ledger.twins.history(f"meter-{each}")]
     effects = [it.origin.transaction_id.hex() for it in updates if it.version > 1]
     assert sorted(effects) == sorted(each["transaction_id"] for each in answers.values())
     assert len(set(effects)) == len(answers) >= KILLS * BETWEEN_KILLS

@@ -1,5 +1,7 @@
 """Each plain write, and the parameters and headers that they share."""
 
+import json
+
 import pytest
 
 from tests.support.execution.ruling import adopted
@@ -224,6 +226,11 @@ def test_the_nodes_refusal_of_an_identity_does_not_ask_for_a_password(erp, monke
         ("PATCH /twins/t", b'{"reported": {"a": "\\ud800"}}', "surrogate"),
         ("PATCH /twins/t", b'{"reported": {"a": "\xff"}}', "UTF-8"),
         ("PATCH /twins/t", b'{"reported": {"site/town": 1}}', "nested object"),
+        (
+            "PATCH /twins/t",
+            json.dumps({"desired": dict.fromkeys(range(10_001))}).encode(),
+            "10,000",
+        ),
         ("PATCH /twins/t?dryrun=true", b"{}", "no parameter"),
         ("PATCH /twins/t?dry_run=maybe", b"{}", "expected false or true"),
         ("PATCH /twins/t?dry_run=true&dry_run=false", b"{}", "twice"),
