@@ -92,6 +92,13 @@ def press(scope: Page | Locator, name: str) -> None:
 def sign(page: Page, verb: str, outcome: str = "Done") -> bytes:
     """Confirms what the dialog shows, closes it, and returns the transaction's id."""
     press(dialog(page), verb)
+    again, done = (
+        dialog(page).get_by_role("button", name=it) for it in ("Check again", "Continue")
+    )
+    for _ in range(5):  # on a busy machine the dialog loses patience
+        again.or_(done).wait_for()
+        if again.count():
+            again.click()
     expect(dialog(page)).to_contain_text(outcome)
     address = dialog(page).get_by_role("link", name="this transaction").get_attribute("href")
     press(dialog(page), "Continue")

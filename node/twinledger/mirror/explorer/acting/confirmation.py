@@ -4,12 +4,15 @@ The draft stays in the mirror's memory, and the browser sends nothing but the cl
 form that changes afterwards nor a repeated click can have anything else signed.
 """
 
+import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final, TypeAlias
+
+from nicegui import background_tasks
 
 from twinledger.client.connection.failures import NoEffect
 from twinledger.client.records.approvals import SIGNATURES_MISSING
@@ -25,10 +28,12 @@ from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.signing import actions
 from twinledger.mirror.signing.actions import Action
 from twinledger.mirror.signing.drafts import Draft
-from twinledger.mirror.signing.signer import Result
+from twinledger.mirror.signing.signer import Result, Signer
 from twinledger.mirror.web.principals import signing_of
 
 Then: TypeAlias = Callable[[Result], Awaitable[object]]
+_PATIENCE_S: Final = 20.0
+"""The SDK tries for minutes. After this time the dialog says so, and can be closed."""
 _WAITS_FOR_THE_MIRROR: Final = 12
 _OUTCOMES: Final = {
     EventKind.APPROVED: "Approval {} still waits for others.",
@@ -76,6 +81,10 @@ class _Confirmation:
     then: Then | None
     details: Callable[[], object] | None
     _offered: Draft | None = field(default=None, init=False)
+    _attempt: "asyncio.Task[tuple[Signer, Result] | LedgerError] | None" = field(
+        default=None, init=False
+    )
+    _may_be_sent: bool = field(default=False, init=False)
 
     async def prepare(self, action: Action, *, may_ask: bool = True) -> None:
         with self._step(self.title):
@@ -149,20 +158,34 @@ class _Confirmation:
                     forms.submit_button("Ask for approval")
                     elements.button("Cancel", self.dialog.close)
 
-    async def _sign(self, draft: Draft, *, is_unknown: bool = False) -> None:
+    async def _sign(self, draft: Draft) -> None:
         if self._offered is not draft or not self.dialog.is_open:
             return
         with self._step(self.title):
             Tag("div", "loading", "Waiting for the ledger…", role="status")
         self.dialog.hold(True)
+        self._attempt = attempt = self._attempt or background_tasks.create(self._submit(draft))
+        await asyncio.wait([attempt], timeout=_PATIENCE_S)
+        if self.dialog.body.is_deleted:
+            return
+        if not attempt.done():
+            self._unknown(draft, "The ledger has not answered yet.")
+            return
+        self._attempt, outcome = None, attempt.result()
+        if isinstance(outcome, LedgerError):
+            self._failure(draft, outcome)
+        else:
+            await self._finish(draft, *outcome)
+
+    async def _submit(self, draft: Draft) -> tuple[Signer, Result] | LedgerError:
         try:
             with _failures_as_errors():
                 signer, actor = signing_of(self.visit.request)
-                result = await signer.confirm(actor, draft)
+                return signer, await signer.confirm(actor, draft)
         except LedgerError as error:
-            if not self.dialog.body.is_deleted:
-                self._failure(draft, error, is_unknown=is_unknown)
-            return
+            return error
+
+    async def _finish(self, draft: Draft, signer: Signer, result: Result) -> None:
         is_followed = await signer.followed(result.receipt)
         if not self.dialog.body.is_deleted:
             self._success(result, draft, is_followed=is_followed)
@@ -181,22 +204,25 @@ class _Confirmation:
                 self.visit.overlay.clear()
                 await self.visit.refresh()
 
-    def _failure(self, draft: Draft, error: LedgerError, *, is_unknown: bool) -> None:
-        self.dialog.hold(False)
+    def _failure(self, draft: Draft, error: LedgerError) -> None:
         # Once it may have been sent, only the ledger can say that it had no effect.
-        is_open = is_unknown or isinstance(error, OutcomeUnknown) or error.code is Code.INTERNAL
-        if isinstance(error, NoEffect) or not is_open:
-            with self._step("Not done", "attention"):
-                advice.problem(error)
-                elements.line("Nothing was changed.")
-                self._close_button("Back")
+        self._may_be_sent |= isinstance(error, OutcomeUnknown) or error.code is Code.INTERNAL
+        if self._may_be_sent and not isinstance(error, NoEffect):
+            self._unknown(draft, error.summary)
             return
+        self.dialog.hold(False)
+        with self._step("Not done", "attention"):
+            advice.problem(error)
+            elements.line("Nothing was changed.")
+            self._close_button("Back")
+
+    def _unknown(self, draft: Draft, reason: str) -> None:
+        self.dialog.hold(False)
         with self._step("It is not known yet whether this was done", "attention"):
             elements.line("Do not enter it anew. Checking again is safe: it is done at most once.")
-            elements.note(error.summary)
+            elements.note(reason)
             with elements.line(classes="beside decision"):
-                again = partial(self._sign, draft, is_unknown=True)
-                elements.button("Check again", again, "button primary")
+                elements.button("Check again", partial(self._sign, draft), "button primary")
         self._offered = draft
 
     def _success(self, result: Result, draft: Draft, *, is_followed: bool) -> None:
