@@ -6,6 +6,7 @@ still reports on its node and fetches proofs, and while the node is down it serv
 """
 
 import asyncio
+from collections.abc import Coroutine
 from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from typing import Final, NoReturn
@@ -119,7 +120,7 @@ class Follower:
             async with asyncio.TaskGroup() as lingering:
                 while True:
                     self._end_if_stopping()
-                    await self._use_node(lingering)
+                    await _in_own_task(self._use_node(lingering))
                     await self._pause()
                     with suppress(LedgerError):  # `BlockIntake` reports it when the node is back
                         await self._store.position()
@@ -155,9 +156,8 @@ class Follower:
     async def _keep_taking(self, ledger: Ledger) -> NoReturn:
         while True:
             try:
-                await BlockIntake(
-                    ledger, self._link, self._store, self._tracker, self._folder
-                ).run()
+                intake = BlockIntake(ledger, self._link, self._store, self._tracker, self._folder)
+                await _in_own_task(intake.run())
             except ExceptionGroup as group:
                 if _first_of(group).code in (Code.CONNECTION_LOST, Code.STOPPING):
                     raise  # the node may return with another certificate
@@ -180,6 +180,14 @@ class Follower:
         longest = _LASTING_PAUSE_SECONDS_MAX if lasting else _PAUSE_SECONDS_MAX
         doublings = min(max(self._tracker.failures - 1, 0), 16)
         await asyncio.sleep(min(longest, _PAUSE_SECONDS_MIN * 2**doublings))
+
+
+async def _in_own_task(work: Coroutine[object, object, object]) -> None:
+    """Awaits work that has a task group, which leaves its task counted as cancelled if it fails.
+
+    In Python 3.11.2 the next `asyncio.timeout` of such a task raises CancelledError instead.
+    """
+    await asyncio.create_task(work)
 
 
 async def _close_later(client: AsyncExitStack) -> None:
