@@ -12,7 +12,6 @@ from twinledger.mirror.explorer import frame
 from twinledger.mirror.explorer.editing import creating, importing
 from twinledger.mirror.explorer.frame import Page
 from twinledger.mirror.explorer.pages import (
-    approvals,
     chain,
     compare,
     graph,
@@ -25,7 +24,7 @@ from twinledger.mirror.explorer.pages import (
     twins,
 )
 from twinledger.mirror.explorer.pages import map as map_page
-from twinledger.mirror.explorer.pages.acting import alarms, inbox
+from twinledger.mirror.explorer.pages.acting import alarms, approvals, inbox
 from twinledger.mirror.explorer.visit import Visit
 
 _RESPONSE_S: Final = 60.0

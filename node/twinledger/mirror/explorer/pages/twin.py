@@ -23,14 +23,13 @@ from twinledger.mirror.explorer.editing import notes, rights, toolbar
 from twinledger.mirror.explorer.editing.rights import Rights
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import (
-    approvals,
     corrected,
     sentences,
     twin_cards,
     twin_contents,
     twin_predictions,
 )
-from twinledger.mirror.explorer.pages.acting import alarms, binding
+from twinledger.mirror.explorer.pages.acting import alarms, approvals, binding
 from twinledger.mirror.explorer.pages.twin_charts import ValueChart
 from twinledger.mirror.explorer.slider import TimeSlider
 from twinledger.mirror.explorer.visit import Region, Visit

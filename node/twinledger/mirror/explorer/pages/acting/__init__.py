@@ -1,4 +1,4 @@
 """The work that waits for people.
 
-Read in this order: `inbox`, `answering` (approvals), `alarms`, and `binding` (a twin's rules).
+Read in this order: `inbox`, `approvals`, `answering`, `alarms`, and `binding` (a twin's rules).
 """

@@ -10,8 +10,8 @@ from twinledger.mirror.approvals.answers import ApprovalDetail
 from twinledger.mirror.explorer import elements, frame, words
 from twinledger.mirror.explorer.acting import advice, waiting, wording
 from twinledger.mirror.explorer.acting.waiting import Waiting
-from twinledger.mirror.explorer.pages import approvals, members, rules
-from twinledger.mirror.explorer.pages.acting import alarms, answering
+from twinledger.mirror.explorer.pages import members, rules
+from twinledger.mirror.explorer.pages.acting import alarms, answering, approvals
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.reading import consortium
 from twinledger.mirror.reading.consortium import ProposalDetail
