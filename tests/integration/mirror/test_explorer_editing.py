@@ -170,8 +170,9 @@ class Person:
             self.press("Continue")
             expect(self.dialog).to_be_hidden()
 
-    def upload(self, label, name, media_type, content):
-        self.field(label).set_input_files({"name": name, "mimeType": media_type, "buffer": content})
+    def upload(self, label, file, content):
+        file.write_bytes(content)
+        self.field(label).set_input_files(file)
 
 
 @pytest.fixture(params=[LAPTOP, PHONE], ids=["laptop", "phone"])
@@ -338,16 +339,16 @@ def test_a_command_shows_its_answer(ana):
 
 
 @full
-def test_a_note_and_a_photo_of_ten_megabytes_appear_on_the_page(ana):
+def test_a_note_and_a_photo_of_ten_megabytes_appear_on_the_page(ana, tmp_path):
     pump, photo = ana.twin(depth=3.0), PIXEL + os.urandom(10_000_000 - len(PIXEL))
     ana.twins__record(pump, {"flow": [(hour(8), 1.0), (hour(9), 2.0)]})
     ana.open(f"/twins/{pump}")
     ana.press("Add a note or a photo")
-    ana.upload("Photo", "large.png", "image/png", bytes(25_000_001))
+    ana.upload("Photo", tmp_path / "large.png", bytes(25_000_001))
     ana.press("Review")
     expect(ana.dialog).to_contain_text("more than 25 MB")
     ana.field("Note").fill(f"Seal replaced\n{MARKUP}")
-    ana.upload("Photo", f"{MARKUP}.png", "image/png", photo)
+    ana.upload("Photo", tmp_path / f"{MARKUP}.png", photo)
     ana.sign("Add", "Seal replaced", "10\N{NO-BREAK SPACE}MB", "It is for utility")
     notes = ana.page.locator("section", has=ana.page.get_by_role("heading", name="Notes"))
     expect(notes).to_contain_text(f"Seal replaced{MARKUP}by ana")
@@ -424,8 +425,7 @@ def test_an_import_asks_what_is_ambiguous_and_records_its_plan(ana, tmp_path):
     ana.page.get_by_role("link", name="Import").click()
     ana.page.wait_for_url("**/import")
     settle(ana.page)
-    (file := tmp_path / f"{MARKUP}.csv").write_text(table)
-    ana.field("File").set_input_files(file)
+    ana.upload("File", file := tmp_path / f"{MARKUP}.csv", table.encode())
     ana.press("Show the plan")
     expect(ana.page.get_by_role("alert")).to_contain_text("“Twin”")
     ana.check("import-questions")

@@ -49,6 +49,7 @@ class Importer:
     reads: Reads
     progress: ProgressCallback | None
     timeout_seconds: float | None
+    entries_max: int | None = None
 
     async def plan(
         self,
@@ -107,7 +108,7 @@ class Importer:
 
     async def _read(self, sources: Iterable[object], mapping: TableMapping) -> Staging:
         """Reads all sources in a thread, which ends soon after this call is cancelled."""
-        staging = Staging(self.session.limits, self.session.time.now_us)
+        staging = Staging(self.session.limits, self.session.time.now_us, self.entries_max)
         is_cancelled = threading.Event()
 
         def read() -> None:

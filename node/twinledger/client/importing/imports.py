@@ -4,7 +4,7 @@ import os
 from typing import Any
 
 from twinledger.arguments.checking import checked_methods
-from twinledger.arguments.forms import Seconds
+from twinledger.arguments.forms import Count, Seconds
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.importing.plan import (
@@ -39,6 +39,7 @@ class Imports:
         create_missing: bool = False,
         correct: bool = False,
         reason: str = "",
+        entries_max: Count | None = None,
         progress: ProgressCallback | None = None,
         timeout_seconds: Seconds | None = None,
         **options: Any,
@@ -53,6 +54,7 @@ class Imports:
             create_missing: Whether to create the twins that only relationships name.
             correct: Whether a sample whose time has another value corrects that (protocol 2).
             reason: Why, with `correct`.
+            entries_max: The most twins, relationships and series, which stay in memory.
             progress: Called with a stage's name, the number done and the total (0 if unknown).
             timeout_seconds: How long to try each read.
             options: How tables are read, named like the command's options: `twin="pump-7"`,
@@ -72,7 +74,9 @@ class Imports:
         if correct != bool(reason):
             raise LedgerError(Code.BAD_REQUEST, "correct and reason need each other")
         read_reason(reason, is_required=correct)
-        importer = Importer(self._session, self._sender, self._reads, progress, timeout_seconds)
+        importer = Importer(
+            self._session, self._sender, self._reads, progress, timeout_seconds, entries_max
+        )
         choices = Choices(OnConflict(on_conflict), skip_refused, create_missing, reason)
         return await importer.plan(sources, mapping, options, choices)
 

@@ -58,8 +58,9 @@ _Item = TypeVar("_Item")
 
 _TRIED_MAX: Final = 50
 """So many operations of each kind are simulated."""
-_TURN: Final = 2_000
-"""After so many twins the event loop gets a turn, so that Ctrl-C and progress arrive."""
+_EXAMINED_MAX: Final = 2_000
+_TURN: Final = 100
+"""After so many twins the event loop gets a turn: for Ctrl-C, or for a mirror's other requests."""
 _LABELS_MAX: Final = 1_000
 _SHORT_NAME: Final = re.compile(r"[A-Za-z][A-Za-z0-9_:;.]*")
 _UNTYPED: Final = "a free label cannot be added later, so import a register of their types first"
@@ -292,7 +293,7 @@ class Planner:
         limits, is_new = comparison.limits, comparison.models.keys() - comparison.existing.keys()
         packer = SamplePacker(self._staging, limits)
         firsts: dict[object, list[SampleWrite]] = {}
-        for stretch in islice(packer.stretches(), _TURN):
+        for stretch in islice(packer.stretches(), _EXAMINED_MAX):
             firsts.setdefault(stretch[0].twins, stretch)
             size = sum(each.cost.size for each in stretch)
             if len(firsts) == _TRIED_MAX or size > limits.max_transaction_bytes // 100:
@@ -308,8 +309,8 @@ class Planner:
             if writes := next(phase, None):
                 await self._simulate(comparison, writes)
         for writes in (
-            comparison.creations[:_TURN],
-            comparison.changes[:_TURN],
+            comparison.creations[:_EXAMINED_MAX],
+            comparison.changes[:_EXAMINED_MAX],
             [each for stretch in firsts.values() for each in stretch],
         ):
             comparison.warnings += doubts(operations_of(writes), self._session.time.now_us)

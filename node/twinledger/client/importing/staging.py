@@ -66,8 +66,8 @@ class Staging:
         sample_count: The number of samples in the spool.
     """
 
-    def __init__(self, limits: Limits, now_us: int) -> None:
-        self._limits = limits
+    def __init__(self, limits: Limits, now_us: int, entries_max: int | None) -> None:
+        self._limits, self._entries_max = limits, entries_max or ENTRIES_MAX
         self._latest_us = now_us + SAMPLE_LEAD_US_MAX
         self.spool: Spool = Spool()
         self.documents: dict[str, bytes] = {}
@@ -114,8 +114,8 @@ class Staging:
             case Note(text):
                 self.notes[text if len(self.notes) < _NOTES_MAX else "..."] = None
         self._entry_count += type(record) in (TwinEntry, RelationshipEntry)
-        if self._entry_count + len(self.series) > ENTRIES_MAX:
-            detail = f"an import takes at most {ENTRIES_MAX:,} twins, relationships and series"
+        if self._entry_count + len(self.series) > (most := self._entries_max):
+            detail = f"an import takes at most {most:,} twins, relationships and series"
             raise LedgerError(Code.FILE_TOO_LARGE, detail)
 
     def _add_document(self, name: str, content: bytes) -> None:

@@ -25,6 +25,8 @@ AT_ONCE_MAX: Final = 2
 PLANS_MAX: Final = 4
 """The plans that wait in memory. A further one replaces the oldest, or that of its own account."""
 ITEMS_MAX: Final = 5_000_000
+ENTRIES_MAX: Final = 200_000
+"""The items that are not samples. They stay in memory."""
 PLANNING_S: Final = 600.0
 ROWS_BYTES_MAX: Final = 5_000_000
 
@@ -94,7 +96,11 @@ class Imports:
             with _stored(tags) as path:
                 options = replace(mapping, tags=path).given() | choices._asdict()
                 work = ledger.imports.plan(
-                    stream, correct=bool(choices.reason), progress=report, **options
+                    stream,
+                    correct=bool(choices.reason),
+                    entries_max=ENTRIES_MAX,
+                    progress=report,
+                    **options,
                 )
                 try:
                     plan = await asyncio.wait_for(work, PLANNING_S)

@@ -105,6 +105,11 @@ def test_imports_and_waiting_plans_are_bounded(rig, importer, monkeypatch):
         rig.run(together(account))
     call = importer.run(replace(ana, account="a"), first)
     assert refusal(rig, call).code is Code.CONFIRMATION_OUTDATED
+    monkeypatch.setattr(imports, "ENTRIES_MAX", 1)
+    call = importer.plan(
+        ana, Source("r.csv", b"Tag,Maker\na,x\nb,y\n"), TableMapping(id="Tag"), USUAL
+    )
+    assert "at most 1 twins" in refusal(rig, call).detail
     monkeypatch.setattr(imports, "ITEMS_MAX", 1)
     assert rig.run(together("a"))[0].code is Code.FILE_TOO_LARGE
 
