@@ -6,6 +6,7 @@ Set TWINLEDGER_TEST_SCREENSHOTS to a folder to get a picture of every step.
 # ruff: noqa: F811 - imported fixtures
 
 import os
+import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
@@ -40,7 +41,7 @@ from tests.support.mirror.signing import SigningMirror
 from tests.support.twins.build import model
 from twinledger.client import Permission, Role, proofs
 from twinledger.client import operations as op
-from twinledger.consortium.governance.changes import ChangeRules, GrantNamespaces, RemoveMember
+from twinledger.consortium.governance.changes import ChangeProtocol, ChangeRules, GrantNamespaces
 
 pytestmark = [
     pytest.mark.full,
@@ -117,7 +118,7 @@ def test_a_twin_is_sold_with_the_rule_that_follows_it(scene):
         expect(sale).to_contain_text(f"“Order 4711 {MARKUP}”")
         scene.check(ben, "inbox")
         press(sale, "Approve…")
-        proof = scene.confirm(ben, "Approve", "require health <= 100", outcome="changes are made")
+        proof = scene.confirm(ben, "Approve", "health is at most 100", outcome="changes are made")
         expect(sale).to_have_count(0)
     assert "maintenance/ben" in proof
     assert as_admin(scene.maintenance, lambda ledger: ledger.twins.get(pack)).owner == "maintenance"
@@ -160,7 +161,7 @@ def test_a_vote_passes_a_proposal_after_the_warnings_of_the_command_line(scene):
         expect(item(ben, "Utility proposes")).to_contain_text(f"“{MARKUP}”")
         visit(ben, scene.maintenance.url)
         scene.check(ben, "overview")
-        ben.get_by_role("link", name="Waiting for you: 1 vote").click()
+        ben.get_by_role("link", name=re.compile("Waiting for you: .*1 vote")).click()
         settle(ben)
         scene.check(ben, "votes")
         press(item(ben, "Utility proposes"), "Vote for…")
@@ -169,16 +170,19 @@ def test_a_vote_passes_a_proposal_after_the_warnings_of_the_command_line(scene):
     assert "maintenance/ben" in proof
 
 
-def test_the_checks_of_a_vote_reach_the_nodes_of_other_members(mirrors, chromium):
+def test_a_vote_that_would_stop_the_ledger_is_refused_after_asking_every_node(mirrors, chromium):
     utility, maintenance = mirrors
-    number = propose(utility, RemoveMember("maintenance"))
+    number = propose(utility, ChangeProtocol(3, 5_000))
     with browser_of(chromium, maintenance, "ben", LAPTOP) as ben:
-        press(item(ben, "Remove maintenance"), "Vote for…")
-        expect(dialog(ben)).to_contain_text("You sign as")  # not: no remaining node answers
+        press(item(ben, "protocol version 3"), "Vote for…")
+        expect(dialog(ben)).to_contain_text("utility-1 executes up to protocol 2")
+        expect(dialog(ben).get_by_role("button")).to_have_text(["Back", ""])
+        press(dialog(ben), "Back")
+        press(item(ben, "protocol version 3"), "Vote against…")
+        expect(dialog(ben)).to_contain_text("You sign as")
         write(utility, op.withdraw(int(number)))
-        press(dialog(ben), "Vote for it")
+        press(dialog(ben), "Vote against it")
         expect(dialog(ben)).to_contain_text("Nothing was changed")
-        expect(dialog(ben)).to_contain_text("PROPOSAL_CLOSED")
 
 
 def test_a_vote_against_and_an_acceptance_on_their_own_pages_show_there_at_once(scene):

@@ -181,8 +181,8 @@ def _principal(visit: Visit, login: str | None) -> None:
         return
     with elements.line():
         if login:
-            elements.note(f"Logged in as {login}, {'signing as' if signs else 'for'}")
-        else:
+            elements.note(f"Logged in as {login}{'' if signs else ', for'}")
+        if signs or not login:
             elements.note("Signing as" if signs else "Looking as")
         elements.line(words.authors([visit.identity]), "note name")
 

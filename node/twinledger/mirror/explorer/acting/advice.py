@@ -1,6 +1,7 @@
 """Errors for somebody in a browser, who has no command line to follow the catalogue's advice."""
 
 import re
+from collections.abc import Iterable
 from typing import Final
 
 from twinledger.client.connection.failures import RETRYABLE
@@ -46,6 +47,11 @@ def next_step(error: LedgerError) -> str:
 def problem(error: LedgerError) -> None:
     """Adds an error with its next step."""
     elements.alarm(error.message, f"{next_step(error)} ({error.code})")
+
+
+def warnings(texts: Iterable[str]) -> None:
+    """Adds the SDK's warnings, without their commands for reading what the dialog shows."""
+    elements.warnings(re.sub(r" To read [\w ]+: `[^`]*`$", "", each) for each in texts)
 
 
 def why_no_buttons(visit: Visit) -> str:

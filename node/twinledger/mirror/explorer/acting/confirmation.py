@@ -123,7 +123,7 @@ class _Confirmation:
             if effects := draft.simulation and list(wording.effects_of(draft.simulation, models)):
                 with _part("What would change"):
                     wording.add_rows(effects)
-            elements.warnings(draft.warnings)
+            advice.warnings(draft.warnings)
             with elements.line(classes="beside decision"):
                 elements.button(self.verb, partial(self._sign, draft), "button primary")
                 elements.button("Cancel", self.dialog.close)
@@ -233,7 +233,7 @@ class _Confirmation:
                 elements.link("this transaction", f"/transactions/{receipt.transaction_id.hex()}")
                 elements.text(".")
             _consequences(receipt)
-            elements.warnings(each for each in result.warnings if each not in draft.warnings)
+            advice.warnings(each for each in result.warnings if each not in draft.warnings)
             if not is_followed:
                 elements.note("This mirror is behind, and does not show it yet.")
             self._close_button("Continue")
