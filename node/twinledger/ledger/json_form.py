@@ -47,6 +47,8 @@ _VALUE: Final = "twinledger.v1.Value"
 _OPERATION: Final = "twinledger.v1.Operation"
 _ANY_DEPTH: Final = Limits(max_value_depth=MAX_DEPTH)
 
+_AS_THEY_ARE: Final = frozenset({type(None), bool, int, float, str})
+
 _TWIN_REFERENCES: Final = {
     "twin_id": "twin",
     "source_id": "source",
@@ -76,6 +78,8 @@ def to_json(content: Any) -> Any:
         LedgerError: BAD_VALUE, NOT_FINITE or VALUE_TOO_DEEP if a message holds a malformed value.
         TypeError: The content has no JSON form.
     """
+    if type(content) in _AS_THEY_ARE:  # by far the most common
+        return content
     match content:
         case Enum():  # first, because some enums are also ints or strings
             return _enum_to_json(content)
@@ -125,12 +129,16 @@ def record_to_json(record: Any, /, *, without: Collection[str] = (), **extra: An
         without: Names of fields to leave out.
         **extra: Entries that are added, or that replace the field of the same name.
     """
-    fields = {
-        record_field_name(field.name): getattr(record, field.name)
-        for field in dataclasses.fields(record)
-        if field.name not in without and not field.name.startswith("_")
-    }
-    return to_json(fields | extra)
+    kind: Any = type(record)
+    fields = {key: getattr(record, name) for name, key in _keys_of(kind) if name not in without}
+    return {key: to_json(content) for key, content in (fields | extra).items()}
+
+
+@cache
+def _keys_of(kind: Any) -> list[tuple[str, str]]:
+    """Returns the public fields of a dataclass, each with its name in JSON."""
+    names = [field.name for field in dataclasses.fields(kind) if not field.name.startswith("_")]
+    return [(name, record_field_name(name)) for name in names]
 
 
 def record_field_name(name: str) -> str:

@@ -69,12 +69,12 @@ class Result:
     Attributes:
         receipt: Its receipt.
         warnings: Why it may not have done what was meant.
-        is_repeated: Whether an earlier request with the same key had the effect.
+        is_repetition: Whether an earlier request with the same key had the effect.
     """
 
     receipt: TransactionReceipt
     warnings: tuple[str, ...] = ()
-    is_repeated: bool = False
+    is_repetition: bool = False
 
 
 class _Drafted(BaseException):
@@ -216,7 +216,7 @@ class Signer:
                     if stored.fingerprint != once.fingerprint:
                         raise LedgerError(Code.IDEMPOTENCY_KEY_REUSED)
                     if receipt := await outcome_of(stored, ledger, self._mirror):
-                        return Result(receipt, is_repeated=True)
+                        return Result(receipt, is_repetition=True)
                 try:
                     return await self._call(request, action, ledger)
                 except LedgerError as error:

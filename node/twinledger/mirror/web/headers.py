@@ -32,6 +32,7 @@ _ALWAYS: Final = {
     "Cross-Origin-Opener-Policy": "same-origin",
     "Cross-Origin-Resource-Policy": "same-origin",
 }
+_ALWAYS_ENCODED: Final = {name.lower().encode(): text.encode() for name, text in _ALWAYS.items()}
 
 
 def secure(start: Message, request: HTTPConnection) -> None:
@@ -40,9 +41,9 @@ def secure(start: Message, request: HTTPConnection) -> None:
         (name, value)
         for name, value in start.get("headers", ())
         if not name.lower().startswith(b"access-control-")  # NiceGUI's socket allows any origin
-    ]
+        and name.lower() not in _ALWAYS_ENCODED
+    ] + [*_ALWAYS_ENCODED.items()]
     headers = MutableHeaders(scope=start)
-    headers.update(_ALWAYS)
     headers.setdefault("Cache-Control", "no-store")
     if "location" in headers:
         headers["Location"] = prefixed(request, headers["location"])

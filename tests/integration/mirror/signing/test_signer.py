@@ -119,7 +119,7 @@ def test_requests_with_one_key_take_effect_once_also_across_a_restart(rig):
     results = rig.run(together())
     rig.restart()
     results += rig.run(together())
-    assert [each.is_repeated for each in results] == [False] + 9 * [True]
+    assert [each.is_repetition for each in results] == [False] + 9 * [True]
     assert len({each.receipt for each in results}) == 1
     assert rig.read(twin_id).reported == {"count": 1}
 
@@ -157,7 +157,7 @@ def test_a_crash_around_the_sending_neither_loses_nor_doubles_a_request(rig, mon
         with pytest.raises(OSError):  # noqa: PT011
             rig.run(rig.signer.submit(erp, counting(twin_id), once))
     rig.restart()
-    assert rig.run(rig.signer.submit(erp, counting(twin_id), once)).is_repeated
+    assert rig.run(rig.signer.submit(erp, counting(twin_id), once)).is_repetition
     assert rig.read(twin_id).reported == {"count": 1}
 
 
@@ -170,7 +170,7 @@ def test_a_stored_transaction_that_expired_unsent_on_an_idle_ledger_is_signed_an
     store = idempotency.Store(rig.followed.folder)
     rig.run(store.put(once.name(erp.identity), Stored(once.fingerprint, head.height, old)))
     rig.run(store.close())
-    assert not rig.run(rig.signer.submit(erp, counting(twin_id), once)).is_repeated
+    assert not rig.run(rig.signer.submit(erp, counting(twin_id), once)).is_repetition
     assert rig.read(twin_id).reported == {"count": 1}
 
 

@@ -100,7 +100,7 @@ async def run(write: Write, action: Action, twin_id: str = "", step: str = "") -
         receipt,
         max(versions, default=None),
         max(asked, default=None),
-        result.is_repeated,
+        result.is_repetition,
         warnings=warnings,
     )
 

@@ -240,6 +240,9 @@ def _fields(kind: type) -> tuple[dict[str, Any], list[str]]:
 
 
 def _read(kind: Any, content: Any, path: str) -> Any:
+    if get_origin(kind) is Mapping:
+        values = value_from_json(content, path)
+        return values if isinstance(values, dict) else refuse(path, "expected an object")
     arguments = get_args(kind)
     if Timestamp in arguments:
         return value_from_json(content, path)
@@ -250,9 +253,6 @@ def _read(kind: Any, content: Any, path: str) -> Any:
         if not isinstance(content, list):
             refuse(path, "expected a list")
         return tuple(_read(arguments[0], it, f"{path}[{n}]") for n, it in enumerate(content))
-    if get_origin(kind) is Mapping:
-        values = value_from_json(content, path)
-        return values if isinstance(values, dict) else refuse(path, "expected an object")
     if dataclasses.is_dataclass(kind):
         return _record(kind, content, path)
     return _scalar(kind, content, path)

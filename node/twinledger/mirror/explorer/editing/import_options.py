@@ -82,10 +82,10 @@ def in_words(message: str) -> str:
     def label(match: re.Match[str]) -> str:
         nonlocal previous
         key, has_value = match[2].replace("-", "_"), _BEFORE_A_VALUE.match(message, match.end())
-        is_repeated, previous = key == previous, key
+        is_repetition, previous = key == previous, key
         if key not in _LABELS:
             return match[0]
-        if is_repeated and has_value and message[: match.start()].endswith((" or ", "such as ")):
+        if is_repetition and has_value and message[: match.start()].endswith((" or ", "such as ")):
             return "\0"
         if match[1]:
             return f"set “{_LABELS[key]}”" + (" to" if has_value else "")

@@ -26,16 +26,16 @@ def document_of(properties: Iterable[tuple[str, PropertyValue]]) -> dict[str, An
     made: dict[int, object] = {}
     for path, value in properties:
         section, top, *below = path.split("/")
-        *folders, name = [section, path_name(top), *(segment_name(each) for each in below)]
+        names = [section, path_name(top), *map(segment_name, below)]
         parent = document
-        for folder in folders:
+        for folder in names[:-1]:
             # By the devices' clocks, a whole value and fields below it may hold at the same time.
             if id(parent.get(folder)) not in made:
                 whole = parent.get(folder)
                 parent[folder] = {**whole} if isinstance(whole, dict) else {}
                 made[id(parent[folder])] = parent[folder]
             parent = parent[folder]
-        parent[name] = value
+        parent[names[-1]] = value
     return document
 
 
