@@ -1,8 +1,8 @@
 """Compares plain REST writes through a mirror that signs with the SDK's own, on three nodes.
 
 64 writers each set 256 characters on one of 1,000 twins, and wait for the answer. Those of the SDK
-share one client, and run while no mirror does. Those of REST each keep one HTTP connection to a
-real `mirror run --sign`, with a token. The workloads take turns, and the median turn counts.
+share one client, and run both with and without the mirror following. Those of REST each keep one
+HTTP connection to a real `mirror run --sign`. The workloads take turns, and the median turn counts.
 """
 
 import asyncio
@@ -30,7 +30,8 @@ from .parts import Figure, Setting
 WRITERS: Final = 64
 TURNS: Final = 3
 TURN_S: Final = 6.0
-_SDK: Final = "SDK"
+_SDK: Final = "SDK without a mirror"
+_FOLLOWED: Final = "SDK beside the mirror"
 _WORKLOADS: Final = {
     "PATCH": ("", False),
     "PATCH with Idempotency-Key": ("", True),
@@ -51,15 +52,15 @@ class _Mirror:
 def measure(setting: Setting) -> Iterator[Figure]:
     """Yields each workload's rate, its share of the SDK's, and the CPU time of a write."""
     turns = asyncio.run(_turns(setting))
-    sdk_rate = statistics.median(rate for rate, _ in turns[_SDK])
+    sdk_rates = {it: statistics.median(rate for rate, _ in turns[it]) for it in (_SDK, _FOLLOWED)}
     for name, results in turns.items():
         rate, cpu_us = map(statistics.median, zip(*results, strict=True))
         yield Figure(f"{name}, {WRITERS} writers", rate, "writes a second")
         yield Figure(
-            f"{name}, in the {'client' if name == _SDK else 'mirror'}", cpu_us, "us of CPU"
+            f"{name}, in the {'client' if name in sdk_rates else 'mirror'}", cpu_us, "us of CPU"
         )
-        if name != _SDK:
-            yield Figure(f"{name}, relative to the SDK", rate / sdk_rate, "times", "0.33")
+        for sdk, sdk_rate in sdk_rates.items() if name in _WORKLOADS else ():
+            yield Figure(f"{name}, relative to the {sdk}", rate / sdk_rate, "times", "0.33")
 
 
 async def _turns(setting: Setting) -> dict[str, list[tuple[float, float]]]:
@@ -81,6 +82,7 @@ async def _turns(setting: Setting) -> dict[str, list[tuple[float, float]]]:
                         ]
                         cpu_s = partial(cpu_seconds, mirror.pid)
                         turns[name].append(await _turn(writers, seconds, cpu_s))
+                turns[_FOLLOWED].append(await _turn([update] * WRITERS, seconds, time.process_time))
     return turns
 
 
