@@ -1,6 +1,7 @@
 """`twinledger mirror run`."""
 
 import asyncio
+import os
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -132,18 +133,14 @@ def run(
     signing = _keys(connection, files, keys, allow_admin_key) if sign else None
     if signing and not signing.is_trial:
         settings = replace(settings, require_login=True)
+    if sign:  # imports keep notes, and a service or a container has no home to write to
+        os.environ.setdefault("XDG_STATE_HOME", str(files.folder))
     from twinledger.mirror import running  # slow to import
 
     configure_logs(source.identity.name, "info")
     address = names.host_and_port(probes) if probes else None
-    arguments = (
-        source,
-        files.folder,
-        files.database,
-        settings,
-        partial(_announce, settings),
-        address,
-    )
+    announce = partial(_announce, settings)
+    arguments = source, files.folder, files.database, settings, announce, address
     access_file = access_log or (files.folder / ACCESS_FILE if sign else None)
     run_mirror = partial(running.run, webhooks_file=webhooks, access_file=access_file)
     asyncio.run(run_mirror(*arguments, sends_triggers=not no_triggers, keys=signing))
