@@ -11,6 +11,7 @@ from functools import cache
 from typing import Final, Self
 from zoneinfo import ZoneInfo, available_timezones
 
+from twinledger.arguments.iso_times import read_iso
 from twinledger.ledger.canonical import EPOCH
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US, UNITS_US
@@ -91,7 +92,7 @@ def local_microseconds(time: date, zone: tzinfo) -> int:
 def iso_time(text: str) -> datetime | None:
     """Returns a time as it was written in ISO 8601, with or without a zone; else None."""
     try:
-        return None if text.isdecimal() else datetime.fromisoformat(text)
+        return None if text.isdecimal() else read_iso(text)
     except ValueError:
         return None
 

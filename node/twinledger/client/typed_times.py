@@ -4,6 +4,7 @@ import re
 from datetime import UTC, datetime
 from typing import Final
 
+from twinledger.arguments.iso_times import read_iso
 from twinledger.client.wire import microseconds
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import HOUR_US, UNITS_US
@@ -23,7 +24,7 @@ def parse_time(text: str) -> tuple[int, bool]:
     """
     if text.removeprefix("-").isdecimal():
         return int(text), False
-    time = datetime.fromisoformat(text)
+    time = read_iso(text)
     zoneless = time.tzinfo is None
     return microseconds(time.replace(tzinfo=UTC) if zoneless else time), zoneless
 

@@ -8,12 +8,15 @@ import pytest
 from twinledger.client import LedgerError
 from twinledger.client.local_time import (
     Steps,
+    iso_time,
     local_microseconds,
     local_text,
     zone_name,
     zone_named,
 )
+from twinledger.client.typed_times import parse_time, rfc_3339
 from twinledger.client.wire import microseconds
+from twinledger.exchange.tables.dates import parse_date_and_clock
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.limits import HOUR_US
 
@@ -91,3 +94,18 @@ def test_totals_are_cut_only_at_whole_hours_of_utc() -> None:
         Steps.parse("1d", zone_named("Asia/Kolkata")).whole_hours(start, start + 48 * HOUR_US, 3)
     with pytest.raises(LedgerError, match="must divide a day"):
         Steps.parse("7h", days.zone)
+
+
+@pytest.mark.parametrize("clock", ["08.5", "08,5", "08:30.5", "0830.5", "08.30"])
+def test_a_fraction_of_an_hour_or_minute_is_not_taken_for_one_of_a_second(clock):
+    text = f"2026-11-22T{clock}Z"
+    assert (iso_time(text), rfc_3339(text)) == (None, None)
+    with pytest.raises(ValueError, match="fraction"):
+        parse_time(text)
+    with pytest.raises(ValueError, match="fraction"):
+        parse_date_and_clock(text, None)
+
+
+@pytest.mark.parametrize("text", ["2026-11-22T08:30:00.5Z", "20261122T093000,5+01"])
+def test_a_fraction_of_a_second_is_read(text):
+    assert rfc_3339(text) == "2026-11-22T08:30:00.500000Z"

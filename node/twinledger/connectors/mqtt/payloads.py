@@ -3,9 +3,9 @@
 import math
 import re
 from collections.abc import Mapping
-from datetime import datetime
 from typing import Any, Final
 
+from twinledger.arguments.iso_times import read_iso
 from twinledger.client.wire import microseconds
 from twinledger.connectors import Answer, Kind, Reading
 from twinledger.connectors.mqtt.clocks import Clocks, Series
@@ -201,7 +201,7 @@ def _time_us(
 ) -> int:
     try:
         if isinstance(time, str) and not mapping.time_unit and not time.lstrip("-").isdecimal():
-            if (stated := datetime.fromisoformat(time)).tzinfo is not None:
+            if (stated := read_iso(time)).tzinfo is not None:
                 return microseconds(stated)
             return clocks.local_time_us(series, stated, mapping.time_zone, arrival_us)
         number = json_form.parse(time) if isinstance(time, str) else time

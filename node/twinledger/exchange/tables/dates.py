@@ -5,6 +5,7 @@ from datetime import date, datetime, timedelta
 from functools import lru_cache
 from typing import Final, NamedTuple
 
+from twinledger.arguments.iso_times import read_iso
 from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
 
 EPOCH: Final = datetime(1970, 1, 1)  # noqa: DTZ001 - for times as a clock shows them
@@ -90,7 +91,7 @@ def parse_date_and_clock(text: str, order: str | None) -> Time:
             return Time(day_us + clock.clock_us, clock.offset_us)
     if not _OTHER_ISO.fullmatch(text):
         raise ValueError(text)
-    return Time.of(datetime.fromisoformat(text))
+    return Time.of(read_iso(text))
 
 
 @lru_cache(maxsize=4096)

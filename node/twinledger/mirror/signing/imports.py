@@ -174,7 +174,7 @@ class Imports:
         self._busy.add(actor.account)
         self._running |= mine
         try:
-            async with self._signer.lent(actor, signs=signs) as ledger:
+            async with self._signer._lent(actor, signs=signs) as ledger:  # noqa: SLF001
                 yield ledger
         finally:
             self._busy.discard(actor.account)

@@ -165,8 +165,8 @@ class Signer:
         return await self._submit(_Request(actor, once, None), action)
 
     @asynccontextmanager
-    async def lent(self, actor: Actor, *, signs: bool) -> AsyncIterator[Ledger]:
-        """Yields an actor's client for the many transactions of `imports`, and for nothing else."""
+    async def _lent(self, actor: Actor, *, signs: bool) -> AsyncIterator[Ledger]:
+        """Yields an actor's client to `imports`. It is private, so that no page can get a key."""
 
         async def gate(operations: Sequence[Operation], sign: Sign) -> SignedTransaction:
             actor.check()
