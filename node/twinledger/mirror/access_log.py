@@ -2,6 +2,7 @@
 
 Every part of the mirror calls `record`, which only queues a line. A thread writes and rotates the
 file, so a slow or full disk holds up no request. Lines that are lost are counted and reported.
+Signatures are also written to files of their own, out of which no flood of reads can push them.
 """
 
 import json
@@ -9,7 +10,7 @@ import logging
 import os
 import threading
 from collections import deque
-from collections.abc import Iterable, Mapping, MutableMapping
+from collections.abc import Iterable, Mapping, MutableMapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from io import TextIOWrapper
@@ -18,7 +19,10 @@ from pathlib import Path
 from typing import Any, Final, Self
 
 from twinledger.files.user_files import errors_naming
+from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.ledger.escapes import escape_twin_id
 from twinledger.ledger.untrusted import shortened
+from twinledger.v1.operation_pb2 import Operation
 
 ACCESS_FILE: Final = "access.jsonl"
 """The default name of the file, in the mirror's folder."""
@@ -26,7 +30,9 @@ FORMAT: Final = 1
 FILE_BYTES_MAX = 64 << 20
 OLD_FILES_MAX = 15
 WAITING_MAX = 20_000
-"""The most lines that wait for the disk."""
+"""The most lines that wait for the disk. Signatures may take as many places again."""
+LINE_BYTES_MAX: Final = 4096
+SIGNED: Final = "signed"
 _NOTES: Final = "twinledger.access"
 _LISTED_MAX: Final = 20
 _NAME_LENGTH_MAX: Final = 200
@@ -73,10 +79,32 @@ def listed(names: Iterable[str]) -> list[str] | None:
     return different[:_LISTED_MAX] + [f"and {rest} more"] * (rest > 0) or None
 
 
+def listed_twins(names: Iterable[str]) -> list[str] | None:
+    """Returns the `listed` ids of twins with these names, leaving out impossible names."""
+    twin_ids = []
+    for name in dict.fromkeys(filter(None, names)):
+        with suppress_codes(Code.BAD_TWIN_ID):
+            twin_ids.append(escape_twin_id(name))
+    return listed(twin_ids)
+
+
+def subjects_of(operations: Sequence[Operation]) -> dict[str, object]:
+    """Returns the fields that name the kinds of some operations, and their twins."""
+    kinds = [each.WhichOneof("kind") or "" for each in operations]
+    parts = [getattr(each, kind, None) for each, kind in zip(operations, kinds, strict=True)]
+    twins = (getattr(each, "source_id", "") or getattr(each, "twin_id", "") for each in parts)
+    return {"operations": listed(kinds), "twins": listed_twins(twins)}
+
+
 def _line(created_s: float, action: str, fields: dict[str, object]) -> str:
     time = datetime.fromtimestamp(created_s, UTC).isoformat(timespec="milliseconds")
     given = {name: each for name, each in fields.items() if each is not None}
-    return json.dumps({"format": FORMAT, "time": time, "action": action} | given, default=str)
+    content: dict[str, Any] = {"format": FORMAT, "time": time, "action": action} | given
+    while len(line := json.dumps(content, default=str)) >= LINE_BYTES_MAX:
+        longest = max(content, key=lambda name: len(json.dumps(content[name], default=str)))
+        whole = content[longest] if isinstance(content[longest], list) else str(content[longest])
+        content |= {longest: whole[: len(whole) // 2], "shortened": True}
+    return line
 
 
 class _File(RotatingFileHandler):
@@ -118,6 +146,10 @@ class AccessLog(logging.Handler):
         """Opens the file, or raises CONFIG_INVALID."""
         with errors_naming(path):
             self._file = _File(path, maxBytes=FILE_BYTES_MAX, backupCount=OLD_FILES_MAX)
+        self._signatures: _File | None = None
+        if (real := path.resolve()).is_file():  # a pipe does not rotate
+            beside = real.with_name(f"{real.stem}.{SIGNED}{real.suffix}")
+            self._signatures = _File(beside, "a", FILE_BYTES_MAX, OLD_FILES_MAX, delay=True)
         super().__init__()
         self._waiting: deque[tuple[float, str, dict[str, object]]] = deque()
         self._has_work, self._is_ending = threading.Event(), threading.Event()
@@ -149,10 +181,12 @@ class AccessLog(logging.Handler):
         self._has_work.set()
         self._thread.join()
         self._file.close()
+        if self._signatures:
+            self._signatures.close()
 
     def emit(self, record: logging.LogRecord) -> None:
         """Queues a line, unless too many wait."""
-        if len(self._waiting) >= WAITING_MAX:
+        if len(self._waiting) >= WAITING_MAX * (2 if record.msg == SIGNED else 1):
             self._reason = "its disk is too slow"
             self._overflowed += 1
             return
@@ -170,16 +204,27 @@ class AccessLog(logging.Handler):
             if not entries:
                 continue
             lines, lost = [_line(*each) for each in entries], self.lost
+            signed = [line for line, each in zip(lines, entries, strict=True) if each[1] == SIGNED]
             if lost > self._announced:
                 lines.insert(0, _line(entries[0][0], "lost", {"lines": lost - self._announced}))
-            try:
-                self._file.write("\n".join(lines))
-            except OSError as error:
-                self._reason = f"{self._file.baseFilename}: {error.strerror}"
+            is_copied = not signed or self._write(self._signatures, signed)
+            if not self._write(self._file, lines):
                 self._unwritten += len(entries)
-            else:
+            elif is_copied:
                 self._announced, has_failed = lost, False
+            else:
+                self._announced, self._unwritten = lost, self._unwritten + len(signed)
             if self.lost > lost and not has_failed:
                 has_failed = True
                 _ordinary_logger.warning("%s", self.problem)
             self._is_ending.wait(_REST_S)
+
+    def _write(self, file: _File | None, lines: list[str]) -> bool:
+        """Returns False if the file refuses the lines."""
+        if file is not None:
+            try:
+                file.write("\n".join(lines))
+            except OSError as error:
+                self._reason = f"{file.baseFilename}: {error.strerror}"
+                return False
+        return True

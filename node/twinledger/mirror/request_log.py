@@ -16,7 +16,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror import access_log
-from twinledger.mirror.web.connections import network_of, sender_of
+from twinledger.mirror.web.connections import client_address, network_of
 from twinledger.mirror.web.limits import TokenBucket
 from twinledger.mirror.web.principals import principal_in
 from twinledger.mirror.web.settings import Settings
@@ -50,7 +50,7 @@ class RequestLog:
         if scope["type"] == "lifespan" or not access_log.is_on():
             await self.app(scope, receive, send)
             return
-        access_log.note(scope, address=sender_of(HTTPConnection(scope), self._on_loopback))
+        access_log.note(scope, address=client_address(HTTPConnection(scope), self._on_loopback))
         is_logged = False
 
         async def log_and_send(message: Message) -> None:
@@ -80,7 +80,7 @@ class RequestLog:
         elif action is None and (is_stranger or _UNLOGGED.fullmatch(scope["path"])):
             return
         who = {"account": principal.account, "identity": principal.identity} if principal else {}
-        fields = who | notes | _request_fields(scope) | {"status": status}
+        fields = who | _request_fields(scope) | notes | {"status": status}
         access_log.record(str(action or _action(scope, start)), **fields)
 
     def _has_turn(self, address: str | None) -> bool:
@@ -123,5 +123,5 @@ def _request_fields(scope: Scope) -> dict[str, object]:
         "method": shortened(scope.get("method", "GET"), _TEXT_MAX),
         "path": shortened(scope["path"], _TEXT_MAX),
         "parameters": [*islice(names, _PARAMETERS_MAX)] or None,
-        "twins": access_log.listed(twins) if principal_in(scope) else None,
+        "twins": access_log.listed_twins(twins) if principal_in(scope) else None,
     }

@@ -33,6 +33,7 @@ from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.follower import Follower
 from twinledger.mirror.following.link import Source
 from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.request_log import RequestLog
 from twinledger.mirror.signing.keys import Keys
 from twinledger.mirror.signing.signer import Signer
 from twinledger.mirror.web import guard, logins, server
@@ -219,6 +220,7 @@ def _running(
     mirror: Mirror, settings: Settings, port: server.Port, signer: Signer | None
 ) -> Iterator[asyncio.AbstractEventLoop]:
     app = guard.guarded_application(mirror, settings, signer)
+    app.add_middleware(RequestLog, settings=settings)
     app.include_router(routes.router)
     app.include_router(aas.router)
     started: Future[asyncio.AbstractEventLoop] = Future()

@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 from typing import Any, Final, Literal
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.untrusted import excerpt
 
 Json = dict[str, Any]
@@ -19,6 +19,7 @@ DIGIT_PREFIX: Final = "x_"
 """Stands before a name that does not begin with a letter."""
 _DIGESTED: Final = re.compile(r".*_[0-9a-f]{8}")
 _CHAIN_DIGITS: Final = 16
+_OF_A_TWIN: Final = re.compile(r'urn:twinledger:[0-9a-f]+:(?:shell|asset|submodel):([^/"]+)')
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,3 +79,10 @@ def decoded(text: str) -> str:
     except ValueError:
         detail = f"{excerpt(text)} is not a text in base64url, which AAS demands for ids"
         raise LedgerError(Code.BAD_REQUEST, detail) from None
+
+
+def twins_in(text: str) -> list[str]:
+    """Returns the twins whose shells, assets or submodels a part of an address names."""
+    with suppress_codes(Code.BAD_REQUEST):
+        return _OF_A_TWIN.findall(decoded(text))
+    return []

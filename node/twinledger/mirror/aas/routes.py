@@ -16,9 +16,10 @@ from fastapi import APIRouter, Request, Response
 from twinledger.ledger import json_form
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror import access_log
 from twinledger.mirror.aas import repository
 from twinledger.mirror.aas.forms import Content, Form
-from twinledger.mirror.aas.identifiers import Json, decoded
+from twinledger.mirror.aas.identifiers import Json, decoded, twins_in
 from twinledger.mirror.aas.repository import Address, Window
 from twinledger.mirror.aas.shells import SUB_PATH
 from twinledger.mirror.api.contents import get_file
@@ -107,6 +108,7 @@ async def get_aas(request: Request, address: str) -> Response:
     """Answers a request to the AAS repository or the submodel repository."""
     steps = address.removesuffix("/").split("/")
     content = Content(steps.pop()) if steps[-1] and steps[-1] in [*Content] else Content.NORMAL
+    _note_twins(request, steps)
     asker, parameters = ApiRequest(request), _Parameters(request)
     query = _query(steps, content, parameters)
     parameters.refuse_others()
@@ -118,6 +120,14 @@ async def get_aas(request: Request, address: str) -> Response:
         return json.dumps(query(view), allow_nan=False, separators=(",", ":")) + "\n"
 
     return Response(await asker.ask(answer), media_type=JSON)
+
+
+def _note_twins(request: Request, steps: list[str]) -> None:
+    """Gives the log of access the twins that a request names in base64url."""
+    lists = map(request.query_params.getlist, ("aasIds", "submodelIds", "assetIds"))
+    texts = [*steps, *(each for given in lists for text in given for each in text.split(","))]
+    twins = access_log.listed_twins(twin for text in texts for twin in twins_in(text))
+    access_log.note(request.scope, twins=twins)
 
 
 def _query(steps: list[str], content: Content, given: _Parameters) -> _Query:

@@ -29,6 +29,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import RANGES
 from twinledger.ledger.transaction import assemble, transaction_id
 from twinledger.ledger.wire import read_message
+from twinledger.mirror import access_log
 from twinledger.mirror.api import write_warnings
 from twinledger.mirror.api.dependencies import Asker, read_body
 from twinledger.mirror.api.responses import BYTES, JSON, describe, json_answer
@@ -111,6 +112,8 @@ async def post_transaction(
     with await mirror.submissions.take(asker.identity, rate):
         media_type, content = await read_body(asker.request, _BODY_BYTES_MAX)
         transaction, author, operations = await asyncio.to_thread(_parse, media_type, content)
+        subjects = await asyncio.to_thread(access_log.subjects_of, operations)
+        access_log.note(asker.request.scope, transaction=transaction.id.hex(), **subjects)
         await _guard(mirror.follower.ledger, transaction, operations)
         warnings, height = await _warnings(asker, operations)
         warnings += tuple(

@@ -119,7 +119,7 @@ class Visit:
         """Changes parameters in the browser's address bar, so that the page can be passed on."""
         self.parameters |= {name: each or "" for name, each in changes.items()}
         if twin_id := changes.get("twin"):
-            self.log("read", twins=access_log.listed([twin_id]))
+            self.log("read", twins=access_log.listed_twins([twin_id]))
         with self._client:
             ui.navigate.history.replace(prefixed(self.request, self.address()))
 

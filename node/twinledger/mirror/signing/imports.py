@@ -19,6 +19,7 @@ from twinledger.client.importing.plan import Choices, ImportPlan, ImportResult, 
 from twinledger.client.ledger import Ledger
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror import access_log
 from twinledger.mirror.signing.signer import Actor, Signer
 
 AT_ONCE_MAX: Final = 2
@@ -107,6 +108,7 @@ class Imports:
                 except TimeoutError:
                     detail = f"the plan took more than {PLANNING_S:g} s"
                     raise LedgerError(Code.REQUEST_TIMEOUT, detail) from None
+        _log("read", actor, plan)
         planned = Planned(actor.identity, actor.account, replace(plan, _work=None), _obstacle(plan))
         self._make_room(actor.account)
         self._waiting[planned] = plan
@@ -143,9 +145,11 @@ class Imports:
                 return file.read(ROWS_BYTES_MAX + 1)
 
         async with self._turn(actor, signs=False):
-            rows = await asyncio.to_thread(write, self._plan_of(actor, planned))
+            plan = self._plan_of(actor, planned)
+            rows = await asyncio.to_thread(write, plan)
         if len(rows) > ROWS_BYTES_MAX:
             raise LedgerError(Code.FILE_TOO_LARGE, "too many rows are left out to list them here")
+        _log("export", actor, plan, file="refused.csv")
         return rows
 
     def discard(self, planned: Planned) -> None:
@@ -185,6 +189,13 @@ class Imports:
 def imports_of(signer: Signer) -> Imports:
     """Returns the imports of a signer's mirror."""
     return Imports(signer)
+
+
+def _log(action: str, actor: Actor, plan: ImportPlan, **fields: object) -> None:
+    """Logs that an actor gets values of the twins with which a plan has compared its file."""
+    who = {"account": actor.account, "identity": actor.identity, "address": actor.address}
+    twins = access_log.listed(plan._work.comparison.existing)  # noqa: SLF001 - users need none
+    access_log.record(action, **who, path="/import", twins=twins, **fields)
 
 
 def _obstacle(plan: ImportPlan) -> LedgerError | None:

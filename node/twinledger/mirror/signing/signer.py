@@ -317,15 +317,11 @@ def _log_signature(
 ) -> None:
     if not access_log.is_on():
         return
-    kinds = [each.WhichOneof("kind") or "" for each in operations]
-    parts = [getattr(each, kind, None) for each, kind in zip(operations, kinds, strict=True)]
-    twins = (getattr(each, "source_id", "") or getattr(each, "twin_id", "") for each in parts)
     access_log.record(
-        "signed",
+        access_log.SIGNED,
         account=actor.account,
         identity=actor.identity,
         address=actor.address,
         transaction=transaction.id.hex(),
-        operations=access_log.listed(kinds),
-        twins=access_log.listed(filter(None, twins)),
+        **access_log.subjects_of(operations),
     )

@@ -7,4 +7,5 @@ To follow a request, read `connections`, `tls`, `guard`, `origins` (which site s
 `pages` ties NiceGUI's pages to their principals, `headers` restrains the browser, and `limits` has
 the counters. `sso` is single sign-on.
 `public_url` takes a proxy's sub-path off a request, and puts it on addresses.
+`operator_files` reads settings and secrets, also for the webhooks.
 """

@@ -20,9 +20,10 @@ from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.reading.concurrency_limiter import account_of
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.signing.signer import Signer
-from twinledger.mirror.web.connections import network_of, sender_of
+from twinledger.mirror.web.connections import client_address, network_of
 from twinledger.mirror.web.limits import Recent, SingleFlight
 from twinledger.mirror.web.logins import TOKEN_PREFIX, CurrentLogins, Login, token_hash
+from twinledger.mirror.web.operator_files import CurrentFile
 from twinledger.mirror.web.origins import is_encrypted
 from twinledger.mirror.web.passwords import Passwords
 from twinledger.mirror.web.principals import SSO_PREFIX, Principal
@@ -31,11 +32,12 @@ from twinledger.mirror.web.sessions import Sessions, key_of
 from twinledger.mirror.web.settings import Settings
 from twinledger.mirror.web.sso.configuration import (
     Configuration,
-    CurrentConfiguration,
     Grant,
     Person,
+    Taken,
     not_mapped,
 )
+from twinledger.mirror.web.sso.configuration import read as read_configuration
 
 CHOICE_COOKIE: Final = "identity"
 """The purpose of the cookie with the identity that the user of a devnet has switched to."""
@@ -72,7 +74,7 @@ class Admission:
     def __init__(self, mirror: Mirror, settings: Settings, signer: Signer | None = None) -> None:
         self.demands_login = settings.demands_login
         self.sessions = Sessions()
-        self.sso = CurrentConfiguration(settings.sso)
+        self.sso = CurrentFile(settings.sso, read_configuration, "single sign-on is off")
         self._mirror, self._on_loopback = mirror, settings.host.is_loopback
         self._signer = signer
         self._logins = CurrentLogins(settings.logins)
@@ -201,9 +203,10 @@ class Admission:
             self._logins_of_turn.append(self._logins.all())
         return self._logins_of_turn[0]
 
-    def _taken_identities(self) -> set[str]:
-        own = self._mirror.follower.identity
-        return {own, *(each.identity for each in self._logins.all().values())}
+    def _taken_identities(self) -> Taken:
+        own, logins = self._mirror.follower.identity, self._logins.all().values()
+        signing = {each.identity for each in logins if each.signs}
+        return Taken({own, *(each.identity for each in logins)}, signing)
 
     def _own_user(self, request: HTTPConnection) -> Principal:
         """Returns the machine's own user, for whom only a devnet's mirror signs."""
@@ -284,7 +287,7 @@ class Admission:
 
     def address_of(self, request: HTTPConnection) -> str:
         """Returns the principal's address. Only on loopback is a proxy's word for it believed."""
-        address = sender_of(request, self._on_loopback)
+        address = client_address(request, self._on_loopback)
         return network_of(address) if address else "an unknown address"
 
 

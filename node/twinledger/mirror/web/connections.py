@@ -31,7 +31,7 @@ def network_of(address: str) -> str:
     return str(parsed)
 
 
-def sender_of(request: HTTPConnection, on_loopback: bool) -> str | None:
+def client_address(request: HTTPConnection, on_loopback: bool) -> str | None:
     """Returns a request's address, if it has one. Only on loopback is a proxy's word believed."""
     address = request.client.host if request.client else ""
     if on_loopback and (forwarded := request.headers.getlist("x-forwarded-for")):

@@ -22,6 +22,7 @@ from twinledger.mirror.web.admission import Admission, cookie_name
 from twinledger.mirror.web.logins import Login
 from twinledger.mirror.web.origins import is_encrypted
 from twinledger.mirror.web.passwords import browser_mark
+from twinledger.mirror.web.principals import SSO_PREFIX
 from twinledger.mirror.web.public_url import prefix_of
 from twinledger.mirror.web.sessions import key_of
 from twinledger.mirror.web.settings import SSO_PATH, SSO_RETURN_PATH, Settings
@@ -97,6 +98,7 @@ class Entrance:
         try:
             configuration = self._sso()
             person = await flow.finish(configuration, address, ticket, request.query_params)
+            access_log.note(request.scope, account=SSO_PREFIX + person.name)
             login = await self._admission.sign_on(configuration, person)
         except LedgerError as error:
             response = self._form(request, target_of(ticket), error=error)

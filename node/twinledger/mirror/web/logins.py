@@ -5,11 +5,9 @@ It lies beside the database and not in it, so that a rebuild keeps it and SQL us
 
 import hashlib
 import json
-import logging
 import os
 import re
 import secrets
-import stat
 import unicodedata
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -21,13 +19,13 @@ from typing import Final
 from nacl.exceptions import InvalidkeyError
 from nacl.pwhash import argon2id
 
-from twinledger.credentials.key_files import is_mounted_secret
 from twinledger.files import durable
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror.web.operator_files import CurrentFile, require_private
 
 PASSWORD_LENGTH_MIN: Final = 12
 PASSWORD_LENGTH_MAX: Final = 256
@@ -38,8 +36,6 @@ _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._@-]{0,63}")
 TOKEN_PREFIX: Final = "tlm_"  # noqa: S105 - scanners of secrets can look for it
 _OF_A_TOKEN: Final = b"$sha256$"
 _HASH: Final = re.compile(r"\$argon2id\$[!-~]{1,117}|\$sha256\$[0-9a-f]{64}")
-
-logger = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,34 +169,22 @@ def read(path: Path) -> dict[str, Login]:
                 status, raw = os.fstat(file.fileno()), file.read()
         except FileNotFoundError:
             return {}
-    mode = stat.S_IMODE(status.st_mode)
-    if mode & 0o077 and not is_mounted_secret(status):
-        detail = f"{path} has the mode {mode:04o} and is open to other users; run chmod 600 on it"
-        raise LedgerError(Code.CONFIG_INVALID, detail)
+    require_private(path, status)
     try:
         return dict(_parsed(raw))
     except (ValueError, TypeError, KeyError, AttributeError, LedgerError):
         raise LedgerError(Code.CONFIG_INVALID, f"{path} is not a file of logins") from None
 
 
-class CurrentLogins:
-    """The logins of a running mirror. The file is read each time, so a change counts at once."""
+class CurrentLogins(CurrentFile[dict[str, Login]]):
+    """The logins of a running mirror."""
 
     def __init__(self, path: Path | None) -> None:
-        self._path = path
-        self._problem: str | None = None
+        super().__init__(path, read, "nobody can log in")
 
     def all(self) -> dict[str, Login]:
         """Returns the logins by name. While the file cannot be used, there are none."""
-        try:
-            logins = read(self._path) if self._path else {}
-        except LedgerError as error:
-            if self._problem != error.summary:
-                logger.error("nobody can log in: %s", error.summary)  # noqa: TRY400 - no fault
-            self._problem = error.summary
-            return {}
-        self._problem = None
-        return logins
+        return self.get() or {}
 
 
 @lru_cache(maxsize=1)

@@ -36,13 +36,13 @@ class Port:
         """Opens the port.
 
         Raises:
-            LedgerError: ADDRESS_IN_USE, CONFIG_INVALID, TLS_UNUSABLE, KEY_EXPOSED, or
-                MIRROR_EXPOSED if logins are demanded and there is none.
+            LedgerError: ADDRESS_IN_USE, CONFIG_INVALID, TLS_UNUSABLE, KEY_EXPOSED,
+                IDENTITY_SHARED, or MIRROR_EXPOSED if logins are demanded and there is none.
         """
+        known = logins.read(settings.logins) if settings.demands_login and settings.logins else {}
         if settings.sso:
-            check_at_start(settings.sso)
-        has_logins = settings.demands_login and settings.logins and logins.read(settings.logins)
-        if settings.demands_login and not (has_logins or settings.sso):
+            check_at_start(settings.sso, known.values())
+        if settings.demands_login and not (known or settings.sso):
             raise LedgerError(Code.MIRROR_EXPOSED, "it has no login yet")
         self.tls = None
         host = settings.host

@@ -90,7 +90,10 @@ class Courier:
         """About as many events as its receiver takes before a batch is dropped."""
         self._problem: str | None = None
         self._disk_problem: str | None = None
-        self._delivered = self._unlogged = self._failures = self._failures_in_a_row = 0
+        self._posted = self._delivered = self._failures = self._failures_in_a_row = 0
+        self._logged = (0, 0)
+        """The posts and the deliveries that the log of access has."""
+        self._posted_height = 0
 
     @property
     def report(self) -> WebhookReport:
@@ -144,10 +147,11 @@ class Courier:
         )
         read_s = self._mirror.clock_s()
         for count, delivery in enumerate(batch.deliveries, 1):
+            self._posted, self._posted_height = self._posted + 1, delivery.position.height
             if failure := await receiver.post(delivery):
                 self._limit = count
                 return self._note_failure(failure)
-            self._delivered, self._unlogged = self._delivered + 1, self._unlogged + 1
+            self._delivered += 1
             self._advance(delivery.position)
             self._note_success()
             if self._mirror.clock_s() - read_s > BATCH_AGE_S_MAX:
@@ -227,21 +231,25 @@ class Courier:
             _logger.warning("webhook %s waits: %s", self._name, problem, exc_info=cause)
         self._problem = problem
 
+    def _log_posts(self) -> None:
+        """Logs the posts since the last time. A receiver may have read those it refused."""
+        posted, delivered = self._posted - self._logged[0], self._delivered - self._logged[1]
+        self._logged, entry = (self._posted, self._delivered), self.hook.entry
+        if posted:
+            who = {"webhook": self._name, "identity": entry.identity, "address": entry.host}
+            counts = {"events": delivered, "unaccepted": posted - delivered or None}
+            access_log.record("notified", **who, **counts, height=self._posted_height)
+
     def _save_if_due(self) -> None:
         if self._mirror.clock_s() - self._saved_s >= SAVE_S:
             self._save()
 
     def _save(self) -> None:
         """Stores the cursor. If the disk refuses, delivery goes on, and a restart repeats more."""
-        cursor, entry, self._saved_s = self._cursor, self.hook.entry, self._mirror.clock_s()
+        cursor, self._saved_s = self._cursor, self._mirror.clock_s()
+        self._log_posts()
         if cursor is None or astuple(cursor) == self._saved:
             return
-        if self._unlogged and cursor.position:
-            who = {"webhook": self._name, "identity": entry.identity, "address": entry.host}
-            access_log.record(
-                "notified", **who, events=self._unlogged, height=cursor.position.height
-            )
-            self._unlogged = 0
         try:
             cursors.save(self._path, cursor)
         except LedgerError as error:

@@ -1,8 +1,8 @@
 """Reads the events after a position, with the queries and the rights of REST.
 
-A transaction makes one event of all its updates, and then one for each alarm, approval and
-proposal in its receipt. An event's id depends only on the chain and on the webhook's name, so it
-is the same after a rebuild, and at another mirror.
+A transaction makes one event of all its updates, or several if they are large, and then one for
+each alarm, transfer, approval and proposal in its receipt. An event's id depends only on its
+position in the chain and on the webhook's name, so it outlasts a rebuild or a change of mirror.
 """
 
 import hashlib
@@ -28,11 +28,16 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.database.connecting import streamed
 from twinledger.mirror.reading import chain, consortium, history
 from twinledger.mirror.reading.view import Budget, View
+from twinledger.mirror.webhooks import transfers
 from twinledger.mirror.webhooks.settings import Hook, Kind
 from twinledger.queries.updates import WHOLE_BLOCK
 
 WHOLE_TRANSACTION: Final = WHOLE_BLOCK
 """The part of a position that lies after every event of its transaction."""
+EVENT_BYTES_MAX = 1_000_000
+"""The largest body. nginx accepts 1 MiB by default."""
+_FRAME_BYTES: Final = 500
+"""More than an event needs around its updates."""
 BYTES_MAX: Final = 1 << 20
 """A batch ends with the event that takes it past so many bytes."""
 TRANSACTIONS_EXAMINED: Final = 500
@@ -67,12 +72,14 @@ class Position:
 
     Attributes:
         part: 0 after a transaction's updates; else 1 more than a position in its receipt.
+        operation: In part 0, the last update of an event after which more of them follow.
         block: The block's hash in hex, which gives a recovery away; None while it is unknown.
     """
 
     height: int
     index: int = WHOLE_BLOCK
     part: int = WHOLE_TRANSACTION
+    operation: int = WHOLE_TRANSACTION
     block: str | None = field(default=None, compare=False)
 
     @property
@@ -110,11 +117,16 @@ class Batch:
 
 @dataclass(frozen=True, slots=True)
 class _Event:
-    """An event whose data is read only if it fits into the batch; None means it is not wanted."""
+    """An event whose data is read only if it fits into the batch; None means it is not wanted.
+
+    Attributes:
+        subject: It names the data, and is sent in place of data that is too large.
+    """
 
     position: Position
     type: str
     data: Callable[[View], Any]
+    subject: dict[str, object]
 
 
 def batch_after(
@@ -138,7 +150,8 @@ def batch_after(
         limit=limit,
     )
     events = [
-        *_of_updates(hook, updates.updates),
+        *_of_updates(hook, updates.updates, position),
+        *_of_transfers(view, hook, cursor, updates.cursor),
         *_of_receipts(view, hook, cursor, updates.cursor),
     ]
     deliveries, size = list[Delivery](), 0
@@ -160,20 +173,42 @@ def _after(cursor: Cursor) -> Select[Any]:
     return select(*key).where(*is_later).order_by(*key)
 
 
-def _of_updates(hook: Hook, updates: Sequence[TwinUpdate]) -> Iterator[_Event]:
+def _of_updates(hook: Hook, updates: Sequence[TwinUpdate], after: Position) -> Iterator[_Event]:
     for (height, index), group in groupby(updates, lambda it: (it.origin.height, it.origin.index)):
         own = tuple(replace(each, cursor=Cursor(height, index)) for each in group)
         if Kind.UPDATES in hook.entry.events:
-            yield _Event(Position(height, index, 0), "twins.updated", partial(_updates, own))
+            unsent = [it for it in own if Position(height, index, 0, it.operation_index) > after]
+            yield from _in_pieces(Position(height, index, 0), unsent)
         for update in own if Kind.ALARMS in hook.entry.events else ():
             position = Position(height, index, update.operation_index + 1)
             if update.kind == "raise_event":
-                yield _Event(position, "alarm.raised", partial(_raised, update))
+                yield _Event(position, "alarm.raised", partial(_raised, update), _subject(update))
             elif update.kind == "close_alarm":
-                yield _Event(position, "alarm.closed", partial(_closed, update))
+                yield _Event(position, "alarm.closed", partial(_closed, update), _subject(update))
 
 
-def _updates(updates: tuple[TwinUpdate, ...], _view: View) -> Any:
+def _in_pieces(end: Position, updates: list[TwinUpdate]) -> Iterator[_Event]:
+    """Yields one transaction's updates in as few events as their size allows."""
+    piece, size = list[TwinUpdate](), _FRAME_BYTES
+    for update in updates:
+        own_size = len(_encoded(update)) + 1 if len(updates) > 1 else 0
+        if piece and size + own_size > EVENT_BYTES_MAX:
+            position = replace(end, operation=piece[-1].operation_index)
+            # Whoever resumes a stream from a cursor must not miss the rest of the transaction.
+            early = [replace(each, cursor=position.cursor) for each in piece]
+            yield _Event(position, "twins.updated", partial(_updates, early), _subject(piece[0]))
+            piece, size = [], _FRAME_BYTES
+        piece.append(update)
+        size += own_size
+    if piece:
+        yield _Event(end, "twins.updated", partial(_updates, piece), _subject(piece[0]))
+
+
+def _subject(update: TwinUpdate) -> dict[str, object]:
+    return {"twin": update.twin_id, "version": update.version}
+
+
+def _updates(updates: list[TwinUpdate], _view: View) -> Any:
     return {"cursor": updates[0].cursor, "updates": updates}
 
 
@@ -193,6 +228,15 @@ def _closed(update: TwinUpdate, _view: View) -> Any:
     }
 
 
+def _of_transfers(view: View, hook: Hook, cursor: Cursor, end: Cursor) -> Iterator[_Event]:
+    """Any event about a twin can vanish with its transfer, so each of those kinds gets this one."""
+    if {*hook.entry.events} != {Kind.PROPOSALS}:
+        for each in transfers.away_from_member(view, cursor, end):
+            if hook.is_for([each.twin_id]):
+                position = Position(each.height, each.transaction_index, each.operation_index + 1)
+                yield _Event(position, "twin.transferred", partial(transfers.notice, each), {})
+
+
 def _of_receipts(view: View, hook: Hook, cursor: Cursor, end: Cursor) -> Iterator[_Event]:
     wanted = hook.entry.events
     if Kind.APPROVALS not in wanted and Kind.PROPOSALS not in wanted:
@@ -206,18 +250,20 @@ def _of_receipts(view: View, hook: Hook, cursor: Cursor, end: Cursor) -> Iterato
                 position = Position(height, index, part)
                 if event.kind in _APPROVAL_TYPES and Kind.APPROVALS in wanted:
                     data = partial(_approval, hook, int(event.subject))
-                    yield _Event(position, _APPROVAL_TYPES[event.kind], data)
+                    yield _Event(
+                        position, _APPROVAL_TYPES[event.kind], data, {"number": int(event.subject)}
+                    )
                 elif event.kind in _PROPOSAL_TYPES and Kind.PROPOSALS in wanted:
                     data = partial(consortium.proposal, number=int(event.subject))
-                    yield _Event(position, _PROPOSAL_TYPES[event.kind], data)
+                    yield _Event(
+                        position, _PROPOSAL_TYPES[event.kind], data, {"number": int(event.subject)}
+                    )
 
 
 def _approval(hook: Hook, number: int, view: View) -> Any:
     with suppress_codes(Code.APPROVAL_NOT_FOUND):  # it is hidden from the webhook's identity
         approval = view.once((_approval, number), lambda: approvals.get(view, number))
-        is_named = not {*hook.twin_ids}.isdisjoint(approval.twins)
-        has_prefix = hook.prefix and any(each.startswith(hook.prefix) for each in approval.twins)
-        if is_named or has_prefix or not (hook.twin_ids or hook.prefix):
+        if hook.is_for(approval.twins):
             return approval
     return None
 
@@ -230,15 +276,24 @@ def _delivery(view: View, hook: Hook, event: _Event) -> Delivery | None:
     block = _block(view, event.position.height)
     position = replace(event.position, block=block.hash.hex())
     # Two webhooks may send one receiver different parts of an event, so their ids must differ.
-    name = f"{hook.entry.name} {position.block} {position.index} {position.part}"
+    name = (
+        f"{hook.entry.name} {position.block} {position.index} {position.part} {position.operation}"
+    )
     content = {
         "type": event.type,
         "timestamp": f"{_EPOCH + timedelta(microseconds=block.time_us):%Y-%m-%dT%H:%M:%S.%fZ}",
         "height": position.height,
         "data": data,
     }
-    body = json.dumps(to_json(content), allow_nan=False, separators=(",", ":")).encode()
+    if len(body := _encoded(content)) > EVENT_BYTES_MAX:
+        body = _encoded(
+            content | {"type": "too_large", "data": {"type": event.type} | event.subject}
+        )
     return Delivery(f"msg_{hashlib.sha256(name.encode()).hexdigest()[:32]}", body, position)
+
+
+def _encoded(content: object) -> bytes:
+    return json.dumps(to_json(content), allow_nan=False, separators=(",", ":")).encode()
 
 
 def _block(view: View, height: int) -> chain.BlockSummary:

@@ -12,12 +12,13 @@ from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
+from http import HTTPStatus
 from typing import Final
 
 import httpx2
 from standardwebhooks.webhooks import Webhook
 
-from twinledger.mirror.webhooks.events import Delivery
+from twinledger.mirror.webhooks.events import EVENT_BYTES_MAX, Delivery
 from twinledger.mirror.webhooks.settings import Hook
 
 DEADLINE_S = 15.0
@@ -77,6 +78,11 @@ class Receiver:
         if response.is_success:
             return None
         remark = ", a redirect, which is not followed" if response.is_redirect else ""
+        if response.status_code == HTTPStatus.REQUEST_ENTITY_TOO_LARGE:
+            remark = (
+                f": an event of {len(delivery.body):,} bytes is too large for it, and holds up the"
+                f" others. Let it and its proxy accept {EVENT_BYTES_MAX:,} bytes"
+            )
         pause_s = retry_after_s(response.headers.get("retry-after", ""), datetime.now(UTC))
         return Failure(f"answered {response.status_code}{remark}", pause_s)
 

@@ -5,10 +5,10 @@ import re
 import ssl
 from base64 import b64decode
 from collections import Counter
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import StrEnum
-from ipaddress import ip_address
 from pathlib import Path
 from typing import Annotated, Final, Self
 from urllib.parse import urlsplit
@@ -16,7 +16,6 @@ from urllib.parse import urlsplit
 import httpx2
 from pydantic import AfterValidator, Field, model_validator
 
-from twinledger.credentials.key_files import KeyFile
 from twinledger.files.settings import Section, read_settings
 from twinledger.files.text import plain_text
 from twinledger.files.user_files import read_file
@@ -25,6 +24,8 @@ from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_prefix, watched_id
 from twinledger.mirror.reading.history import WATCHED_MAX
+from twinledger.mirror.web.operator_files import secret_text, settings_text
+from twinledger.mirror.web.public_url import is_loopback_name
 
 WEBHOOKS_FILE: Final = "webhooks.toml"
 """The default name of the file, in the mirror's folder."""
@@ -68,13 +69,6 @@ def _not_the_secret(text: str) -> str:
     return text
 
 
-def _is_loopback(url: str) -> bool:
-    host = urlsplit(url).hostname or ""
-    with suppress(ValueError):
-        return ip_address(host).is_loopback
-    return host == "localhost"
-
-
 _Url = Annotated[str, AfterValidator(_url)]
 _SecretSource = Annotated[str, Field(pattern="^[^\0]+$"), AfterValidator(_not_the_secret)]
 
@@ -103,7 +97,8 @@ class Entry(Section):
             raise ValueError(f"events needs some of {', '.join(Kind)}")
         if self.twins == ():
             raise ValueError("twins is empty; leave it out to get every twin")
-        is_local = all(map(_is_loopback, filter(None, (self.url, self.proxy))))
+        hosts = (urlsplit(each).hostname or "" for each in (self.url, self.proxy) if each)
+        is_local = all(map(is_loopback_name, hosts))
         if not (self.is_encrypted or is_local or self.allow_plain_http):
             raise ValueError("others could read http; use https, or set allow_plain_http = true")
         if self.ca_file and not self.is_encrypted:
@@ -149,11 +144,17 @@ class Hook:
     secrets: tuple[bytes, ...] = field(repr=False)
     authority: str | None = field(repr=False)
 
+    def is_for(self, twin_ids: Sequence[str]) -> bool:
+        """Returns whether its filter lets an event about these twins pass."""
+        is_named = not {*self.twin_ids}.isdisjoint(twin_ids)
+        has_prefix = bool(self.prefix) and any(each.startswith(self.prefix) for each in twin_ids)
+        return is_named or has_prefix or not (self.twin_ids or self.prefix)
+
 
 def read_hooks(path: Path) -> dict[str, Hook]:
     """Returns a file's webhooks by name, or raises CONFIG_INVALID."""
     hooks = {}
-    for entry in read_settings(path, _File).webhook:
+    for entry in read_settings(path, _File, text=settings_text(path)).webhook:
         try:
             names.identity(entry.identity)
             twin_ids = tuple(names.twin_id(watched_id(each)) for each in entry.twins or ())
@@ -178,12 +179,11 @@ def _authority(path: Path) -> str:
 
 
 def _secrets(entry: Entry, folder: Path) -> tuple[bytes, ...]:
-    if entry.secret_file is None:
-        source = f"the variable {entry.secret_variable}"
-        text = os.environ.get(entry.secret_variable or "", "")
-    else:
-        source, text = entry.secret_file, _secret_text(folder / entry.secret_file)
-    words = text.split()
+    file = None if entry.secret_file is None else folder / entry.secret_file
+    source = entry.secret_file or f"the variable {entry.secret_variable}"
+    if file is not None and not os.path.lexists(file):
+        raise LedgerError(Code.CONFIG_INVALID, f"{file}: No such file; {_HOW_TO_MAKE}")
+    words = secret_text(file, entry.secret_variable).split()
     with suppress(ValueError):
         keys = tuple(b64decode(each.removeprefix(_SECRET_PREFIX), validate=True) for each in words)
         are_marked = all(each.startswith(_SECRET_PREFIX) for each in words)
@@ -192,12 +192,3 @@ def _secrets(entry: Entry, folder: Path) -> tuple[bytes, ...]:
             return keys
     detail = f"{source} must hold one or two secrets, whsec_ and 24 to 64 bytes in base64"
     raise LedgerError(Code.CONFIG_INVALID, f"{detail}; {_HOW_TO_MAKE}")
-
-
-def _secret_text(path: Path) -> str:
-    try:
-        return KeyFile.read(path).secret_text()
-    except LedgerError as error:
-        advice = "only its owner may read it (0600)" if error.code is Code.KEY_EXPOSED else None
-        detail = f"{error.detail}; {advice or _HOW_TO_MAKE}"
-        raise LedgerError(Code.CONFIG_INVALID, detail) from None

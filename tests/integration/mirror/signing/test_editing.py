@@ -35,17 +35,20 @@ def refusal(rig, call):
     return raised.value
 
 
-def test_a_plan_is_run_once_by_its_own_actor_and_its_signatures_are_logged(rig, importer, caplog):
+def test_a_plan_is_run_once_by_its_own_actor_and_every_step_is_logged(rig, importer, caplog):
     ana, twin_id = rig.actor(), rig.twin()
     with caplog.at_level(logging.INFO, "twinledger.access"):
         planned = plan(rig, importer, ana, twin_id)
         other = replace(ana, account="other")
         assert refusal(rig, importer.run(other, planned)).code is Code.CONFIRMATION_OUTDATED
         assert rig.read(twin_id).version == 1
+        rig.run(importer.refused_rows(ana, planned))
         assert rig.run(importer.run(ana, planned)).recorded.samples == 2
     assert refusal(rig, importer.run(ana, planned)).code is Code.CONFIRMATION_OUTDATED
-    logged = [each.access for each in caplog.records if each.name == "twinledger.access"]
-    assert [(it["identity"], it["operations"]) for it in logged] == [(ana.identity, ["record"])]
+    logged = [each for each in caplog.records if each.name == "twinledger.access"]
+    assert [(it.msg, it.access["identity"], it.access["twins"]) for it in logged] == [
+        (action, ana.identity, [twin_id]) for action in ("read", "export", "signed")
+    ]
 
 
 def test_a_plan_that_has_changed_signs_nothing_but_other_samples_do_not_stop_it(rig, importer):

@@ -1,6 +1,7 @@
 """The lines that requests to a real web server leave in the log of access."""
 
 import json
+from base64 import urlsafe_b64encode
 from collections import Counter
 from contextlib import contextmanager
 
@@ -93,3 +94,16 @@ def test_a_stranger_gets_few_short_lines_and_the_rest_is_counted(served, tmp_pat
         wait_until(lambda: counted() == 30)
     assert 20 <= Counter("path" in each for each in lines)[True] < 25
     assert max(len(json.dumps(each)) for each in lines) < 1000
+
+
+def test_a_line_names_only_possible_twins_also_those_in_ids_of_aas(served, tmp_path):
+    options = {"auth": (served.new_login(), PASSWORD)}
+    shell, submodel = (
+        urlsafe_b64encode(f"urn:twinledger:0123456789abcdef:{each}".encode()).decode()
+        for each in ("shell:pump-7", "submodel:pump-8/Properties")
+    )
+    with logged(tmp_path) as lines:
+        served.get(f"/api/v1/status?twin={'%01' * 199}&twin=pump-7", **options)
+        served.get(f"/aas/v3.0/shells/{shell}", **options)
+        served.get(f"/aas/v3.0/serialization?aasIds={shell}&submodelIds={submodel}", **options)
+    assert [each["twins"] for each in lines] == [["pump-7"], ["pump-7"], ["pump-7", "pump-8"]]

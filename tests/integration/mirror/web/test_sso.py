@@ -1,6 +1,7 @@
 """Single sign-on with a mock provider. `test_behind_a_proxy.py` has a real one."""
 
 import html
+import json
 import re
 from itertools import count
 from typing import Any
@@ -21,6 +22,7 @@ from tests.support.servers.mock_provider import (
 )
 from twinledger.client.operations import admit_identity, revoke_identity
 from twinledger.ledger.roles import Role
+from twinledger.mirror.access_log import AccessLog
 from twinledger.mirror.web import logins
 from twinledger.mirror.web.principals import principal_of
 from twinledger.mirror.web.public_url import PublicUrl
@@ -229,6 +231,28 @@ def test_a_name_alone_makes_nobody_an_admin_or_the_owner_of_a_login(browser, ser
         assert "<div hidden>" in browser.ask("/login").text
     finally:
         logins.add(served.logins, "first", "utility/admin", PASSWORD)
+
+
+def test_nobody_signs_as_a_login_does_whichever_file_changes(browser, served, provider, tmp_path):
+    boss, signing = "boss@utility.example", ('"utility/admin"', '"utility/eve"\nsign = true')
+    rewrite(served, provider, *signing)
+    browser.sign_on(email=boss)
+    assert browser.who() == [f"sso:{boss}", "utility/eve", True]
+    logins.add(served.logins, "eve", "utility/eve", PASSWORD, signs=True)
+    try:
+        assert browser.who() is None
+        rewrite(served, provider, '"utility/admin"', '"utility/eve"')
+        browser.sign_on(email=boss)
+        assert browser.who() == [f"sso:{boss}", "utility/eve", False]
+        rewrite(served, provider, *signing)
+        answer = browser.leave(email=boss)
+        with AccessLog(tmp_path / "access.jsonl"):
+            refused = browser.come_back(answer)
+        assert "would sign as utility/eve, as a login or token does" in browser.refusal(refused)
+    finally:
+        logins.remove(served.logins, "eve")
+    line = json.loads((tmp_path / "access.jsonl").read_text())
+    assert (line["action"], line["account"]) == ("refused", f"sso:{boss}")
 
 
 def test_claims_beside_the_token_count_only_for_its_subject_and_its_address(browser, provider):

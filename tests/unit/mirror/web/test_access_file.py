@@ -82,3 +82,25 @@ def test_a_deleted_file_is_made_again_and_an_impossible_one_is_refused(tmp_path)
     assert len(lines_of(path)) == 1
     with refused(Code.CONFIG_INVALID):
         AccessLog(tmp_path / "missing" / "access.jsonl")
+
+
+def test_no_flood_of_reads_pushes_out_a_signature(tmp_path, monkeypatch):
+    monkeypatch.setattr(access_log, "FILE_BYTES_MAX", 100)
+    monkeypatch.setattr(access_log, "OLD_FILES_MAX", 1)
+    for action in ("signed", "read", "read", "read"):
+        with AccessLog(tmp_path / "access.jsonl"):
+            record(action, account="ana")
+    actions = {it.name: [line["action"] for line in lines_of(it)] for it in tmp_path.iterdir()}
+    assert actions == {
+        "access.jsonl": ["read"],
+        "access.jsonl.1": ["read"],
+        "access.signed.jsonl": ["signed"],
+    }
+
+
+def test_a_long_line_is_shortened_and_keeps_its_short_fields(tmp_path):
+    with AccessLog(path := tmp_path / "access.jsonl"):
+        record("read", twins=["pump"], path="/" + "😀" * 900, parameters=["Ж" * 64] * 20)
+    (line,) = lines_of(path)
+    assert (line["twins"], line["path"][:2], line["shortened"]) == (["pump"], "/😀", True)
+    assert path.stat().st_size <= 4096

@@ -6,11 +6,12 @@ from pathlib import Path
 import pytest
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.web import logins
 from twinledger.mirror.web.public_url import PublicUrl
 from twinledger.mirror.web.server import Port
 from twinledger.mirror.web.settings import Settings
 from twinledger.mirror.web.sso import configuration, flow
-from twinledger.mirror.web.sso.configuration import Person, is_safe_address
+from twinledger.mirror.web.sso.configuration import Person, Taken, is_safe_address
 from twinledger.mirror.web.sso.provider import Provider
 
 FILE = """
@@ -49,6 +50,7 @@ def test_a_mirror_with_only_single_sign_on_starts_without_asking_its_provider(pa
         ('variable = "SSO_SECRET"', 'file = "sso.toml"', "open to other users"),
         ("client_secret_variable", "client_secret", "no such setting"),
         ("mapping =", 'name_claim = "nickname"\nmapping =', "people choose that themselves"),
+        ("mapping =", 'name_claim = "preferred_username"\nmapping =', "and so sign as one"),
         ('name = "ana@a.example", ', "", "say whom it is for"),
         ('name = "ana@a.example"', 'group = "all"', "each person who signs needs an identity"),
         ("maker/a-{name}", "{name}/ana", "identity is like maker/ana"),
@@ -64,7 +66,7 @@ def test_a_file_that_is_unsafe_or_cannot_work_is_refused(path, old, new, problem
     path.write_text(FILE.replace(old, new))
     path.chmod(0o644)
     with pytest.raises(LedgerError) as raised:
-        configuration.check_at_start(path)
+        configuration.check_at_start(path, ())
     assert (raised.value.code, problem in raised.value.message) == (Code.CONFIG_INVALID, True)
 
 
@@ -74,7 +76,7 @@ def test_no_spelling_of_a_name_gives_another_persons_identity(path):
         for domain in ("a.example", "A.example", "b.example"):
             person = Person(f"{name}@{domain}", frozenset({"crew", "guests"}))
             try:
-                identities[person.name] = sso.grant(person, ()).identity
+                identities[person.name] = sso.grant(person, Taken((), ())).identity
             except LedgerError:
                 continue
     assert identities == {
@@ -102,3 +104,21 @@ def test_an_address_that_keeps_failing_is_slowed_down_alone(path, monkeypatch):
     trips = flow.Flow("https://example.com/back")
     codes = [code_for(address) for address in "aab"]
     assert codes == [Code.SSO_UNAVAILABLE, Code.LOGIN_THROTTLED, Code.SSO_UNAVAILABLE]
+
+
+def test_another_claim_may_sign_if_the_file_vouches_for_it_and_may_always_read(path):
+    claim = 'name_claim = "preferred_username"\n'
+    for text in (f"name_claim_is_unique_and_stable = true{FILE}", FILE.replace("true", "false")):
+        path.write_text(claim + text)
+        assert configuration.read(path).name_claim == "preferred_username"
+
+
+def test_a_mirror_does_not_start_if_a_token_and_a_mapping_sign_as_one_identity(path):
+    public, file = PublicUrl.parse("https://example.com"), path.with_name("logins.json")
+    settings = Settings("127.0.0.1:0", file, public_url=public, sso=path)
+    logins.add_token(file, "reader", "maker/ana")
+    with Port(settings):
+        logins.add_token(file, "erp", "maker/ana", signs=True)
+    with pytest.raises(LedgerError, match="erp signs as maker/ana, and so does 'ana@") as raised:
+        Port(settings)
+    assert raised.value.code is Code.IDENTITY_SHARED

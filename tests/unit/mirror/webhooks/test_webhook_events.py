@@ -2,11 +2,14 @@
 
 import json
 
-from tests.support.execution.chain import MAKER
+from tests.support.execution.chain import MAKER, UTILITY
+from tests.support.mirror.receiving import status
 from tests.support.mirror.rig import restricted
 from twinledger.client import operations as op
 from twinledger.ledger.roles import Role
+from twinledger.mirror.access_log import AccessLog
 from twinledger.mirror.webhooks import delivery, events
+from twinledger.twins.access_rules import Effect, Permission
 from twinledger.twins.approvals import find_approval
 
 
@@ -24,7 +27,7 @@ def test_every_kind_of_event_comes_in_the_order_of_the_chain_over_one_connection
     assert either.receiver.types == [
         *("proposal.made", "proposal.passed", "twins.updated", "alarm.raised", "twins.updated"),
         *("alarm.closed", "approval.asked", "twins.updated", "approval.answered"),
-        "approval.executed",
+        *("approval.executed", "twin.transferred"),
     ]
     data = [each.event["data"] for each in either.receiver.posted]
     assert (data[0]["proposal"]["number"], data[0]["status"]) == (1, "passed")
@@ -35,7 +38,7 @@ def test_every_kind_of_event_comes_in_the_order_of_the_chain_over_one_connection
     assert (data[3]["twin"], data[3]["name"], data[3]["value"]) == ("pack", "hot", 71.5)
     assert (data[5]["name"], data[5]["through_version"], data[5]["reason"]) == ("hot", 2, "cooled")
     assert data[6]["sentences"] == ["transfer the twin pack to maker"]
-    assert len({each.id for each in either.receiver.posted}) == 10
+    assert len({each.id for each in either.receiver.posted}) == 11
     assert len({each.port for each in either.receiver.posted}) == 1
     assert (courier.report.height, courier.report.lag) == (either.height, 0)
 
@@ -76,7 +79,7 @@ def test_the_events_and_their_ids_are_the_same_however_they_are_batched(either, 
     either.run(op.approve(1, sell(either, "pack").hash), by=[MAKER])
     either.deliver(either.courier(after=0))
     whole = [(each.id, each.event) for each in either.receiver.posted]
-    assert len(whole) == 16
+    assert len(whole) == 17
     for events_max, examined in ((1, 500), (2, 1), (200, 1)):
         monkeypatch.setattr(delivery, "BATCH_EVENTS_MAX", events_max)
         monkeypatch.setattr(events, "TRANSACTIONS_EXAMINED", examined)
@@ -92,3 +95,80 @@ def test_two_webhooks_give_one_event_different_ids(scene):
     for each in couriers:
         scene.deliver(each)
     assert len(scene.receiver.first_copies()) == 2
+
+
+def erp(scene):
+    scene.run(op.admit_identity("utility/erp", bytes(MAKER.key.public_key), Role.OPERATOR))
+    return scene.courier(identity="utility/erp")
+
+
+def test_a_seller_learns_of_the_sale_and_that_events_may_be_missing(either):
+    either.create("pack")
+    seller = erp(either)
+    stranger = either.courier(name="meter", identity="maker/meter", events=["alarms"])
+    either.run(op.update_twin("pack", set={"soh": 70}))
+    either.run(op.approve(1, sell(either, "pack").hash), by=[MAKER])
+    sold_at = either.height
+    either.run(op.transfer_twin("pack", "utility"), by=[MAKER, UTILITY])
+    either.run(op.create_twin("other"))
+    either.deliver(stranger)
+    assert [each.event["data"]["new_owner"] for each in either.receiver.posted] == ["utility"]
+    either.run(op.transfer_twin("pack", "maker"), by=[UTILITY, MAKER])
+    either.receiver.posted.clear()
+    either.deliver(seller)
+    assert either.receiver.types == ["twin.transferred", "twins.updated", "twin.transferred"]
+    assert either.receiver.posted[0].event["data"] == {
+        "twin": "pack",
+        "new_owner": "maker",
+        "version": 3,
+        "cursor": f"{sold_at}:0",
+        "approval": 1,
+        "events_may_be_missing": True,
+    }
+
+
+def test_a_buyer_can_neither_hide_a_sale_nor_show_one_that_was_hidden(either):
+    either.create("pack", "hidden", "still-hidden")
+    either.run(*restricted("hidden", "erp"), *restricted("still-hidden", "erp"))
+    seller = erp(either)
+    transfers = [op.transfer_twin(each, "maker") for each in ("pack", "hidden", "still-hidden")]
+    either.run(*transfers, by=[UTILITY, MAKER])
+    either.run(
+        op.put_rule("pack", op.rule("member:utility", [Permission.READ], effect=Effect.REVOKE)),
+        op.delete_rule("hidden", "identity:utility/erp", effect=Effect.REVOKE),
+        by=[MAKER],
+    )
+    either.deliver(seller)
+    assert [each.event["data"]["twin"] for each in either.receiver.posted] == ["pack"]
+
+
+def test_a_large_transaction_comes_in_pieces_whose_ids_outlast_a_restart(scene, monkeypatch):
+    monkeypatch.setattr(events, "EVENT_BYTES_MAX", 10_000)
+    scene.create("pack")
+    courier, start = scene.courier(), scene.height
+    sizes = (500, 500, 500, 2000, 500)
+    scene.run(*(op.update_twin("pack", set={"note": "\x01" * size}) for size in sizes))
+    scene.receiver.replies += [status(204), status(413)]
+    scene.deliver(courier)
+    assert "is too large for it, and holds up the others" in courier.report.problem
+    scene.stop(courier)
+    scene.deliver(scene.courier())
+    first, refused, again, too_large, last = scene.receiver.posted
+    assert (refused.id, len(scene.receiver.first_copies())) == (again.id, 4)
+    pieces = [each.event["data"] for each in (first, again, last)]
+    assert [[it["version"] for it in each["updates"]] for each in pieces] == [[2, 3], [4], [6]]
+    assert (pieces[0]["cursor"], pieces[2]["cursor"]) == (f"{start}:4294967295", f"{start + 1}:0")
+    assert too_large.event["type"] == "too_large"
+    assert too_large.event["data"] == {"type": "twins.updated", "twin": "pack", "version": 5}
+    assert max(int(each.headers["content-length"]) for each in scene.receiver.posted) <= 10_000
+
+
+def test_an_event_that_the_receiver_did_not_accept_is_in_the_log_of_access(scene, tmp_path):
+    with AccessLog(tmp_path / "access.jsonl"):
+        courier = scene.courier()
+        scene.create("pack")
+        scene.receiver.replies.append(status(500))
+        scene.deliver(courier)
+        scene.stop(courier)
+    line = json.loads((tmp_path / "access.jsonl").read_text())
+    assert (line["events"], line["unaccepted"], line["height"]) == (0, 1, scene.height)

@@ -63,7 +63,9 @@ def test_a_secret_that_others_can_read_and_a_repeated_name_are_refused(tmp_path)
     assert "two webhooks have the name erp" in detail_of(file)
     write_webhooks(file, {"url": URL})
     (tmp_path / "hook.secret").chmod(0o644)
-    assert "is 0644; only its owner may read it" in detail_of(file)
+    assert "hook.secret has the mode 0644 and is open to other users" in detail_of(file)
+    file.chmod(0o666)
+    assert "webhooks.toml has the mode 0666" in detail_of(file)
 
 
 def test_plain_http_is_allowed_to_this_machine_or_when_the_entry_says_so(tmp_path):

@@ -16,6 +16,7 @@ from twinledger.client.sending.transactions import OutcomeUnknown
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, to_json
 from twinledger.ledger.receipt import EventKind
+from twinledger.mirror import access_log
 from twinledger.mirror.api.responses import JSON, entity_tag
 from twinledger.mirror.api.writing.requests import IF_MATCH, Write
 from twinledger.mirror.signing.actions import Action, ask_approval
@@ -112,6 +113,7 @@ async def _dry_run(write: Write, action: Action) -> Written:
     except Rejected as error:
         error.receipt = replace(error.receipt, height=0)  # it is made up
         raise
+    access_log.note(write.request.scope, **access_log.subjects_of(draft.operations))
     differences = effect.differences if effect and effect.receipt.committed else None
     return Written(operations=draft.operations, differences=differences, warnings=draft.warnings)
 

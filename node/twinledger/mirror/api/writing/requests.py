@@ -18,6 +18,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_twin_id
 from twinledger.ledger.json_form import refuse
 from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror import access_log
 from twinledger.mirror.api.writing.bodies import time_us_of
 from twinledger.mirror.signing.idempotency import Idempotency
 from twinledger.mirror.signing.signer import Actor, Signer
@@ -54,6 +55,8 @@ class Write:
     def check(self, accepted: Collection[str]) -> None:
         """Refuses what would be ignored. `accepted` are the route's parameters and headers."""
         query = self.request.query_params
+        if self.is_dry_run:
+            access_log.note(self.request.scope, action="dry_run")
         for name in query:
             if name not in accepted or name in (IF_MATCH, IDEMPOTENCY_KEY):
                 known = ", ".join(each for each in accepted if each.islower())
@@ -66,7 +69,7 @@ class Write:
         for name in _UNHONOURED if IF_MATCH in accepted else (IF_MATCH, *_UNHONOURED):
             if name.lower() in given:
                 refuse(name, "this route cannot honour that header")
-        _ = self.is_dry_run, self.waits_for_mirror, self.key
+        _ = self.waits_for_mirror, self.key
 
     @cached_property
     def twin_id(self) -> str:

@@ -5,11 +5,8 @@ identity, so a name that does not fit an identity is refused.
 """
 
 import hashlib
-import logging
-import os
 import re
-import stat
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from functools import cached_property, lru_cache
 from itertools import combinations
@@ -20,10 +17,10 @@ from urllib.parse import urlsplit
 from pydantic import Field, StrictBool, ValidationInfo, field_validator, model_validator
 
 from twinledger.files.settings import Section, read_settings
-from twinledger.files.text import plain_text
-from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IDENTITY_PATTERN, IdentityName
+from twinledger.mirror.web.logins import Login
+from twinledger.mirror.web.operator_files import secret_text, settings_text
 from twinledger.mirror.web.public_url import is_loopback_name
 
 NAME_LENGTH_MAX: Final = 255
@@ -31,9 +28,9 @@ MAPPINGS_MAX: Final = 1000
 _PLACEHOLDER: Final = "{name}"
 _IDENTITY: Final = re.compile(IDENTITY_PATTERN)
 _DISPLAY_CLAIMS: Final = ("name", "given_name", "family_name", "middle_name", "nickname")
+_TRUSTED_CLAIMS: Final = ("sub", "email")
+"""OpenID Connect makes `sub` unique and stable, and an `email` counts only if it is verified."""
 _Text = Annotated[str, Field(min_length=1, max_length=NAME_LENGTH_MAX)]
-
-logger = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +39,18 @@ class Person:
 
     name: str
     groups: frozenset[str]
+
+
+class Taken(NamedTuple):
+    """The identities that are in use outside single sign-on.
+
+    Attributes:
+        identities: Those of the mirror, and of all logins and tokens.
+        signing: Those as which a login or token signs.
+    """
+
+    identities: Collection[str]
+    signing: Collection[str]
 
 
 class Secrets(NamedTuple):
@@ -125,6 +134,7 @@ class Configuration(Section):
     client_secret_variable: _Text | None = None
     label: _Text = "single sign-on"
     name_claim: _Text = "email"
+    name_claim_is_unique_and_stable: StrictBool = False
     groups_claim: _Text = "groups"
     scopes: tuple[Annotated[str, Field(pattern=r"^[!-~]+$")], ...] = ("email", "profile")
     mapping: tuple[Mapping, ...] = Field(default=(), max_length=MAPPINGS_MAX)
@@ -165,21 +175,26 @@ class Configuration(Section):
         for each in self.mapping:
             if each.sign and each.name and signers.setdefault(each.stem, each.name) != each.name:
                 raise ValueError(f"two names sign as {each.identity}; give each an identity")
+        is_trusted = self.name_claim in _TRUSTED_CLAIMS or self.name_claim_is_unique_and_stable
+        if not is_trusted and any(each.sign for each in self.mapping):
+            raise ValueError(
+                f"two people could have one {self.name_claim!a}, and so sign as one; take sub, or"
+                " if your provider guarantees it, set name_claim_is_unique_and_stable = true"
+            )
         return self
 
     def client_secret(self) -> str:
         """Reads the client's secret, or raises CONFIG_INVALID."""
-        if (path := self.client_secret_file) is None:
-            secret = os.environ.get(self.client_secret_variable or "", "")
-        else:
-            secret = _read_text(path, stat.S_IRWXO)
-        if not secret.strip():
-            source = path or f"the variable {self.client_secret_variable}"
-            raise LedgerError(Code.CONFIG_INVALID, f"{source} has no client secret")
-        return secret.strip()
+        if secret := secret_text(self.client_secret_file, self.client_secret_variable):
+            return secret
+        source = self.client_secret_file or f"the variable {self.client_secret_variable}"
+        raise LedgerError(Code.CONFIG_INVALID, f"{source} has no client secret")
 
-    def grant(self, person: Person, taken: Collection[str]) -> Grant:
-        """Returns a person's identity. No template gives one of `taken`, or of another mapping.
+    def grant(self, person: Person, taken: Taken) -> Grant:
+        """Returns a person's identity.
+
+        No template gives one that is taken, or is another mapping's. Nobody gets to sign as a login
+        or token does.
 
         Raises:
             LedgerError: SSO_NOT_MAPPED.
@@ -195,11 +210,15 @@ class Configuration(Section):
             identity += own_part
             if not (own_part and _IDENTITY.fullmatch(identity)):
                 raise not_mapped(person.name, f"does not fit into {mapping.identity}")
-            if identity in taken or any(each.identity == identity for each in self.mapping):
+            if identity in taken.identities or any(
+                each.identity == identity for each in self.mapping
+            ):
                 raise not_mapped(person.name, f"would be {identity}, which is somebody else's")
+        if mapping.sign and identity in taken.signing:
+            raise not_mapped(person.name, f"would sign as {identity}, as a login or token does")
         return Grant(IdentityName(identity), mapping, self._credential_of(mapping))
 
-    def grant_again(self, name: str, credential: bytes, taken: Collection[str]) -> Grant | None:
+    def grant_again(self, name: str, credential: bytes, taken: Taken) -> Grant | None:
         """Returns a session's grant, or None if its mapping is gone or no longer decides."""
         if (mapping := self._by_credential.get(credential)) is None:
             return None
@@ -237,49 +256,26 @@ def is_safe_address(address: str, issuer: str) -> bool:
 
 def read(path: Path) -> Configuration:
     """Reads and checks the file, or raises CONFIG_INVALID."""
-    return _parsed(path, _read_text(path, stat.S_IWOTH))
+    return _parsed(path, settings_text(path))
 
 
-def check_at_start(path: Path) -> None:
-    """Raises CONFIG_INVALID unless somebody could log in with the file. It asks no provider."""
+def check_at_start(path: Path, logins: Iterable[Login]) -> None:
+    """Checks that people could log in with the file, beside these logins. It asks no provider.
+
+    Raises:
+        LedgerError: CONFIG_INVALID or IDENTITY_SHARED.
+    """
     configuration = read(path)
     configuration.client_secret()
     if not configuration.mapping:
         raise LedgerError(Code.CONFIG_INVALID, f"{path} has no [[mapping]], so it admits nobody")
-
-
-class CurrentConfiguration:
-    """The file of a running mirror. It is read each time, so a change counts at once."""
-
-    def __init__(self, path: Path | None) -> None:
-        self._path = path
-        self._problem: str | None = None
-
-    def get(self) -> Configuration | None:
-        """Returns the file's content; None without a file, and while it cannot be used."""
-        try:
-            configuration = read(self._path) if self._path else None
-        except LedgerError as error:
-            if self._problem != error.summary:
-                logger.error("single sign-on is off: %s", error.summary)  # noqa: TRY400 - no fault
-            self._problem = error.summary
-            return None
-        self._problem = None
-        return configuration
+    signers = {each.identity: each.name for each in configuration.mapping if each.sign}
+    for login in logins:
+        if login.signs and (name := signers.get(login.identity)):
+            detail = f"{login.name} signs as {login.identity}, and so does {name!a} in {path}"
+            raise LedgerError(Code.IDENTITY_SHARED, detail)
 
 
 @lru_cache(maxsize=1)
 def _parsed(path: Path, text: str) -> Configuration:
     return read_settings(path, Configuration, text=text)
-
-
-def _read_text(path: Path, forbidden_mode: int) -> str:
-    with errors_naming(path):
-        mode, raw = stat.S_IMODE(path.stat().st_mode), path.read_bytes()
-    if mode & forbidden_mode:
-        detail = f"{path} has the mode {mode:04o} and is open to other users; run chmod 600 on it"
-        raise LedgerError(Code.CONFIG_INVALID, detail)
-    try:
-        return plain_text(raw).decode()
-    except UnicodeDecodeError:
-        raise LedgerError(Code.CONFIG_INVALID, f"{path} is not UTF-8") from None

@@ -1,11 +1,12 @@
 """Each plain write, and the parameters and headers that they share."""
 
 import json
+import logging
 
 import pytest
 
 from tests.support.execution.ruling import adopted
-from tests.support.mirror.rig import DAY_US
+from tests.support.mirror.rig import DAY_US, post
 from tests.support.mirror.writing import Application
 from twinledger.client import Code, Role
 from twinledger.client import operations as op
@@ -253,3 +254,16 @@ def test_the_nodes_refusal_of_an_identity_does_not_ask_for_a_password(erp, monke
 def test_bad_input_is_refused_with_its_reason(erp, line, body, words):
     answer = erp.send(line, body, Content_Type="application/json")
     assert (answer.status_code in (400, 413), words in answer.json()["message"]) == (True, True)
+
+
+def test_the_log_of_access_names_a_dry_run_and_a_posted_transaction(rig, erp, caplog):
+    twin_id = erp.twin()
+    signed = rig.ledger.sign(op.update_twin(twin_id, set={"n": 2}))
+    with caplog.at_level(logging.INFO, "twinledger.access"):
+        erp.write(f"PATCH /twins/{twin_id}?dry_run=true", ONE)
+        post(rig, signed.raw)
+    logged = [each for each in caplog.records if each.name == "twinledger.access"]
+    assert [(it.msg, it.access["twins"], it.access.get("transaction")) for it in logged] == [
+        ("dry_run", [twin_id], None),
+        ("write", [twin_id], signed.id.hex()),
+    ]

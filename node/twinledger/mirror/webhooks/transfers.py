@@ -1,0 +1,115 @@
+"""Tells a former owner of a transfer, which may hide the twin and all of its unsent events.
+
+This is the one event that the rights of the moment do not decide. An identity gets it if its member
+owned the twin, and the twin's rules let it read a part just before. Rules that the new owner adds
+or drops count for nothing, or it could hide the transfer, or show a twin that was hidden.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from itertools import groupby
+from typing import Any, Final
+
+from sqlalchemy import BigInteger, Row, Select, literal, select, tuple_
+
+from twinledger.client.records.receipts import Cursor
+from twinledger.ledger.limits import WIDEST_LIMITS
+from twinledger.ledger.receipt import EventKind
+from twinledger.mirror.database import schema
+from twinledger.mirror.reading import history
+from twinledger.mirror.reading.sql.aliases import Sql
+from twinledger.mirror.reading.view import View
+from twinledger.twins.access import Access
+from twinledger.twins.access_rules import Rule
+from twinledger.twins.fleets import fleet_of_twin
+from twinledger.twins.operations.policy import DeleteAccessRule, PutAccessRule
+from twinledger.twins.operations.registry import read_operation
+from twinledger.twins.policy import Policy, load_policy
+from twinledger.twins.reading import find_twin
+
+_CHANGES_MAX: Final = 100
+"""The changes of a twin's policy that are read back."""
+_UPDATES: Final = schema.updates.c
+_TRANSACTION: Final = (_UPDATES.height, _UPDATES.transaction_index)
+
+
+def away_from_member(view: View, cursor: Cursor, end: Cursor) -> Sequence[Row[Any]]:
+    """Returns the transfers between two cursors of twins that the reader's member owned."""
+    first, last = (
+        tuple_(literal(each.height, BigInteger), literal(each.index, BigInteger))
+        for each in (cursor, end)
+    )
+    query = select(
+        schema.updates,
+        _field("owner", _UPDATES.version).label("new_owner"),
+        _field("model", _UPDATES.version).label("model"),
+    ).where(
+        _UPDATES.height.between(cursor.height, end.height),
+        tuple_(*_TRANSACTION) > first,
+        tuple_(*_TRANSACTION) <= last,
+        _UPDATES.kind == EventKind.TWIN_TRANSFERRED.value,
+        _field("owner", _UPDATES.version - 1) == view.reader.member,
+    )
+    return view.rows(query)
+
+
+def notice(transfer: Row[Any], view: View) -> dict[str, object] | None:
+    """Returns the data of a transfer's event, or None if the twin was hidden from the reader."""
+    if not (view.visibility.whole or _was_shown(view, transfer)):
+        return None
+    return {
+        "twin": transfer.twin_id,
+        "new_owner": transfer.new_owner,
+        "version": transfer.version,
+        "cursor": Cursor(transfer.height, transfer.transaction_index),
+        "approval": transfer.approval,
+        "events_may_be_missing": not view.visibility.whole,
+    }
+
+
+def _field(key: str, version: Sql) -> Sql:
+    """Returns a field of an update's twin at a version."""
+    change = schema.changes.c
+    query = select(change.text).where(change.twin_id == _UPDATES.twin_id, change.key == key)
+    query = query.where(change.version <= version).order_by(change.version.desc()).limit(1)
+    return query.correlate(schema.updates).scalar_subquery()
+
+
+def _was_shown(view: View, transfer: Row[Any]) -> bool:
+    twin = find_twin(view.state, transfer.twin_id)
+    if twin is None:
+        return False
+    owned = replace(twin, owner=view.reader.member, model=transfer.model or twin.model)
+    fleet, time_us = fleet_of_twin(view.state, owned), transfer.block_time_us
+    policy = _policy_before(view, transfer).with_fleet(fleet, time_us)
+    return Access(owned.owner, policy, time_us).shows(view.reader)
+
+
+def _policy_before(view: View, transfer: Row[Any]) -> Policy:
+    """Returns the twin's policy at its transfer. Where history is lacking, today's rules count."""
+    present = load_policy(view.state, transfer.twin_id)
+    changes: Select[Any] = select(*_TRANSACTION, _UPDATES.operation_index).where(
+        _UPDATES.twin_id == transfer.twin_id, _UPDATES.kind == EventKind.POLICY_CHANGED.value
+    )
+    if view.row(changes.where(_UPDATES.version > transfer.version).limit(1)) is None:
+        return present
+    earlier = changes.where(_UPDATES.version < transfer.version).order_by(_UPDATES.version.desc())
+    rows = view.rows(earlier.limit(_CHANGES_MAX))
+    has_all = len(rows) < _CHANGES_MAX and view.history_from <= 1
+    rules: dict[object, Rule] = {} if has_all else {_key(each): each for each in present.rules}
+    for (height, index), group in groupby(reversed(rows), lambda row: row[:2]):
+        updates = {it.operation_index: it for it in history.updates_in(view, height, index)[0]}
+        for row in group:
+            change = read_operation(updates[row.operation_index].operation, WIDEST_LIMITS).value
+            if isinstance(change, PutAccessRule):
+                rules[_key(change.rule)] = change.rule
+            elif isinstance(change, DeleteAccessRule):
+                rules.pop(_key(change), None)
+    policy = Policy()
+    for rule in rules.values():
+        policy = policy.with_rule(rule)
+    return policy
+
+
+def _key(rule: Rule | DeleteAccessRule) -> object:
+    return rule.path, rule.subject.text, rule.effect
