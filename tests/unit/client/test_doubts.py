@@ -19,6 +19,7 @@ SECONDS = Timestamp(1_767_225_600)
         (ops.relate("a", "has", "b", observed_at=SECONDS), "dated in 1970"),
         (ops.update_twin("a", increment={"km": 1}, observed_at=SECONDS), "dated in 1970"),
         (ops.retire_twin("a", observed_at=900_000_000), "dated in 1970"),
+        (ops.retire_twin("a", observed_at=20261201083000), "dated in 1970"),
         (ops.update_twin("a", set={"serviced": SECONDS}), "serviced' holds a time in 1970"),
         (
             ops.send_command("a", "book", {"at": [SECONDS]}, deadline=NOW_US),

@@ -6,8 +6,8 @@ from itertools import pairwise
 from typing import Final, TypeAlias
 
 from twinledger.client.operations import Operation
-from twinledger.client.wire import SECONDS_OR_MILLISECONDS
 from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.limits import DAY_US
 from twinledger.twins.operations.exposure import path_of
 
 TwinKey: TypeAlias = tuple[str, str]
@@ -15,8 +15,8 @@ TwinKey: TypeAlias = tuple[str, str]
 
 SERIES: Final = "telemetry/"
 BOTH_COUNT: Final = "A second sample for a time replaces nothing: both stay, and both count."
-EARLY_1970_US: Final = range(10**8, SECONDS_OR_MILLISECONDS.stop)
-"""The range of Unix times since 1973 in seconds or milliseconds, if misread as microseconds."""
+EARLY_1970_US: Final = range(10**8, 365 * DAY_US)
+"""As microseconds: Unix times since 1973 in seconds or milliseconds, and 20270301080000."""
 WRONG_UNIT: Final = "Were seconds or milliseconds taken for microseconds?"
 _DATED: Final = frozenset({"update_twin", "create_twin", "put_content"})
 

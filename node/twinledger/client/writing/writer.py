@@ -62,6 +62,7 @@ class Writer:
     Attributes:
         time_checks: Finds the late and repeated values.
         warns: False for a caller that asks `time_checks` by itself, or sends for others.
+        refuses_misfits: Whether a private value that does not fit its model is an error.
     """
 
     def __init__(self, session: Session, reads: Reads, models: Models) -> None:
@@ -70,6 +71,7 @@ class Writer:
         self._models = models
         self.time_checks: TimeChecks = TimeChecks(session)
         self.warns: bool = True
+        self.refuses_misfits: bool = False
         self._labels = Labels(session)
         self._resolved: dict[str, ResolvedModel] = {}
         self._amended: set[tuple[str, str]] = set()
@@ -108,6 +110,8 @@ class Writer:
             try:
                 model.compiled.property_type(Section(section), path).conform(result[key])
             except LedgerError as misfit:
+                if self.refuses_misfits:
+                    raise
                 text = f"A private value of {twin.id} does not fit: {misfit.detail}."
                 warn([printable(f"{text} Its readers will not get it as a property.")])
         return result

@@ -17,7 +17,7 @@ from weakref import WeakValueDictionary
 
 from twinledger.client.connection.failures import KeptOut, Rejected
 from twinledger.client.connection.warning import redirected
-from twinledger.client.ledger import Ledger, sender_of
+from twinledger.client.ledger import Ledger, sender_of, writer_of
 from twinledger.client.operations import Operation
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
@@ -111,7 +111,7 @@ class Signer:
         self.lookups: Lookups = Lookups(mirror)
         self._mirror = mirror
         self._store = Store(folder)
-        self._clients = Clients(mirror, keys, _install_gate)
+        self._clients = Clients(mirror, keys, _prepare_client)
         self._turns = WeakValueDictionary[bytes, asyncio.Lock]()
 
     async def draft(self, actor: Actor, action: Action) -> Draft:
@@ -251,13 +251,14 @@ class Signer:
         return Result(receipt, tuple(request.warnings))
 
 
-def _install_gate(ledger: Ledger) -> None:
+def _prepare_client(ledger: Ledger) -> None:
     async def pass_gate(operations: Sequence[Operation], sign: Sign) -> SignedTransaction:
         if (gate := _gate.get()) is None:
             raise LedgerError(Code.INTERNAL, "a signature was asked for outside an action")
         return await gate(operations, sign)
 
     sender_of(ledger).around_sign = pass_gate
+    writer_of(ledger).refuses_misfits = True  # a program does not read warnings
 
 
 @contextmanager

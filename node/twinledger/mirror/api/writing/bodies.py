@@ -20,6 +20,7 @@ from twinledger.mirror.api.schemas import DEFINITIONS, Schema, schema_of
 Values: TypeAlias = Mapping[str, CanonicalValue]
 
 _SURROGATE: Final = re.compile(rb"\\u[dD][89a-fA-F]")
+_MICROSECOND_DIGITS: Final = 16
 _HASH: Final = re.compile(r"[0-9a-fA-F]{64}")
 _PLAIN: Final[dict[type, str]] = {str: "a text", bool: "true or false"}
 
@@ -224,7 +225,8 @@ def time_us_of(name: str, text: str | None, time_us: int | None = None) -> int |
             time_us, is_zoneless = (relative, False) if relative else parse_time(text)
         except (ValueError, OverflowError):
             is_zoneless = True
-        if is_zoneless:
+        # As microseconds, a date without hyphens such as 20270301080000 lies in 1970.
+        if is_zoneless or (text.removeprefix("-").isdecimal() and len(text) != _MICROSECOND_DIGITS):
             example = "2027-03-01T08:00Z, with its zone; in a URL write + as %2B"
             refuse(name, f"{excerpt(text)} is not a time like {example}")
     return None if time_us is None else stated_microseconds(_read(int, time_us, name))

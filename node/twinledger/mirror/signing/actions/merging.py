@@ -7,6 +7,7 @@ and stores a new object whole. Every path here begins with its section.
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from itertools import repeat
 from typing import Any, Final, TypeAlias
 
 from twinledger.client.wire import PropertyValue
@@ -72,6 +73,18 @@ def merged(target: PropertyValue, patch: PropertyValue) -> PropertyValue:
     return result
 
 
+def _is_same(one: PropertyValue, other: PropertyValue, has_model: bool) -> bool:
+    """Compares strictly, but that a model's double may come back as 5 instead of 5.0."""
+    if isinstance(one, dict) and isinstance(other, dict):
+        return one.keys() == other.keys() and all(
+            _is_same(one[k], other[k], has_model) for k in one
+        )
+    if isinstance(one, list) and isinstance(other, list):
+        return len(one) == len(other) and all(map(_is_same, one, other, repeat(has_model)))
+    is_widened = has_model and (type(one), type(other)) == (int, float)
+    return (is_widened or type(one) is type(other)) and one == other
+
+
 def dependent(patch: Patch) -> Iterator[tuple[str, PropertyValue]]:
     """Yields the nulls and objects at any depth, whose effect depends on what the twin has."""
     for path, value in patch.items():
@@ -113,6 +126,14 @@ class Merge:
             LedgerError: PROPERTY_IS_PRIVATE if it would remove a private property; BAD_PATH.
         """
         self._add_all(patch, [*self.public, *self.private], 2)
+
+    def drop_unchanged(self, *, has_model: bool) -> None:
+        """Leaves out the public values that the twin has already."""
+        self.values = {
+            path: value
+            for path, value in self.values.items()
+            if path not in self.public or not _is_same(value, self.public[path], has_model)
+        }
 
     def _add_all(self, patch: Patch, paths: Iterable[str], depth: int) -> None:
         """`paths` are the twin's, and those of the patch have `depth` segments."""

@@ -24,6 +24,7 @@ from twinledger.ledger.names import Section
 from twinledger.mirror.signing.actions import Action
 from twinledger.mirror.signing.actions.merging import Merge, Patch, dependent
 from twinledger.mirror.signing.lookups import Lookups
+from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.operations.exposure import PutPaths
 
 ATTEMPTS_MAX: Final = 8
@@ -82,7 +83,8 @@ def create(
 class MergePatch:
     """A patch of a twin. A private property stays so; with `readers`, all its values are private.
 
-    Its action raises `NothingToChange` if it sets no value, and deletes none that exists.
+    With `expected_version` the caller has read the twin, so public values that it only sends back
+    are left out, and keep their authors. The action raises `NothingToChange` if nothing is left.
     """
 
     lookups: Lookups
@@ -119,6 +121,7 @@ class MergePatch:
         meets = PutPaths((self.twin_id, path) for path in private).meets
         return (
             self.readers is None
+            and self.expected_version is None
             and bool(self.patch)
             and not any(dependent(self.patch))
             and not any(meets(self.twin_id, path) for path in self.patch)
@@ -153,6 +156,8 @@ class MergePatch:
         if twin and self.expected_version not in (None, twin.version):
             raise LedgerError(Code.VERSION_MISMATCH, f"{twin.id} is at version {twin.version}")
         merge = await self._merge(ledger, twin, private)
+        if twin and self.expected_version and self.readers is None and self.observed_at is None:
+            merge.drop_unchanged(has_model=twin.model.startswith(CHECKED_PREFIX))
         if not (merge.deletions or merge.values):
             if twin is None:
                 raise LedgerError(Code.TWIN_NOT_FOUND, self.twin_id)

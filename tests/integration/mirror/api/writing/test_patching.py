@@ -113,6 +113,16 @@ def test_a_patch_without_a_change_succeeds_and_signs_nothing(erp, patch):
     assert erp.refusal("PATCH /twins/none", patch) == (404, "TWIN_NOT_FOUND")
 
 
+def test_values_that_are_only_sent_back_with_their_version_keep_their_authors(rig, erp):
+    values = {"flow": 1.0, "on": True, "site": {"town": "Aalen"}, "tags": [1]}
+    twin_id = erp.twin(values)
+    assert erp.patch(twin_id, values, If_Match='"1"')["receipt"] is None
+    changed = erp.patch(twin_id, values | {"flow": 1, "tags": [True]}, If_Match='"1"')
+    properties, height = rig.get(f"/twins/{twin_id}")["properties"], changed["receipt"]["height"]
+    written = [it["key"] for it in properties if it["origin"]["height"] == height]
+    assert written == ["reported/flow", "reported/tags"]
+
+
 def test_concurrent_patches_of_one_object_lose_no_member(rig, erp):
     twin_id = erp.twin()
 
@@ -162,6 +172,10 @@ def test_values_get_the_types_of_the_model(rig, erp):
     link = {"name": "feeds", "target": erp.twin(), "properties": {"length": 3}}
     erp.write(f"POST /twins/{twin_id}/relationships", link)
     assert str(rig.get(f"/twins/{twin_id}")["outgoing"][0]["properties"]) == "{'length': 3.0}"
+    back = {"flow": 5, "motor": {"speed": 2}}
+    assert erp.patch(twin_id, back, If_Match='"3"')["receipt"] is None
+    private = f"PATCH /twins/{erp.twin({}, model=MODEL['@id'])}?readers=member:utility"
+    assert erp.refusal(private, {"reported": {"flow": "abc"}})[1] == "MODEL_VIOLATION"
     answer = erp.send(f"PATCH /twins/{twin_id}", {"reported": {"due": "2027-03-01T09:00"}})
     assert (answer.json()["code"], answer.json()["receipt"]["outcome"]) == (
         "MODEL_VIOLATION",

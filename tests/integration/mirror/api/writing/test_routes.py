@@ -131,7 +131,7 @@ def test_if_match_takes_the_etag_of_the_twin(rig, erp):
     patch, tag = f"PATCH /twins/{twin_id}", rig.request(f"/twins/{twin_id}").headers["ETag"]
     assert erp.send(patch, ONE, If_Match=tag).headers["ETag"] == '"2"'
     stale = erp.send(patch, ONE, If_Match=tag)
-    assert (stale.status_code, stale.json()["receipt"]["code"]) == (412, "VERSION_MISMATCH")
+    assert (stale.status_code, stale.json()["code"]) == (412, "VERSION_MISMATCH")
     statuses = {'W/"2"': 412, '"02"': 412, '"0"': 412, "2": 400, '"2", "3"': 400, "": 400, "*": 200}
     assert {tag: erp.send(patch, ONE, If_Match=tag).status_code for tag in statuses} == statuses
     sample = f"POST /twins/{twin_id}/samples/flow"
@@ -241,6 +241,8 @@ def test_the_nodes_refusal_of_an_identity_does_not_ask_for_a_password(erp, monke
         ("POST /twins", b'{"id": 5}', "id: expected a text"),
         ("POST /twins", b'{"id": "t", "private": {"readers": ["member:a"]}}', "would be public"),
         ("POST /twins/t/samples/f", b'{"value": 1, "time": "2025-01-01T08:00"}', "zone"),
+        ("POST /twins/t/samples/f", b'{"value": 1, "time": "20251201083000"}', "not a time"),
+        ("PATCH /twins/t?observed_at=20251201", b"{}", "not a time"),
         ("POST /twins/t/samples/f", b'{"value": 1, "time_us": 1735689600}', "1970"),
         ("POST /twins/t/samples/f", b'[{"value": 1}, {"value": 2}]', "needs its time"),
         ("POST /twins/t/corrections", b'{"series": "f", "reason": "r", "time": "now"}', "either"),
