@@ -39,19 +39,6 @@ class TwinPatch:
 
 
 @dataclass(frozen=True, slots=True)
-class PrivateValues:
-    """The private properties of a new twin. They follow in a second transaction.
-
-    Attributes:
-        readers: Subjects such as `member:maker`. Your own member is added.
-    """
-
-    reported: Values = field(default_factory=dict)
-    desired: Values = field(default_factory=dict)
-    readers: tuple[str, ...] = ()
-
-
-@dataclass(frozen=True, slots=True)
 class NewTwin:
     """A twin to create. Its values are read as a patch of an empty twin, so nulls are left out.
 
@@ -64,7 +51,6 @@ class NewTwin:
     model: str = ""
     reported: Values = field(default_factory=dict)
     desired: Values = field(default_factory=dict)
-    private: PrivateValues = PrivateValues()
 
 
 @dataclass(frozen=True, slots=True)

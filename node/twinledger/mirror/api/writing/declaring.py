@@ -1,6 +1,5 @@
 """Makes a route of a function that handles a plain write, and describes it in OpenAPI."""
 
-import asyncio
 import re
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import nullcontext
@@ -35,8 +34,6 @@ router: Final = APIRouter(tags=["Writing"], route_class=_PlainRoute)
 
 MERGE_PATCH: Final = "application/merge-patch+json"
 JSON_BYTES_MAX: Final = 1 << 20
-_PARSED_AT_ONCE_BYTES: Final = 8 << 10
-"""A larger body is parsed in a thread."""
 _OF_FORMS: Final = ("application/x-www-form-urlencoded", "multipart/form-data")
 _TEXT: Final = {"type": "string"}
 _SUBJECTS: Final = {"type": "array", "items": _TEXT}
@@ -127,8 +124,8 @@ async def _receive(
         wanted = "the file's own type, and its body the file" if is_file else media_types[0]
         error = LedgerError(Code.BAD_REQUEST, f"its Content-Type must be {wanted}")
         return JSONResponse(body_of(error), HTTPStatus.UNSUPPORTED_MEDIA_TYPE)
-    turns = mirror_of(request).submissions
-    with await turns.take(write.actor.identity) if is_file else nullcontext():
+    mirror, identity = mirror_of(request), write.actor.identity
+    with await mirror.submissions.take(identity) if is_file else nullcontext():
         content = bytearray()
         async for part in request.stream():  # the guard limits a file
             content += part
@@ -139,9 +136,8 @@ async def _receive(
         write.raw = bytes(content)
         if body is None or is_file:
             return await handle(write, write.raw)
-        if len(write.raw) > _PARSED_AT_ONCE_BYTES:
-            return await handle(write, await asyncio.to_thread(bodies.parse, body, write.raw))
-        return await handle(write, bodies.parse(body, write.raw))
+    with await mirror.large_writes.take(identity) if write.is_large else nullcontext():
+        return await handle(write, await write.built(bodies.parse, body, write.raw))
 
 
 def _media_type(request: Request) -> str:

@@ -3,12 +3,13 @@
 It does without FastAPI's dependencies, which would cost more than signing does.
 """
 
+import asyncio
 import json
 import re
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Final
+from typing import Final, TypeVar, TypeVarTuple
 
 from fastapi import Request
 
@@ -23,11 +24,15 @@ from twinledger.mirror.api.writing.bodies import time_us_of
 from twinledger.mirror.signing.idempotency import Idempotency
 from twinledger.mirror.signing.signer import Actor, Signer
 
+Built = TypeVar("Built")
+Arguments = TypeVarTuple("Arguments")
+
 IF_MATCH: Final = "If-Match"
 IDEMPOTENCY_KEY: Final = "Idempotency-Key"
 KEY: Final = re.compile(r"[!-~]{1,255}")
 LISTS: Final = ("readers", "approvers")
 """The parameters that take several subjects, repeated or between commas."""
+_SMALL_BYTES_MAX: Final = 8 << 10
 _TAG: Final = re.compile(r'(W/)?"([!#-~]*)"')
 _VERSION: Final = re.compile(r"[1-9][0-9]{0,17}")
 _NUMBER: Final = re.compile(r"[1-9][0-9]{0,18}")
@@ -70,6 +75,15 @@ class Write:
             if name.lower() in given:
                 refuse(name, "this route cannot honour that header")
         _ = self.waits_for_mirror, self.key
+
+    @property
+    def is_large(self) -> bool:
+        """Whether the work on its body would hold up other requests."""
+        return len(self.raw) > _SMALL_BYTES_MAX
+
+    async def built(self, build: Callable[[*Arguments], Built], *arguments: *Arguments) -> Built:
+        """Returns the result of work that grows with the body; from a thread if that is large."""
+        return await asyncio.to_thread(build, *arguments) if self.is_large else build(*arguments)
 
     @cached_property
     def twin_id(self) -> str:

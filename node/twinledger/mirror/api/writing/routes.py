@@ -1,6 +1,5 @@
 """The routes of the plain writes. Each turns its request into one action of the signer."""
 
-from dataclasses import replace
 from http import HTTPStatus
 from typing import Final
 from urllib.parse import quote
@@ -9,7 +8,6 @@ from fastapi import Response
 
 from twinledger.client import operations
 from twinledger.client.typed_times import relative_time
-from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import escape_path, escape_relationship, escape_twin_id
 from twinledger.ledger.json_form import refuse
 from twinledger.mirror.api.responses import BYTES
@@ -42,32 +40,13 @@ async def _change(write: Write, action: Action) -> Response:
     status=HTTPStatus.CREATED,
 )
 async def create_twin(write: Write, body: bodies.NewTwin) -> Response:
-    """Creates a twin that your member owns."""
-    twin_id, readers, observed_at = escape_twin_id(body.id), body.private.readers, write.observed_at
-    public = patch_of(body.reported, body.desired)
-    private = patch_of(body.private.reported, body.private.desired)
-    if readers and not private:
-        refuse("private", "it has readers but no values; those beside it would be public")
-    creating = patches.create(
-        twin_id, body.model, public, private=private, readers=readers, observed_at=observed_at
+    """Creates a twin that your member owns. Add private values by a patch with `readers`."""
+    twin_id, values = (
+        escape_twin_id(body.id),
+        await write.built(patch_of, body.reported, body.desired),
     )
-    written = await run(write, creating, twin_id)
-    private = {path: value for path, value in private.items() if value is not None}
-    if private and not write.is_dry_run:
-        patch = patches.MergePatch(
-            write.signer.lookups, twin_id, private, readers, observed_at=observed_at
-        )
-        try:
-            second = await run(write, patch.action(), twin_id, "private")
-        except LedgerError as error:
-            created = f"{twin_id} was created; this is about its private values"
-            error.detail = f"{error.detail}. {created}" if error.detail else created
-            raise
-        if second.receipt:
-            written = replace(
-                second, warnings=(*dict.fromkeys(written.warnings + second.warnings),)
-            )
-    return answer(written, f"/twins/{twin_id}")
+    action = patches.create(twin_id, body.model, values, observed_at=write.observed_at)
+    return answer(await run(write, action, twin_id), f"/twins/{twin_id}")
 
 
 @write_route(
@@ -84,7 +63,7 @@ async def patch_twin(write: Write, body: bodies.TwinPatch) -> Response:
     patch = patches.MergePatch(
         write.signer.lookups,
         write.twin_id,
-        patch_of(body.reported, body.desired),
+        await write.built(patch_of, body.reported, body.desired),
         write.subjects("readers"),
         write.expected_version,
         write.observed_at,
@@ -133,6 +112,10 @@ async def unrelate_twins(write: Write, _body: bytes) -> Response:
 )
 async def record_samples(write: Write, body: tuple[bodies.NewSample, ...]) -> Response:
     """Records one sample of a series, or a list of them in one transaction."""
+    return await _change(write, await write.built(_recording, write, body))
+
+
+def _recording(write: Write, body: tuple[bodies.NewSample, ...]) -> Action:
     times_us = [time_us_of("time", each.time, each.time_us) for each in body]
     if not body or (None in times_us and len(body) > 1):
         refuse("", "a list needs at least one sample, and of several each needs its time")
@@ -141,8 +124,7 @@ async def record_samples(write: Write, body: tuple[bodies.NewSample, ...]) -> Re
         for time_us, each in zip(times_us, body, strict=True)
     ]
     by_series = {escape_path(write.request.path_params["path"]): samples}
-    action = twins.record(write.twin_id, by_series, expected_version=write.expected_version)
-    return await _change(write, action)
+    return twins.record(write.twin_id, by_series, expected_version=write.expected_version)
 
 
 @write_route(

@@ -44,37 +44,17 @@ class NothingToChange(Exception):  # noqa: N818 - it is a result
         self.version = version
 
 
-def create(
-    twin_id: str,
-    model: str,
-    public: Patch,
-    *,
-    private: Patch,
-    readers: Sequence[str],
-    observed_at: int | None = None,
-) -> Action:
-    """Creates a twin, if `private` could follow as a `MergePatch`. A draft has both."""
+def create(twin_id: str, model: str, values: Patch, *, observed_at: int | None = None) -> Action:
+    """Creates a twin with public values. The ledger takes private ones only once it exists."""
 
-    async def call(ledger: Ledger, is_draft: bool) -> TransactionReceipt:
-        components = await _components(ledger, model, {**public, **private})
-        plain, secret = Merge(components=components), Merge(components=components)
-        plain.add(public)
-        secret.add(private)
-        changes = _settings(plain.values)
-        steps = [operations.create_twin(twin_id, changes, model=model, observed_at=observed_at)]
-        if secret.values:
-            meets = PutPaths((twin_id, path) for path in secret.values).meets
-            for path in plain.values:
-                if meets(twin_id, path):
-                    raise LedgerError(Code.BAD_REQUEST, f"{path} is given as public and as private")
-            reported, desired = _by_section(ledger, secret.values)
-            puts = await ledger.content.stage(
-                twin_id, reported, desired=desired, readers=readers, dry_run=True
-            )
-            if is_draft:
-                return await ledger.submit(*steps, *puts)
-            await ledger.simulate(*steps, *puts)
-        return await ledger.submit(*steps)
+    def operation(merge: Merge) -> Operation:
+        merge.add(values)
+        changes = _settings(merge.values)
+        return operations.create_twin(twin_id, changes, model=model, observed_at=observed_at)
+
+    async def call(ledger: Ledger, _is_draft: bool) -> TransactionReceipt:
+        merge = Merge(components=await _components(ledger, model, values))
+        return await ledger.submit(await asyncio.to_thread(operation, merge))
 
     return Action(call)
 

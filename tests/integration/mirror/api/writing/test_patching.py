@@ -9,9 +9,8 @@ import requests
 
 from tests.support.mirror.rig import restricted
 from tests.support.mirror.writing import Application
-from twinledger.client import Code, LedgerError, LedgerWarning
+from twinledger.client import LedgerWarning
 from twinledger.client import operations as op
-from twinledger.client.content import staging
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.ledger.roles import Role
 from twinledger.mirror.signing import lookups
@@ -192,12 +191,13 @@ def assert_private(rig, twin_id, secret, caplog):
     assert secret not in str([vars(each) for each in caplog.records])
 
 
-def test_private_values_are_made_at_creation_or_later_and_stay_private(rig, erp, caplog):
+def test_private_values_are_made_by_readers_and_stay_private(rig, erp, caplog):
     caplog.set_level(logging.DEBUG, "twinledger")
-    private = {"reported": {"deal": {"price": "hush-1", "days": 3}}, "readers": ["member:utility"]}
-    body = {"id": "with-deal", "reported": {"flow": 1}, "private": private}
-    first, again = (erp.send("POST /twins", body, Idempotency_Key="deal") for _ in range(2))
-    assert (first.status_code, again.status_code, again.json()["repeated"]) == (201, 201, True)
+    erp.write("POST /twins", {"id": "with-deal", "reported": {"flow": 1}})
+    line = "PATCH /twins/with-deal?readers=member:utility"
+    body = {"reported": {"deal": {"price": "hush-1", "days": 3}}}
+    first, again = (erp.send(line, body, Idempotency_Key="deal") for _ in range(2))
+    assert (first.status_code, again.status_code, again.json()["repeated"]) == (200, 200, True)
     assert again.json()["receipt"] == first.json()["receipt"]
     erp.write("PATCH /twins/with-deal?readers=member:utility", {"reported": {"cost": "hush-2"}})
     patch = {"flow": 2, "cost": "hush-3", "deal": {"price": "hush-4"}}
@@ -208,25 +208,6 @@ def test_private_values_are_made_at_creation_or_later_and_stay_private(rig, erp,
     removal = {"reported": {"cost": None}}
     assert erp.refusal("PATCH /twins/with-deal", removal) == (409, "PROPERTY_IS_PRIVATE")
     assert_private(rig, "with-deal", "hush-", caplog)
-
-
-def test_no_twin_is_created_if_its_private_values_could_not_follow(rig, erp):
-    private = {"reported": {"price": 1}, "readers": ["member:nobody"]}
-    assert not erp.send("POST /twins", {"id": "unborn", "private": private}).ok
-    assert rig.refusal("/twins/unborn")[0] == 404
-
-
-def test_a_repetition_adds_the_private_values_that_a_creation_left_out(rig, erp, monkeypatch):
-    async def unavailable(*_):
-        raise LedgerError(Code.CONTENT_UNAVAILABLE)
-
-    body = {"id": "half", "private": {"reported": {"price": 7}}}
-    with monkeypatch.context() as patch:
-        patch.setattr(staging._Upload, "run", unavailable)
-        failed = erp.send("POST /twins", body, Idempotency_Key="half")
-    assert (failed.status_code, "half was created" in failed.json()["message"]) == (503, True)
-    assert erp.send("POST /twins", body, Idempotency_Key="half").status_code == 201
-    assert rig.get("/twins/half/values/price")["value"] == 7
 
 
 def test_a_document_has_a_whole_value_and_fields_below_it_without_changing_the_value():

@@ -45,7 +45,10 @@ def test_two_companies_sell_and_vote_with_curl_and_keep_a_price_apart(layout, tm
     ):
         erp, clerk = seller.application("erp"), buyer.application("clerk", Role.DELEGATE)
         boss = seller.application("boss", Role.DELEGATE)
-        curl(seller, erp, "POST /twins", {"id": "a-1", "private": {"reported": {"cost": "hush-1"}}})
+        curl(seller, erp, "POST /twins", {"id": "a-1"})
+        curl(
+            seller, erp, f"PATCH /twins/a-1?readers=member:{ours}", {"reported": {"cost": "hush-1"}}
+        )
         curl(seller, erp, "PATCH /twins/a-1", {"reported": {"cost": "hush-2", "km": 5}})
         curl(seller, erp, "POST /twins", {"id": "pack-7"})
         sale = {"new_owner": theirs, "reason": "sold"}

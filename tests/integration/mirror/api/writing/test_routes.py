@@ -169,8 +169,8 @@ def test_a_dry_run_lists_differences_and_uses_up_nothing(rig, erp):
         twin_id: [{"key": "reported/lat", "kind": "added", "before": None, "after": 99}]
     }
     assert (tried["receipt"], "latitude" in tried["warnings"][0]) == (None, True)
-    new = erp.send("POST /twins?dry_run=true", {"id": "tried", "private": {"reported": {"p": 1}}})
-    assert [each["operation"] for each in new.json()["operations"]] == ["create", "put_content"]
+    new = erp.send("POST /twins?dry_run=true", {"id": "tried", "reported": {"p": 1}})
+    assert [each["operation"] for each in new.json()["operations"]] == ["create"]
     assert (new.status_code, "Location" in new.headers) == (200, False)
     assert erp.write(f"PUT /twins/{twin_id}/files/f?dry_run=true", b"x")["differences"]
     refused = erp.send("POST /twins?dry_run=true", {"id": twin_id})
@@ -239,7 +239,7 @@ def test_the_nodes_refusal_of_an_identity_does_not_ask_for_a_password(erp, monke
         ("PATCH /twins/t?readers=", b'{"reported": {"a": 1}}', "whom it is for"),
         ("POST /twins", b"{}", "id: it is missing"),
         ("POST /twins", b'{"id": 5}', "id: expected a text"),
-        ("POST /twins", b'{"id": "t", "private": {"readers": ["member:a"]}}', "would be public"),
+        ("POST /twins", b'{"id": "t", "private": {"reported": {"a": 1}}}', "no such field"),
         ("POST /twins/t/samples/f", b'{"value": 1, "time": "2025-01-01T08:00"}', "zone"),
         ("POST /twins/t/samples/f", b'{"value": 1, "time": "20251201083000"}', "not a time"),
         ("PATCH /twins/t?observed_at=20251201", b"{}", "not a time"),
