@@ -26,7 +26,7 @@ for model "dtmi:plant:Machine;1"
 when temperature < {LIMIT}
 at most once in 1d
 then
-  create "WorkOrder" related by concerns with reading = temperature
+  create "WorkOrder" related by concerns with status = "open", reading = temperature
   raise service_ordered(temperature)
 """
 HORIZON_HOURS: Final = 48

@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from dataclasses import fields
 from typing import Any, Final
 
-from sqlalchemy import Select, or_, select
+from sqlalchemy import Select, func, or_, select
 
 from twinledger.ledger import names
 from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.approvals.answers import (
@@ -91,6 +91,25 @@ def page(
         items.append(summary)
         page_work += _work(record)
     return paging.page(items, None)
+
+
+def failed_requests(view: View, within_us: int, limit: int) -> list[ApprovalDetail]:
+    """Returns the reader's newest requests that are outdated, or lately declined or expired."""
+    since_us, blocks = view.visibility.time_us - within_us, schema.blocks.c
+    closed_us = select(blocks.time_us).where(blocks.height == _APPROVALS.closed_height)
+    query = select(_APPROVALS.number).where(
+        _APPROVALS.asker == view.reader.identity,
+        _APPROVALS.status.in_([ApprovalStatus.OPEN.value, ApprovalStatus.DECLINED.value]),
+        func.coalesce(closed_us.scalar_subquery(), _APPROVALS.expires_at_us) >= since_us,
+    )
+    failed: list[ApprovalDetail] = []
+    with suppress_codes(Code.QUESTION_TOO_SLOW):
+        for record in _readable(view, query, INT_MAX, PAGE_WORK_MAX):
+            if _summary(view, record).status is not Standing.OPEN:
+                failed.append(get(view, record.number))
+            if len(failed) == limit:
+                break
+    return failed
 
 
 def _candidates(view: View, *, only_open: bool, waiting: bool, twin_id: str | None) -> Select[Any]:

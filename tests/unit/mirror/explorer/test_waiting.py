@@ -3,7 +3,7 @@
 import pytest
 
 from tests.support.execution.chain import MAKER, START_US, key_proof, signer
-from tests.support.execution.ruling import definition
+from tests.support.execution.ruling import adopted, definition
 from tests.support.execution.transactions import proposal_of, proposing
 from tests.support.mirror.mirrored import Mirrored
 from tests.support.mirror.plant import ask
@@ -12,9 +12,11 @@ from twinledger.client import Effect, Permission, Role
 from twinledger.client import operations as op
 from twinledger.consortium.governance.changes import GrantNamespaces
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US
 from twinledger.mirror.alarms import queries as alarms
 from twinledger.mirror.approvals import queries as approvals
 from twinledger.mirror.explorer.acting import advice, waiting, wording
+from twinledger.mirror.explorer.pages.acting import work_orders
 from twinledger.mirror.explorer.pages.acting.answering import headline
 from twinledger.mirror.reading.view import View
 
@@ -145,3 +147,53 @@ def test_no_advice_in_a_browser_names_a_command_or_an_option():
         text = advice.next_step(LedgerError(code))
         assert text, code
         assert not any(each in text for each in ("`", " --")), code
+
+
+def test_an_open_work_order_waits_for_those_who_may_write_its_status(mirrored):
+    mirrored.run(*adopted(definition(f'{CREATING} with status = "open"')))
+    mirrored.run(op.create_twin("by-hand", model="Order", set={"status": "open"}))
+    for name in "abc":
+        mirrored.run(op.create_twin(name, model="Machine", set={"hot": False}))
+        mirrored.run(op.update_twin(name, set={"hot": True}))
+    c, b, a = inbox(mirrored, "utility/admin").orders
+
+    def of_twin(twin_id, by="utility/admin"):
+        orders, _ = ask(mirrored, work_orders.of_twin, twin_id, by=by)
+        return [(each.id, each.targets, each.may_close) for each in orders]
+
+    assert of_twin("a") == of_twin(a) == [(a, ["a"], True)]
+    assert of_twin("by-hand") == inbox(mirrored, "maker/admin").orders == []
+    mirrored.run(op.update_twin(a, set={"status": "closed"}), op.retire_twin(b))
+    assert (inbox(mirrored, "utility/admin").count_text, of_twin("a")) == ("1", [])
+    mirrored.run(op.put_rule(c, op.rule("member:maker", [Permission.READ])))
+    assert inbox(mirrored, "maker/admin").orders == []
+    assert of_twin(c, "maker/admin") == [(c, ["c"], False)]
+    mirrored.run(op.put_rule(c, op.rule("member:maker", [Permission.READ, Permission.WRITE])))
+    assert inbox(mirrored, "maker/admin").orders == [c]
+
+
+def test_an_asker_sees_its_outdated_and_expired_requests_for_some_days(mirrored):
+    for name in ("open", "outdated"):
+        mirrored.run(op.create_twin(name, model=name))
+        mirrored.run(op.ask_approval([op.transfer_twin(name, "maker")], ["member:maker"], "sold"))
+    mirrored.run(*adopted(definition("require true", scope='model "outdated"')))
+
+    def failed(identity, days):
+        with mirrored.database.reading(None) as connection:
+            view = View.open(connection, identity, START_US + days * DAY_US)
+            return [
+                (it.number, it.status) for it in approvals.failed_requests(view, 31 * DAY_US, 6)
+            ]
+
+    assert failed("utility/admin", 0) == [(2, "outdated")]
+    assert failed("utility/admin", 31) == [(2, "expired"), (1, "expired")]
+    assert failed("utility/admin", 62) == failed("maker/admin", 0) == []
+
+
+def test_a_refusal_by_a_rule_states_the_limit(mirrored):
+    mirrored.run(*adopted(definition("require load <= 2000")))
+    mirrored.run(op.create_twin("lift", model="Machine", set={"load": 1}))
+    error = LedgerError(Code.RULE_VIOLATED, "utility/rule@1 on lift, which reads reported/load")
+    reasons = ask(mirrored, advice.background, error, by="utility/admin")
+    assert reasons == ["The rule requires: reported.load <= 2000"]
+    assert "edition" not in advice.next_step(error)

@@ -98,8 +98,11 @@ class _Confirmation:
                     self._offer(draft, models)
         except LedgerError as error:
             can_ask = may_ask and await self._can_ask(error, action)
+            reasons: list[str] = []
+            with suppress(LedgerError):
+                reasons = await self.visit.ask(advice.background, error)
             if self.dialog.is_open:
-                self._refusal(error, action if can_ask else None)
+                self._refusal(error, action if can_ask else None, reasons)
 
     @contextmanager
     def _step(self, title: str, tone: str = "") -> Iterator[None]:
@@ -138,7 +141,7 @@ class _Confirmation:
                 return True
         return False
 
-    def _refusal(self, error: LedgerError, askable: Action | None) -> None:
+    def _refusal(self, error: LedgerError, askable: Action | None, reasons: list[str]) -> None:
         async def ask(action: Action, fields: forms.Fields) -> None:
             asking = actions.ask_approval(action, forms.one_line(fields.get("reason", "")))
             following = replace(self, verb="Ask for approval", then=None)
@@ -147,7 +150,8 @@ class _Confirmation:
         with self._step(self.title):
             if askable is None:
                 advice.problem(error)
-                elements.line("Nothing was signed.")
+                for each in (*reasons, "Nothing was signed."):
+                    elements.line(each)
                 self._close_button("Back")
                 return
             elements.line("You cannot do this alone, but you can ask for approval.", "name")

@@ -9,6 +9,7 @@ from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.roles import VOTERS
 from twinledger.mirror.alarms import queries as alarms
+from twinledger.mirror.alarms import work_orders
 from twinledger.mirror.approvals import queries as approvals
 from twinledger.mirror.reading import consortium, rules
 from twinledger.mirror.reading.view import View
@@ -27,6 +28,7 @@ class Waiting(NamedTuple):
         proposals: Their numbers.
         offers: The versions of rules, each with the time at which it was added.
         alarms: The twin and name of each group of alarms.
+        orders: The ids of work orders.
         incomplete: The names of those fields that may lack items.
         total: The items that the navigation counts.
     """
@@ -35,6 +37,7 @@ class Waiting(NamedTuple):
     proposals: list[int]
     offers: list[tuple[str, int]]
     alarms: list[tuple[str, str]]
+    orders: list[str]
     incomplete: frozenset[str]
     total: int
 
@@ -56,6 +59,9 @@ def find(view: View) -> Waiting:
         offers, more["offers"] = rules.offers(view, LISTED_MAX)
     if consortium.protocol_in_force(view) > 1:
         closable, more["alarms"] = alarms.closable(view, LISTED_MAX)
+    orders, more["orders"] = work_orders.closable(view, LISTED_MAX)
     new_offers = sum(view.visibility.time_us - added_us < NEW_OFFER_US for _, added_us in offers)
-    total = len(asked) + len(proposals) + new_offers + len(closable)
-    return Waiting(asked, proposals, offers, closable, frozenset(filter(more.get, more)), total)
+    total = len(asked) + len(proposals) + new_offers + len(closable) + len(orders)
+    return Waiting(
+        asked, proposals, offers, closable, orders, frozenset(filter(more.get, more)), total
+    )

@@ -8,8 +8,7 @@ import re
 import secrets
 from collections.abc import Sequence
 from datetime import UTC, datetime
-from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from twinledger.ledger.content.reference import READERS_MAX
 from twinledger.ledger.errors import Code, LedgerError
@@ -45,7 +44,7 @@ def audience_text(readers: Sequence[str]) -> str:
     )
 
 
-def _audiences(view: View, twin_id: str) -> dict[str, list[str]]:
+def audiences_of(view: View, twin_id: str) -> dict[str, list[str]]:
     """Returns the choices of readers by their words. The first includes the twin's owner."""
     own, owner = view.reader.member, view.twin(twin_id).owner
     members = [each.name for each in consortium.current(view).members]
@@ -57,40 +56,72 @@ def _audiences(view: View, twin_id: str) -> dict[str, list[str]]:
     return {label: [f"member:{each}" for each in names] for label, names in choices.items()}
 
 
+class Note(NamedTuple):
+    """A note and a photo as they were entered. Either may be missing."""
+
+    text: str
+    photo: Upload | None
+    readers: list[str]
+    files: list[actions.File]
+
+    def add_details(self) -> None:
+        """Adds to a confirmation what its operations only refer to."""
+        if self.files:
+            rows = [wording.Row("Note", f"“{forms.one_line(self.text)}”")] if self.text else []
+            wording.add_rows([*rows, wording.Row(audience_text(self.readers))])
+        if self.photo:
+            closing.preview(self.photo)
+
+
+class NoteFields:
+    """The fields of a note, a photo and their readers, within a form."""
+
+    def __init__(self, visit: Visit, audiences: dict[str, list[str]], label: str = "Note") -> None:
+        self._visit, self._audiences = visit, audiences
+        forms.text_area(label, "note", maxlength=CHARACTERS_MAX)
+        self._photo = FileField(visit, "Photo", accept="image/*")
+        options = {each: each for each in audiences}
+        forms.select("Who can read it", "readers", options, next(iter(options)))
+        elements.note("Other members see only that you added something, and when.")
+
+    async def read(self, fields: forms.Fields) -> Note:
+        """Returns what was entered, or raises LedgerError."""
+        text = re.sub(r"\r\n?", "\n", fields.get("note", "")).strip()
+        if len(text) > CHARACTERS_MAX:
+            raise LedgerError(Code.TOO_LARGE, f"a note has at most {CHARACTERS_MAX:,} characters")
+        if (readers := self._audiences.get(fields.get("readers", ""))) is None:
+            raise inputs.missing("choose who can read it")
+        photo = await self._photo.read()
+        return Note(text, photo, readers, _files(text, photo))
+
+    async def finish(self, _result: Result) -> None:
+        """Closes the form after its success."""
+        self._photo.release()
+        self._visit.overlay.clear()
+        await self._visit.refresh()
+
+
 async def open_form(visit: Visit, twin_id: str) -> None:
     """Opens the form."""
 
     async def submit(fields: forms.Fields) -> None:
-        text = re.sub(r"\r\n?", "\n", fields.get("note", "")).strip()
-        if len(text) > CHARACTERS_MAX:
-            raise LedgerError(Code.TOO_LARGE, f"a note has at most {CHARACTERS_MAX:,} characters")
-        if (readers := audiences.get(fields.get("readers", ""))) is None:
-            raise inputs.missing("choose who can read it")
-        photo = await photo_field.read()
-        action = actions.attach_all(twin_id, _files(text, photo), readers=readers)
-        details = partial(_add_details, text, photo, readers)
-        await confirm(visit, title, action, verb="Add", then=finish, details=details)
-
-    async def finish(_result: Result) -> None:
-        photo_field.release()
-        visit.overlay.clear()
-        await visit.refresh()
+        note = await entered.read(fields)
+        if not note.files:
+            raise inputs.missing("write a note, or choose a photo")
+        action = actions.attach_all(twin_id, note.files, readers=note.readers)
+        await confirm(
+            visit, title, action, verb="Add", then=entered.finish, details=note.add_details
+        )
 
     title = f"Add a note or a photo to {twin_id}"
     with inputs.dialog(visit, title):
-        audiences = await visit.ask(_audiences, twin_id)
+        audiences = await visit.ask(audiences_of, twin_id)
         with inputs.form(submit):
-            forms.text_area("Note", "note", maxlength=CHARACTERS_MAX)
-            photo_field = FileField(visit, "Photo", accept="image/*")
-            options = {each: each for each in audiences}
-            forms.select("Who can read it", "readers", options, next(iter(options)))
-            elements.note("Other members see only that you added something, and when.")
+            entered = NoteFields(visit, audiences)
 
 
 def _files(text: str, photo: Upload | None) -> list[actions.File]:
     """Names the files by the time: names are public, and a phone calls each photo image.jpg."""
-    if not text and photo is None:
-        raise inputs.missing("write a note, or choose a photo")
     stem = f"{datetime.now(UTC):%Y%m%d-%H%M%S}-{secrets.token_hex(2)}"
     files = [actions.File(f"note-{stem}.txt", "text/plain", text.encode())] if text else []
     if photo:
@@ -100,10 +131,3 @@ def _files(text: str, photo: Upload | None) -> list[actions.File]:
         suffix = "jpg" if subtype == "jpeg" else re.split("[^a-z0-9]", subtype)[0][:8]
         files.append(actions.File(f"photo-{stem}.{suffix}", photo.media_type, photo.content))
     return files
-
-
-def _add_details(text: str, photo: Upload | None, readers: Sequence[str]) -> None:
-    rows = [wording.Row("Note", f"“{forms.one_line(text)}”")] if text else []
-    wording.add_rows([*rows, wording.Row(audience_text(readers))])
-    if photo:
-        closing.preview(photo)

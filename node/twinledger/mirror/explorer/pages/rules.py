@@ -44,7 +44,8 @@ rule service
 for model "dtmi:acme:Machine;1"
 when telemetry.temperature < 40
 then
-  create "WorkOrder" related by concerns"""
+  create "WorkOrder" related by concerns with status = "open"
+"""
 
 
 class _Subjects(NamedTuple):

@@ -29,7 +29,7 @@ from twinledger.mirror.explorer.pages import (
     twin_contents,
     twin_predictions,
 )
-from twinledger.mirror.explorer.pages.acting import alarms, approvals, binding
+from twinledger.mirror.explorer.pages.acting import alarms, approvals, binding, work_orders
 from twinledger.mirror.explorer.pages.twin_charts import ValueChart
 from twinledger.mirror.explorer.slider import TimeSlider
 from twinledger.mirror.explorer.visit import Region, Visit
@@ -110,6 +110,8 @@ async def show(visit: Visit) -> None:
     await page.move()
     await page.predictions.reload()
     visit.follow(page.predictions.keep_up)  # they change with other twins, and ignore the slider
+    await page.orders.reload()
+    visit.follow(page.orders.keep_up)
     await page.alarms.reload()
     visit.follow(page.alarms.keep_up)
     await page.approvals.reload()
@@ -152,6 +154,12 @@ class _TwinPage:
         self._toolbar = Region("its buttons", self._load_rights, self._draw_toolbar)
         with frame.columns() as (wide, narrow):
             with wide:
+                self.orders = Region(
+                    "open work orders",
+                    lambda: visit.ask(work_orders.of_twin, self._id),
+                    partial(work_orders.twin_card, visit),
+                    _FIRST_ON_PHONES,
+                )
                 self.alarms = Region(
                     "open alarms",
                     lambda: visit.ask(alarms.of_twin, self._id),

@@ -221,13 +221,15 @@ class File(NamedTuple):
     content: bytes
 
 
-def attach_all(twin_id: str, files: Sequence[File], *, readers: Sequence[str]) -> Action:
-    """Attaches several files, all or none."""
+def attach_all(
+    twin_id: str, files: Sequence[File], *, readers: Sequence[str], then: Sequence[Operation] = ()
+) -> Action:
+    """Attaches several files and makes the operations of `then`, all or none."""
 
     async def call(ledger: Ledger, is_draft: bool) -> TransactionReceipt:
         stage = partial(ledger.content.stage_file, twin_id, readers=readers, dry_run=is_draft)
         puts = [await stage(it.content, name=it.name, media_type=it.media_type) for it in files]
-        return await ledger.submit(*puts)
+        return await ledger.submit(*puts, *then)
 
     return Action(call)
 

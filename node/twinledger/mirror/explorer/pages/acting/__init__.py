@@ -1,4 +1,5 @@
 """The work that waits for people.
 
-Read in this order: `inbox`, `approvals`, `answering`, `alarms`, and `binding` (a twin's rules).
+Read in this order: `inbox`, `approvals`, `answering`, `alarms`, `work_orders`, and `binding` (a
+twin's rules).
 """

@@ -1,17 +1,19 @@
-"""The inbox: the approvals, votes, offered rules and alarms that wait for whoever is looking."""
+"""The inbox: the approvals, votes, work orders, alarms and rules that wait for the viewer."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final, NamedTuple
 
+from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.untrusted import shortened
+from twinledger.mirror.alarms.queries import open_count
 from twinledger.mirror.approvals import queries
 from twinledger.mirror.approvals.answers import ApprovalDetail
 from twinledger.mirror.explorer import elements, frame, words
 from twinledger.mirror.explorer.acting import advice, waiting, wording
 from twinledger.mirror.explorer.acting.waiting import Waiting
 from twinledger.mirror.explorer.pages import members, rules
-from twinledger.mirror.explorer.pages.acting import alarms, answering, approvals
+from twinledger.mirror.explorer.pages.acting import alarms, answering, approvals, work_orders
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.reading import consortium
 from twinledger.mirror.reading.consortium import ProposalDetail
@@ -21,11 +23,13 @@ from twinledger.proofs.wording.phrases import listing, plural
 
 _ROWS_MAX: Final = 6
 _SENTENCE_MAX: Final = 400
+_FAILED_US: Final = 7 * DAY_US
 _LISTS: Final = {
     "approvals": "/approvals?show=waiting",
     "proposals": "/proposals",
     "offers": "/rules",
     "alarms": "/alarms",
+    "orders": work_orders.ALL,
 }
 
 
@@ -38,13 +42,21 @@ class _Asked(NamedTuple):
 
 
 class _Items(NamedTuple):
-    """The inbox. It compares equal until it changes."""
+    """The inbox. It compares equal until it changes.
+
+    Attributes:
+        failed: The viewer's own recent requests that came to nothing.
+        unclosable: The open alarms under protocol 1, as `open_count` returns them; else None.
+    """
 
     asked: list[_Asked]
     proposals: list[ProposalDetail]
     offers: list[tuple[RuleVersion, tuple[str, ...]]]
     alarms: alarms.Listed
+    orders: list[work_orders.Order]
     incomplete: frozenset[str]
+    failed: list[ApprovalDetail]
+    unclosable: tuple[int, bool] | None
 
 
 def _items(view: View) -> _Items:
@@ -55,7 +67,10 @@ def _items(view: View) -> _Items:
         [consortium.proposal(view, number) for number in keys.proposals],
         [(each, rules.explanation_of(each)) for each in offered],
         alarms.of_groups(view, keys.alarms),
+        work_orders.described(view, keys.orders),
         keys.incomplete,
+        queries.failed_requests(view, _FAILED_US, _ROWS_MAX),
+        open_count(view) if consortium.protocol_in_force(view) == 1 else None,
     )
 
 
@@ -73,10 +88,11 @@ async def show(visit: Visit) -> None:
 
 
 def _draw(visit: Visit, items: _Items) -> None:
-    if not (items.asked or items.proposals or items.offers or items.alarms.groups):
+    if not (items.asked or items.proposals or items.offers or items.alarms.groups or items.orders):
         if not items.incomplete:
             with elements.card():
-                subjects = "Approvals, votes, offered rules and alarms"
+                more = "" if items.unclosable else "approvals, alarms, "
+                subjects = f"Work orders, {more}votes and offered rules"
                 elements.empty("Nothing waits for you.", f"{subjects} appear here if you may act.")
     elif reason := advice.why_no_buttons(visit):
         elements.warnings([reason])
@@ -86,12 +102,38 @@ def _draw(visit: Visit, items: _Items) -> None:
     with _kind("Votes", "proposals", items, items.proposals):
         for detail in items.proposals:
             _proposal(visit, detail)
+    with _kind("Work orders", "orders", items, items.orders):
+        for order in items.orders:
+            work_orders.entry(visit, order)
     with _kind("Alarms", "alarms", items, items.alarms.groups):
         for group in items.alarms.groups:
             alarms.entry(visit, group, items.alarms, names_twin=True)
     with _kind("Offered rules", "offers", items, items.offers):
         for offer in items.offers:
             _offer(visit, *offer)
+    _add_news(items)
+
+
+def _add_news(items: _Items) -> None:
+    """Adds what the viewer should know, and cannot answer."""
+    with _kind("Your requests that came to nothing", "failed", items, items.failed):
+        for each in items.failed:
+            _failed(each)
+    if items.unclosable:
+        alarms.overview_link(items.unclosable)
+        elements.note(
+            f"You can read alarms, but not close them or ask for approval. {advice.UPGRADE}"
+        )
+
+
+def _failed(approval: ApprovalDetail) -> None:
+    headline = f"{wording.capital(approval.status)}: {approval.first_sentence}"
+    with _item(headline, f"/approvals/{approval.number}"):
+        if approval.obstacle:
+            elements.line(f"{wording.capital(approval.obstacle)}.")
+        if approval.closed and approval.closing_reason:
+            wording.add_reason(approval.closing_reason, approval.closed.authors[0])
+        elements.note("Nothing of it happens. You can ask again.")
 
 
 @contextmanager
@@ -165,6 +207,7 @@ def overview_link(keys: Waiting) -> None:
     counts = {
         "approval": len(keys.approvals),
         "vote": len(keys.proposals),
+        "work order": len(keys.orders),
         "alarm": len(keys.alarms),
     }
     counts["offered rule"] = keys.total - sum(counts.values())
