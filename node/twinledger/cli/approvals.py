@@ -49,6 +49,7 @@ from twinledger.twins.rules.records import version_name
 
 _HASH_BYTES: Final = 32
 _CELL_LENGTH_MAX: Final = 60
+_CHECKED_MAX: Final = 50
 _NUMBER = click.argument("number", type=click.IntRange(1, 2**63 - 1))
 _REASON = click.option("--reason", default="", metavar="TEXT", help="Why, for the others.")
 
@@ -83,16 +84,21 @@ def approval() -> None:
 def list_approvals(closed: bool, limit: int, before: int | None, connection: Connection) -> None:
     """Lists the open approvals that you may read, the newest first."""
 
-    async def work(ledger: Ledger) -> list[Approval]:
+    async def work(ledger: Ledger) -> tuple[list[Approval], dict[int, bool]]:
         listed: list[Approval] = []
         async with aclosing(ledger.approvals.list(closed=closed, before=before or 0)) as approvals:
             async for each in approvals:
                 listed.append(each)
                 if len(listed) > limit:
                     break
-        return listed
+        checked = [] if wants_json() else [it for it in listed if it.status is ApprovalStatus.OPEN]
+        checked.sort(key=lambda each: not each.waits_for_me)
+        return listed, {
+            each.number: bool((await ledger.approvals.preview(each.number)).outdated)
+            for each in checked[:_CHECKED_MAX]
+        }
 
-    listed = connection.run(work)
+    listed, outdated = connection.run(work)
     next_before = listed[limit - 1].number if len(listed) > limit else None
     del listed[limit:]
     if wants_json():
@@ -102,21 +108,26 @@ def list_approvals(closed: bool, limit: int, before: int | None, connection: Con
         click.echo(f"There is no {'' if closed else 'open '}approval that you may read.")
         return
     columns = ("NUMBER", "STATUS", "ASKER", "APPROVED", "EXPIRES", "CHANGE", "REASON")
-    print_table(columns, map(_row, listed))
+    print_table(columns, (_row(each, outdated) for each in listed))
+    if any(each.status is ApprovalStatus.OPEN and each.number not in outdated for each in listed):
+        click.echo(f"Only {_CHECKED_MAX} were checked. The other open ones may be outdated.")
     if next_before:
         click.echo(f"There are more: add --before {next_before}.")
-    if waiting := [each.number for each in listed if each.waits_for_me]:
+    if waiting := [
+        each.number for each in listed if each.waits_for_me and not outdated.get(each.number)
+    ]:
         show = next_command(Step.SHOW_APPROVAL, number=waiting[-1])
         click.echo(f"To read the oldest that waits for you: {show}")
 
 
-def _row(each: Approval) -> tuple[object, ...]:
+def _row(each: Approval, outdated: Mapping[int, bool]) -> tuple[object, ...]:
+    status = "WAITS FOR YOU" if each.waits_for_me else each.status
     approved = sum(seat.answer is not None and seat.answer.approves for seat in each.seats)
     change = without_escapes(describe(each.operations[0], done=False))
     more = f" (and {len(each.operations) - 1} more)" if len(each.operations) > 1 else ""
     return (
         each.number,
-        "WAITS FOR YOU" if each.waits_for_me else each.status,
+        "outdated" if outdated.get(each.number) else status,
         each.asker,
         f"{approved} of {each.required}",
         time_text(each.expires_at_us) if each.closed is None else None,

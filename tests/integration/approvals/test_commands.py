@@ -254,3 +254,21 @@ def test_a_buyer_is_warned_of_the_rights_that_the_seller_keeps(
     assert buyer.json("approval", "show", number)["warnings"] == [kept]
     assert "have an admin read it first" in ben.json("approval", "show", number)["warnings"][0]
     assert buyer.json("approval", "approve", number)["warnings"] == [kept]
+
+
+def test_accepting_a_rule_names_the_approvals_that_it_voids_and_the_list_agrees(
+    seller: Person, buyer: Person, tmp_path: Path
+):
+    numbers = {}
+    for name in ("voided", "spared"):
+        seller.type("twin", "create", name)
+        numbers[name] = seller.ask("access", "transfer", name, "maintenance")
+    for name in ("first", "second"):
+        (tmp_path / name).write_text(f'rule {name} for twin "voided" require true')
+    accepted = " ".join(seller.type("rule", "add", tmp_path / "first", "--accept").split())
+    assert f"voids the open approval {numbers['voided']} (voided), because" in accepted
+    assert "voids" not in seller.type("rule", "add", tmp_path / "second", "--accept")
+    rows = [line.split() for line in buyer.type("approval", "list").splitlines()]
+    statuses = {row[0]: row[1] for row in rows}
+    assert [statuses[str(each)] for each in numbers.values()] == ["outdated", "WAITS"]
+    assert "not checked" not in buyer.type("approval", "approve", numbers["spared"])

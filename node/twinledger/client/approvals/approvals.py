@@ -46,6 +46,7 @@ _ENDINGS: Final = {
     EventKind.APPROVAL_DECLINED: ApprovalStatus.DECLINED,
     EventKind.APPROVAL_WITHDRAWN: ApprovalStatus.WITHDRAWN,
 }
+_UNCHECKED: Final = "Whether it can be executed was not checked: you may not read all of its twins."
 _NOT_SENT: Final = "Your answer was not sent"
 
 
@@ -179,15 +180,16 @@ class Approvals:
             trial = await self._try_recounted(recountings, operation, timeout_seconds)
         if dry_run:
             return await self._answered(approval, trial, dry_run=True)
-        if preview.simulation is None:
-            warn(["Whether it can be executed was not checked: you may not read all of its twins."])
         commit = partial(self._sender.commit_all, timeout_seconds=timeout_seconds)
         if not recountings:
             receipt = await commit([operation])
             recountings = await recount() if lacks_recount(receipt) else []
         if recountings:
             receipt = await approve_with(recountings, operation, commit)
-        return await self._answered(approval, receipt)
+        answered = await self._answered(approval, receipt)
+        if preview.simulation is None and not answered.executed:
+            warn([_UNCHECKED], may_raise=False)
+        return answered
 
     async def _try_recounted(
         self, recountings: Sequence[Recounting], answer: Operation, seconds: float | None

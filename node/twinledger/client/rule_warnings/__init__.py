@@ -10,5 +10,5 @@ Read in this order: ``lookout`` (which operations are examined, and what that ma
 ``new_data``, which find the warnings, and ``rights``, which the first three share.
 ``rule_checking`` compares the text of a rule with models, twins and other rules. ``terms`` says
 what an owner agrees to, ``chains`` which rule waits in vain for another's effect, and ``firings``
-what rules left undone after a transaction.
+what rules left undone after a transaction. ``open_approvals`` names those that a rule voids.
 """

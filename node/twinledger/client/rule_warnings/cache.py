@@ -24,6 +24,7 @@ from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.rules.definitions import ActionKind, Definition
 from twinledger.twins.rules.expressions import RELATED, own_paths, related_path
 from twinledger.twins.rules.well_formed import read_definition
+from twinledger.v1.rule_pb2 import RuleDefinition
 from twinledger.v1.twin_service_pb2 import TwinMove
 
 _REMEMBERED_MAX: Final = 10_000
@@ -176,7 +177,10 @@ class RuleCache:
 
     async def is_for(self, rule: RuleVersion, twin_id: str, model: str) -> bool:
         """Returns whether a twin with this id and model is in a rule's scope."""
-        definition = rule.definition
+        return await self.covers(rule.definition, twin_id, model)
+
+    async def covers(self, definition: RuleDefinition, twin_id: str, model: str) -> bool:
+        """Returns the same for a definition."""
         if definition.second.subtypes and model.startswith(CHECKED_PREFIX):
             return model in family(definition.model, await self.ancestry([model]))
         return (definition.twin_id or twin_id, definition.model or model) == (twin_id, model)

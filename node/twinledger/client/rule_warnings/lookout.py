@@ -16,6 +16,7 @@ from twinledger.client.rule_warnings import (
     firings,
     fleets,
     new_data,
+    open_approvals,
     rule_changes,
     targets,
     twin_changes,
@@ -116,6 +117,7 @@ class Lookout:
     ) -> list[str]:
         cache, now_us = self._cache, self._session.time.now_us
         warnings = await rule_changes.of_rules(cache, member, operations, now_us)
+        warnings += await open_approvals.of_acceptances(self._session, cache, member, operations)
         warnings += await rule_changes.of_endings(cache, member, examined)
         for twin_id in filter(None, dict.fromkeys(map(twin_changes.affected_twin, examined))):
             warnings += await twin_changes.of_twin(cache, twin_id, operations, now_us)
