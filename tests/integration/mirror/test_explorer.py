@@ -51,7 +51,7 @@ PAGES = {
     "/rules": "every Boiler",
     "/rules/utility/cold": "onerror=hit()",
     "/members": "maintenance-1",
-    "/proposals": "Set admit_member_percent to 75",
+    "/proposals": "who must approve a new member becomes more than 75 %",
     "/proposals/1": "has not voted",
     "/no/such/page": "Not found",
 }

@@ -11,6 +11,7 @@ from twinledger.mirror.explorer.acting.uploads import plain_name
 from twinledger.mirror.explorer.editing import import_options, shapes
 from twinledger.mirror.explorer.editing.entries import ABSENT, Entry, Locale
 from twinledger.mirror.explorer.editing.shapes import Shapes
+from twinledger.mirror.explorer.pages.acting.work_orders import endings
 from twinledger.mirror.explorer.vocabulary import PLAIN, Vocabulary
 from twinledger.twins.models.describing import own_parts
 
@@ -153,3 +154,16 @@ def test_the_form_has_each_option_for_tables_but_the_one_that_names_a_file():
     mapping = import_options.mapping_of(texts | {"strip_units": "yes", "time": "Day\r\n Hour\n"})
     assert set(mapping.__slots__) - mapping.given().keys() == {"tags"}
     assert (mapping.time, mapping.header_row) == (("Day", "Hour"), 1)
+
+
+def test_the_hint_of_a_list_has_the_type_of_its_items():
+    assert shape_of(build.array("string")).expected == 'a list like ["text"]'
+    assert shape_of(build.array(build.array("double"))).expected == "a list like [[1.5]]"
+
+
+def test_a_work_order_ends_with_a_value_of_its_enum():
+    statuses = build.enum("open", "started", "done")
+    model = build.model("dtmi:acme:Order;1", build.prop("status", statuses))
+    parts = {each.path: each for each in own_parts(model)}
+    assert [*endings(Vocabulary(model.id, parts=parts))] == ["done", "started"]
+    assert [*endings(PLAIN)] == ["closed"]

@@ -1,5 +1,7 @@
 """The inbox holds only what an identity may answer, and the confirmation leaves out no value."""
 
+from zoneinfo import ZoneInfo
+
 import pytest
 
 from tests.support.execution.chain import MAKER, START_US, key_proof, signer
@@ -8,13 +10,14 @@ from tests.support.execution.transactions import proposal_of, proposing
 from tests.support.mirror.mirrored import Mirrored
 from tests.support.mirror.plant import ask
 from tests.support.servers.postgres import empty_database
-from twinledger.client import Effect, Permission, Role
+from twinledger.client import Effect, Permission, Role, Timestamp
 from twinledger.client import operations as op
 from twinledger.consortium.governance.changes import GrantNamespaces
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.mirror.alarms import queries as alarms
 from twinledger.mirror.approvals import queries as approvals
+from twinledger.mirror.explorer import viewer_zone
 from twinledger.mirror.explorer.acting import advice, waiting, wording
 from twinledger.mirror.explorer.pages.acting import work_orders
 from twinledger.mirror.explorer.pages.acting.answering import headline
@@ -197,3 +200,19 @@ def test_a_refusal_by_a_rule_states_the_limit(mirrored):
     reasons = ask(mirrored, advice.background, error, by="utility/admin")
     assert reasons == ["The rule requires: reported.load <= 2000"]
     assert "edition" not in advice.next_step(error)
+
+
+def test_a_draft_states_no_deadline_or_commitment_that_is_set_at_signing():
+    command = op.send_command("pump", "stop", deadline=START_US)
+    for operation in (command, op.ask_approval([command], ["member:maker"], "why")):
+        *_, row = wording.rows_of(operation, {}, "30 seconds")
+        assert row.words.endswith("(to be answered within 30 seconds of signing).")
+        assert "(within 30 seconds of signing)" in str(wording.draft_json(operation, "30 seconds"))
+    put = op.Operation(put_content={"commitment": b"x"})
+    assert wording.draft_json(put)["commitment"] == "(set at signing)"
+
+
+def test_the_times_of_an_operation_are_in_the_viewers_zone(monkeypatch):
+    monkeypatch.setattr(viewer_zone, "current", lambda: ZoneInfo("Europe/Berlin"))
+    recording = op.record("pump", {"flow": [(Timestamp(1_773_388_800_000_000), 1.5)]})
+    assert "13 March 2026 at 09:00:00 CET" in next(wording.rows_of(recording, {})).words

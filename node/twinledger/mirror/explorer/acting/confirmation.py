@@ -54,6 +54,7 @@ async def confirm(
     verb: str = "Confirm",
     then: Then | None = None,
     details: Callable[[], object] | None = None,
+    within: str = "",
 ) -> None:
     """Opens the confirmation of an action, above a form's dialog if there is one.
 
@@ -65,9 +66,10 @@ async def confirm(
         then: Is awaited after success, once the mirror shows it; not if only an approval was asked
             for. By default a form's dialog closes, and the page's parts reload.
         details: Adds what the operations only refer to: a private value, a file, a proposal.
+        within: The time that a command's device has, from the moment of signing.
     """
     dialog = Dialog(visit.confirmation, title)
-    await _Confirmation(visit, dialog, title, verb, then, details).prepare(action)
+    await _Confirmation(visit, dialog, title, verb, then, details, within).prepare(action)
 
 
 @dataclass(slots=True)
@@ -80,6 +82,7 @@ class _Confirmation:
     verb: str
     then: Then | None
     details: Callable[[], object] | None
+    within: str
     _offered: Draft | None = field(default=None, init=False)
     _attempt: "asyncio.Task[tuple[Signer, Result] | LedgerError] | None" = field(
         default=None, init=False
@@ -118,11 +121,14 @@ class _Confirmation:
                 elements.text(". The ledger keeps this for good.")
             with _part("What you sign"):
                 wording.add_rows(
-                    row for each in draft.operations for row in wording.rows_of(each, models)
+                    row
+                    for each in draft.operations
+                    for row in wording.rows_of(each, models, self.within)
                 )
                 if self.details:
                     self.details()
-                wording.add_exact(draft.operations)
+                as_json = partial(wording.draft_json, within=self.within)
+                wording.add_exact(draft.operations, as_json=as_json)
             if effects := draft.simulation and list(wording.effects_of(draft.simulation, models)):
                 with _part("What would change"):
                     wording.add_rows(effects)

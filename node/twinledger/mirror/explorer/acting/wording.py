@@ -12,7 +12,7 @@ from twinledger.client.wire import from_message
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.json_form import operation_json, value_to_json
-from twinledger.mirror.explorer import elements, vocabulary, words
+from twinledger.mirror.explorer import elements, viewer_zone, vocabulary, words
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.vocabulary import PLAIN, Vocabulary
 from twinledger.mirror.reading import details
@@ -72,14 +72,17 @@ def whole(model: Vocabulary, key: str, content: CanonicalValue) -> str:
     return model.exact(key, content)
 
 
-def rows_of(operation: Operation, models: Vocabularies) -> Iterator[Row]:
-    """Yields an operation as a sentence in the imperative, and then the values that it carries."""
+def rows_of(operation: Operation, models: Vocabularies, within: str = "") -> Iterator[Row]:
+    """Yields an operation as a sentence in the imperative, and then the values that it carries.
+
+    `within`, such as `30 seconds`, stands for a command's deadline that is set only at signing.
+    """
     kind = operation.WhichOneof("kind") or ""
     if operation_json(operation) is None or not kind:
         yield Row(f"{capital(describe(operation, done=False))}.")
         return
     if kind == "ask_approval":
-        yield from _asking(operation, models)
+        yield from _asking(operation, models, within)
         return
     message, bare = getattr(operation, kind), Operation()
     bare.CopyFrom(operation)
@@ -95,9 +98,30 @@ def rows_of(operation: Operation, models: Vocabularies) -> Iterator[Row]:
     elif kind == "vote":
         side = "for" if message.approve else "against"
         sentence = f"cast one company's vote {side} proposal {message.proposal}"
+    elif kind == "send_command" and within:
+        start, _, end = sentence.rpartition(f"before {phrases.moment(message.deadline_us)}")
+        sentence = f"{start}within {within} of signing{end}"
+    for time_us in set(_times(message)):
+        sentence = sentence.replace(phrases.moment(time_us), _local_moment(time_us))
     yield Row(f"{capital(sentence)}.")
     twin_id = getattr(message, "twin_id", "") or getattr(message, "source_id", "")
     yield from _values(kind, message, models.get(twin_id, PLAIN))
+
+
+def _times(message: Any) -> Iterator[int]:
+    """Yields the times in a message that its sentence may state."""
+    for field, content in message.ListFields():
+        items = content if isinstance(content, Sequence) else [content]
+        if field.name.endswith("_us"):
+            yield from (min(items), max(items))
+        elif field.message_type and field.message_type.name != "Value":
+            yield from (it for each in items if hasattr(each, "ListFields") for it in _times(each))
+
+
+def _local_moment(time_us: int) -> str:
+    if (local := viewer_zone.local(time_us)) is None:
+        return phrases.moment(time_us)
+    return f"{local.day} {local:%B %Y at %H:%M:%S} {viewer_zone.abbreviation(local)}"
 
 
 def rows_with_present(
@@ -127,7 +151,7 @@ def rows_with_present(
     return [*islice(rows(), limit)]
 
 
-def _asking(operation: Operation, models: Vocabularies) -> Iterator[Row]:
+def _asking(operation: Operation, models: Vocabularies, within: str) -> Iterator[Row]:
     asked = operation.ask_approval
     parties = phrases.listing(map(subject_phrase, asked.parties))
     if asked.required != len(asked.parties):
@@ -136,7 +160,7 @@ def _asking(operation: Operation, models: Vocabularies) -> Iterator[Row]:
     yield Row("Reason", f"“{asked.reason}”")
     yield Row("Open for", words.duration(asked.lifetime_us))
     for each in asked.operations:
-        yield from rows_of(each, models)
+        yield from rows_of(each, models, within)
 
 
 def _values(kind: str, message: Any, model: Vocabulary) -> Iterator[Row]:
@@ -236,13 +260,28 @@ def add_reason(reason: str, author: str = "") -> None:
         elements.line(f"“{reason}”", "exact")
 
 
-def add_exact(operations: Sequence[Operation], title: str = "The exact operations") -> None:
+def draft_json(operation: Operation, within: str = "") -> Any:
+    """Returns a draft's operation as JSON, with words for the fields that are set at signing."""
+    form = operation_json(operation)
+    for each in (form, *form.get("operations", ())) if form else ():
+        if each["operation"] == "put_content":
+            each["commitment"] = "(set at signing)"
+        elif each["operation"] == "send_command":
+            each["deadline_us"] = f"(within {within} of signing)" if within else "(set at signing)"
+    return form
+
+
+def add_exact(
+    operations: Sequence[Operation],
+    title: str = "The exact operations",
+    as_json: Callable[[Operation], Any] = operation_json,
+) -> None:
     """Adds the fold-out with the operations as JSON."""
     with Tag("details"):
         Tag("summary", text=title)
         _in_portions(
             operations,
-            lambda it: Tag("pre", text=json.dumps(operation_json(it), ensure_ascii=False)),
+            lambda it: Tag("pre", text=json.dumps(as_json(it), ensure_ascii=False)),
         )
 
 

@@ -60,13 +60,20 @@ def _form(visit: Visit, twin_id: str, model: Vocabulary, name: str) -> None:
         value = request.read(fields) if request else ABSENT
         if shape and value is ABSENT:
             raise inputs.missing(f"enter “{shape.label}”")
-        if (wait := fields.get("wait")) not in _WAITS:
+        if (wait := fields.get("wait", "")) not in _WAITS:
             raise inputs.missing("choose how long the device has")
         sent = name or escape_path(fields.get("name", "").strip())
         content = None if value is ABSENT else value
         action = actions.command(twin_id, sent, content, within_seconds=int(wait))
         then = partial(_open_outcome, visit, twin_id, model.name(sent))
-        await confirm(visit, f"Send a command to {twin_id}", action, verb="Send", then=then)
+        await confirm(
+            visit,
+            f"Send a command to {twin_id}",
+            action,
+            verb="Send",
+            then=then,
+            within=_WAITS[wait],
+        )
 
     with inputs.form(submit):
         if part is None:

@@ -1,12 +1,16 @@
 """The options of an import as fields, and its messages with their labels in place of options."""
 
 import re
-from collections.abc import Collection, Iterable, Mapping
+import tempfile
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import fields
+from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from twinledger.client.importing.plan import Choices, OnConflict
 from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.reading import open_table
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.explorer import elements
 from twinledger.mirror.explorer.acting import forms
@@ -63,6 +67,8 @@ OPTIONS: Final = {
 TAGS: Final = "Table of tags"
 _LABELS: Final = {key: each.label for key, each in OPTIONS.items()} | {"tags": TAGS}
 _OF_TABLES: Final = {each.name: each.default for each in fields(TableMapping)}
+_OF_ONE_COLUMN: Final = {"id", "quality", *(key for key in OPTIONS if key.endswith("_column"))}
+_COLUMNS_MAX: Final = 200
 _MENTION: Final = re.compile(
     r"(\badd )?(?<![\w-])--([a-z-]+)(?: (?:COL|NAME|FILE|TEXT|VALUE)\b(?!=))?"
 )
@@ -94,18 +100,30 @@ def in_words(message: str) -> str:
     return _MENTION.sub(label, message).replace("\0 ", "")
 
 
-def add_fields(keys: Collection[str], texts: forms.Fields) -> None:
-    """Adds the fields of some options, with what was entered before."""
+def add_fields(keys: Collection[str], texts: forms.Fields, columns: Sequence[str] = ()) -> None:
+    """Adds the fields of some options, with what was entered before, and a table's columns."""
     with elements.line(classes="options"):
         for key in keys:
             (label, example, choices), text = OPTIONS[key], texts.get(key, "")
             example = example and f"such as {example}"
+            if columns and key in _OF_ONE_COLUMN:
+                choices = {"": "(none)"} | {each: each for each in (*columns, text) if each}
             if choices:
                 forms.select(label, key, choices, text)
             elif _OF_TABLES.get(key) == ():
                 forms.text_area(f"{label}, one a line", key, text, rows=2, placeholder=example)
             else:
                 elements.field(label, key, text, placeholder=example, autocomplete="off")
+
+
+def columns_of(content: bytes, mapping: TableMapping) -> list[str]:
+    """Returns the headers of a table; none if it is no table or is very wide. It blocks."""
+    with tempfile.NamedTemporaryFile(prefix="twinledger-table-") as file, suppress(LedgerError):
+        file.write(content)
+        file.flush()
+        header = open_table(Path(file.name), "the table", mapping).header
+        return [*filter(None, header)] if len(header) <= _COLUMNS_MAX else []
+    return []
 
 
 def mapping_of(texts: forms.Fields) -> TableMapping:

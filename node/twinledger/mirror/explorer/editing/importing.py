@@ -1,5 +1,6 @@
 """The page that imports a file: its options, its plan, and the run of exactly that plan."""
 
+import asyncio
 import logging
 import time
 from collections.abc import Iterable, Iterator
@@ -59,6 +60,8 @@ class _ImportPage:
         self._imports = imports_of(signer)
         self._planned: Planned | None = None
         self._asked: list[str] = []
+        self._columns: list[str] = []
+        self._has_zone = False
         self._is_busy = False
         self._reported_s = 0.0
         with elements.card(classes="stack"):
@@ -92,9 +95,12 @@ class _ImportPage:
             self._more.set(open=True)
         with self._questions.clear():
             if keys:
-                import_options.add_fields(keys, texts)
+                import_options.add_fields(keys, texts, self._columns)
+            if keys and self._columns:
+                elements.note(f"The file's columns: {', '.join(self._columns)}")
             if "zone" in keys:
-                elements.note(f"Your browser's time zone is {viewer_zone.current().key}.")
+                zone = viewer_zone.current().key
+                elements.note(f"Your browser's time zone is {zone}. Check that it is the file's.")
         with self._others.clear():
             import_options.add_fields([key for key in OPTIONS if key not in keys], texts)
 
@@ -131,7 +137,10 @@ class _ImportPage:
 
     def _fail(self, texts: forms.Fields, error: LedgerError) -> None:
         if not self._outcome.is_deleted:
-            self._draw_options(texts, import_options.mentioned([error.detail]))
+            wanted = import_options.mentioned([error.detail])
+            if error.code is Code.FILE_AMBIGUOUS and "zone" in wanted and not self._has_zone:
+                texts = {**texts, "zone": viewer_zone.current().key}
+            self._draw_options(texts, wanted)
             with self._outcome.clear():
                 _problem(error)
 
@@ -150,14 +159,21 @@ class _ImportPage:
                 raise inputs.missing("choose a file")
             mapping = TableMapping.parse(saved.content, saved.name) if saved else TableMapping()
             mapping = mapping.merged(import_options.mapping_of(texts))
-            self._planned = await self._imports.plan(
-                self._actor,
-                _source(file),
-                mapping,
-                import_options.choices_of(texts),
-                tags=_source(tags) if (tags := await self._tags.read()) else None,
-                progress=self._report,
-            )
+            self._has_zone, self._columns = bool(mapping.zone), []
+            try:
+                self._planned = await self._imports.plan(
+                    self._actor,
+                    _source(file),
+                    mapping,
+                    import_options.choices_of(texts),
+                    tags=_source(tags) if (tags := await self._tags.read()) else None,
+                    progress=self._report,
+                )
+            except LedgerError as error:
+                if error.code is Code.FILE_AMBIGUOUS:
+                    read = partial(import_options.columns_of, file.content, mapping)
+                    self._columns = await asyncio.to_thread(read)
+                raise
             if self._outcome.is_deleted:
                 self._forget()
             else:
@@ -218,7 +234,15 @@ def _source(upload: Upload) -> Source:
 
 def _problem(error: LedgerError) -> None:
     step = _ADVICE.get(error.code) or advice.next_step(error)
-    elements.alarm(in_words(error.message), f"{step} ({error.code})")
+    if error.code is not Code.FILE_AMBIGUOUS:
+        elements.alarm(in_words(error.message), f"{step} ({error.code})")
+        return
+    with Tag("div", "alarm attention", role="alert"):
+        elements.line("The file can be read in more than one way.", "name")
+        with Tag("ul"):
+            for each in error.detail.split(". Also, "):
+                Tag("li", text=in_words(each))
+        elements.line(f"{step} ({error.code})")
 
 
 def _lines(lines: list[str]) -> None:

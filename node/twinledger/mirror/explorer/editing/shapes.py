@@ -1,5 +1,6 @@
 """The shape of a value, from a model or from the value itself. It decides a form's fields."""
 
+import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
@@ -10,7 +11,7 @@ from twinledger.ledger.untrusted import legible, printable
 from twinledger.mirror.explorer.vocabulary import Vocabulary
 from twinledger.twins.models import describing
 from twinledger.twins.models.standard import STANDARD
-from twinledger.v1.model_pb2 import ComplexSchema, EnumValue, Labels, Model, Quantity
+from twinledger.v1.model_pb2 import ComplexSchema, EnumValue, Labels, Model, Quantity, Schema
 
 PLAIN_KINDS: Final = {
     "string": "Text",
@@ -30,6 +31,18 @@ _KINDS_OF_TYPES: Final[dict[type, str]] = {
 }
 _SCALARS: Final = frozenset({*_KINDS_OF_TYPES.values(), "integer", "float", "date", "time"})
 _YES_OR_NO: Final = (("Yes", True), ("No", False))
+_EXAMPLES: Final = {
+    "string": "text",
+    "boolean": True,
+    "double": 1.5,
+    "float": 1.5,
+    "date": "2026-03-01",
+    "time": "08:30:00",
+    "dateTime": "2026-03-01T08:30:00Z",
+    "duration": "PT2H",
+}
+_EXAMPLE_DEPTH: Final = 3
+_EXAMPLE_MAX: Final = 200
 _ROOM: Final = 1_000
 _FIELD_COST: Final = 10
 _NAME_MAX: Final = 60
@@ -123,14 +136,32 @@ class Shapes:
                 shape = self._of_quantity(model, each.quantity, name)
                 shapes[each.name] = _described(shape, each.labels)
             return Shape("object", label, fields=shapes)
-        examples = {"array": "a list like [1, 2]", "enum": 'a value like 3 or "open"'}
-        expected = examples.get(schema.WhichOneof("kind") or "", 'a map like {"name": 1}')
-        return Shape("json", label, expected=expected)
+        kind = {"array": "a list", "enum": "a value"}.get(schema.WhichOneof("kind") or "", "a map")
+        example = json.dumps(_example(model, schema, _EXAMPLE_DEPTH), ensure_ascii=False)
+        return Shape("json", label, expected=f"{kind} like {printable(example, _EXAMPLE_MAX)}")
 
     def _takes(self, cost: int) -> bool:
         fits = cost <= self._room
         self._room -= cost if fits else 0
         return fits
+
+
+def _example(model: Model, schema: ComplexSchema, depth: int) -> object:
+    """Returns a short value of a schema, as JSON has it."""
+
+    def of(inner: Schema) -> object:
+        if not inner.HasField("complex"):
+            return _EXAMPLES.get(inner.standard, 1)
+        return _example(model, model.schemas[inner.complex], depth - 1) if depth else "…"
+
+    match schema.WhichOneof("kind"):
+        case "array":
+            return [of(schema.array)]
+        case "enum":
+            return next((from_message(each.value) for each in schema.enum.values), "…")
+        case "map":
+            return {"name": of(schema.map.schema)}
+    return {each.name: of(each.quantity.schema) for each in schema.object.fields[:2]}
 
 
 def description_of(labels: Labels) -> str:

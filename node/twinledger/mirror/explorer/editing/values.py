@@ -140,6 +140,16 @@ class _ValueForm:
                 paths = [it.path.partition("/")[2] for it in twin.contents]
                 has_private = any(overlap(it, key.partition("/")[2]) for it in paths)
                 forms.select("Who can read it", "readers", options, "own" if has_private else "")
+        if stored.value is not ABSENT and not stored.private:
+            with elements.line(classes="beside"):
+                elements.button("Remove this value…", self._remove)
+
+    async def _remove(self) -> None:
+        section, _, path = self._key.partition("/")
+        update = actions.update(self._id, [operations.delete_property(path, Section(section))])
+        mark = self._seen.get(self._key, self._drawn).mark
+        action = actions.if_unchanged(update, self._id, self._key, mark)
+        await confirm(self._visit, f"Remove a value of {self._id}", action, verb="Remove")
 
     async def _submit(self, fields: forms.Fields) -> None:
         key = self._key
@@ -147,7 +157,8 @@ class _ValueForm:
             key += "/" + escape_path(fields.get("name", "").strip())
         value = self._input.read(fields, self._seen.get(key, _NOTHING).value)
         if value is ABSENT:
-            raise inputs.missing("enter another value" if self._drawn.mark else "enter a value")
+            other = "enter another value" + ("" if self._drawn.private else ", or remove this one")
+            raise inputs.missing(other if self._drawn.mark else "enter a value")
         section, _, path = key.partition("/")
         if is_series(key):
             action = actions.record(self._id, {path: [(Timestamp(words.now_us()), value)]})

@@ -37,6 +37,7 @@ from twinledger.mirror.reading.view import View
 from twinledger.mirror.signing.actions import agreements
 from twinledger.mirror.web.principals import can_sign
 from twinledger.proofs.wording import phrases
+from twinledger.proofs.wording.proposals import meaning
 
 _PAGE: Final = 25
 _DELEGATES_MAX: Final = 5
@@ -176,9 +177,10 @@ def title_of(change: Change) -> str:
             return f"Admit {JoinFile.parse(join_file).member.name}"
         case RemoveMember(member):
             return f"Remove {member}"
-        case ChangeRules(rules, limits):
-            settings = {**dict(rules), **dict(limits)}.items()
-            return f"Set {phrases.listing(f'{name} to {each:,}' for name, each in settings)}"
+        case ChangeRules():
+            first, *others = meaning(change) or ["No setting changes."]
+            more = f" (and {phrases.plural(len(others), 'more setting')})" if others else ""
+            return first.removesuffix(".") + more
         case ChangeProtocol(version, height):
             return f"Apply protocol version {version} from block {height:,} on"
         case GrantNamespaces(namespaces, member):
