@@ -231,3 +231,18 @@ def test_an_unknown_outcome_is_checked_again_and_takes_effect_once(mirror, perso
     press(dialog(tab), "Check again")
     expect(dialog(tab)).to_contain_text("The ledger has recorded it")
     assert closings(mirror, twin_id) == [(f"utility/{person}", "mended")]
+
+
+@pytest.mark.full
+def test_no_operation_of_an_approval_hides_behind_many_values(mirror, person, tab: Page):
+    changes = [
+        op.create_twin(f"long-{n}", set={f"a{each:03}": each for each in range(120)})
+        for n in range(3)
+    ]
+    changes.append(op.retire_twin("long-0"))
+    asked = write(mirror, op.ask_approval(changes, [f"identity:utility/{person}"], "tidying"))
+    log_in(tab, mirror, person)
+    visit(tab, f"{mirror.url}/approvals/{asked.events[0].subject}")
+    press(tab, "Approve…")
+    expect(dialog(tab).get_by_text("Retire long-0")).to_be_visible()
+    expect(dialog(tab).get_by_role("button", name="are not shown yet")).to_have_count(3)

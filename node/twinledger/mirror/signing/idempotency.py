@@ -35,13 +35,15 @@ CREATE TABLE requests (
     fingerprint BLOB NOT NULL,
     stored_s INTEGER NOT NULL,
     height INTEGER NOT NULL,
-    transaction_id BLOB NOT NULL,
-    signed BLOB NOT NULL,
-    expires_at_us INTEGER NOT NULL
+    transaction_id BLOB,
+    signed BLOB,
+    expires_at_us INTEGER,
+    unchanged_version INTEGER
 );
 PRAGMA user_version = {FORMAT};
 COMMIT;
 """
+_REMOVE: Final = "DELETE FROM requests WHERE key = ?"
 _Statement: TypeAlias = tuple[str, Sequence[object]]
 
 
@@ -70,6 +72,13 @@ class Stored(NamedTuple):
     transaction: SignedTransaction
 
 
+class Unchanged(NamedTuple):
+    """A request that succeeded without a transaction, at this version of its twin."""
+
+    fingerprint: bytes
+    version: int
+
+
 class Store:
     """The stored requests of one mirror. Concurrent writes share one flush to the disk."""
 
@@ -84,25 +93,38 @@ class Store:
         self._waiting: list[tuple[_Statement, asyncio.Future[None]]] = []
         self._flushing: asyncio.Task[None] | None = None
 
-    def find(self, name: bytes) -> Stored | None:
-        """Returns the transaction that is stored under a name. Raises IDEMPOTENCY_UNAVAILABLE."""
-        query = "SELECT fingerprint, height, transaction_id, signed, expires_at_us FROM requests"
+    def find(self, name: bytes) -> Stored | Unchanged | None:
+        """Returns the request that is stored under a name. Raises IDEMPOTENCY_UNAVAILABLE."""
+        query = (
+            "SELECT fingerprint, unchanged_version, height, transaction_id, signed, expires_at_us"
+        )
         try:
-            rows = self._reading.execute(f"{query} WHERE key = ?", (name,)).fetchall()
+            rows = self._reading.execute(f"{query} FROM requests WHERE key = ?", (name,)).fetchall()
         except sqlite3.Error as error:
             raise _unavailable(error) from error
-        return Stored(rows[0][0], rows[0][1], SignedTransaction(*rows[0][2:])) if rows else None
+        for fingerprint, version, height, *signed in rows:
+            if version is not None:
+                return Unchanged(fingerprint, version)
+            return Stored(fingerprint, height, SignedTransaction(*signed))
+        return None
 
-    async def put(self, name: bytes, stored: Stored) -> None:
-        """Returns once a transaction is on the disk. Raises IDEMPOTENCY_UNAVAILABLE."""
-        fingerprint, height, signed = stored
-        row = name, fingerprint, int(self._clock_s()), height
-        statement = "INSERT OR REPLACE INTO requests VALUES (?, ?, ?, ?, ?, ?, ?)"
-        await self._write((statement, (*row, signed.id, signed.raw, signed.expires_at_us)))
+    async def put(self, name: bytes, stored: Stored | Unchanged) -> None:
+        """Returns once a request is on the disk. Raises IDEMPOTENCY_UNAVAILABLE."""
+        outcome: tuple[object, ...]
+        if isinstance(stored, Unchanged):
+            outcome = 0, None, None, None, stored.version
+        else:
+            signed = stored.transaction
+            outcome = stored.height, signed.id, signed.raw, signed.expires_at_us, None
+        statement = "INSERT OR REPLACE INTO requests VALUES (?, ?, ?, ?, ?, ?, ?, ?)"
+        await self._write((statement, (name, stored.fingerprint, int(self._clock_s()), *outcome)))
 
     async def remove(self, name: bytes) -> None:
-        """Frees a key whose transaction can have no effect. Raises IDEMPOTENCY_UNAVAILABLE."""
-        await self._write(("DELETE FROM requests WHERE key = ?", (name,)))
+        """Frees a key whose transaction can have no effect. Raises IDEMPOTENCY_UNAVAILABLE.
+
+        Its bytes are overwritten: a node may have refused them for a value at a private path.
+        """
+        await self._write((_REMOVE, (name,)))
 
     async def forget_old(self) -> None:
         """Removes some requests that are older than `KEPT_S`. Raises IDEMPOTENCY_UNAVAILABLE."""
@@ -145,6 +167,8 @@ class Store:
             with self._writing:
                 for statement in statements:
                     self._writing.execute(*statement)
+            if any(text == _REMOVE for text, _ in statements):
+                self._writing.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchall()
         except sqlite3.Error as error:
             return error
         return None

@@ -6,44 +6,51 @@ restart, the transactions that have expired. The mirror's own certified blocks d
 
 import asyncio
 from contextlib import suppress
+from dataclasses import replace
 from typing import Final
 
 from twinledger.client import operations
-from twinledger.client.connection.failures import NoEffect
-from twinledger.client.ledger import Ledger, sender_of, session_of
-from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.connection.failures import NoEffect, Rejected
+from twinledger.client.ledger import Ledger, sender_of
+from twinledger.client.records.receipts import TransactionReceipt, approval_runs
 from twinledger.client.sending.sender import receipt_of
 from twinledger.client.sending.transactions import OutcomeUnknown
 from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.mirror import access_log
 from twinledger.mirror.reading import chain
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.signing.idempotency import Stored
 
-_FOLLOWING_S: Final = 10.0
+_BLOCK_S: Final = 10.0
 
 
-async def outcome_of(stored: Stored, ledger: Ledger, mirror: Mirror) -> TransactionReceipt | None:
-    """Returns a transaction's receipt if it took effect, and None if it never will.
+async def outcome_of(
+    stored: Stored, identity: str, ledger: Ledger, mirror: Mirror
+) -> TransactionReceipt | None:
+    """Returns the receipt of an identity's transaction if it took effect; None if it never will.
 
     Raises:
         OutcomeUnknown: that cannot be told now.
     """
-    transaction, sender = stored.transaction, sender_of(ledger)
+    transaction = stored.transaction
     try:
-        return receipt_of(await sender.submit(transaction))
+        return receipt_of(await sender_of(ledger).submit(transaction))
     except NoEffect:
         return None
     except OutcomeUnknown as error:
         unknown = error
-    receipt, is_final = await mirror.ask(mirror.follower.identity, _in_blocks, stored)
+    receipt, is_final = await mirror.ask(identity, _in_blocks, stored)
     if not is_final and ledger.now_us > transaction.expires_at_us:
         # On an idle ledger, block time stands still. Request 0 never exists: nothing changes.
+        own = mirror.follower.ledger
+        nudge = own.sign(operations.answer_command("none", "none", 0))
+        access_log.record("signed", identity=mirror.follower.identity, transaction=nudge.id.hex())
         try:
-            await sender.submit(ledger.sign(operations.answer_command("none", "none", 0)))
-        except NoEffect:
-            await wait_for_block(mirror, session_of(ledger).seen.height, _FOLLOWING_S)
-        receipt, is_final = await mirror.ask(mirror.follower.identity, _in_blocks, stored)
+            await sender_of(own).submit(nudge)
+        except Rejected as rejection:
+            await wait_for_block(mirror, rejection.receipt.height, _BLOCK_S)
+        receipt, is_final = await mirror.ask(identity, _in_blocks, stored)
     if not is_final:
         raise unknown
     return receipt if receipt and receipt.committed else None
@@ -66,6 +73,6 @@ def _in_blocks(view: View, stored: Stored) -> tuple[TransactionReceipt | None, b
         receipt = TransactionReceipt(
             *position, it.outcome, tuple(it.events), it.block_time_us, firings=it.firings
         )
-        return receipt, True
+        return replace(receipt, approvals=approval_runs(it.events, ())), True
     has_expired = chain.block(view, view.height).time_us > stored.transaction.expires_at_us
     return None, has_expired and view.history_from <= stored.height + 1

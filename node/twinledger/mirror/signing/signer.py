@@ -28,9 +28,10 @@ from twinledger.ledger.names import IdentityName
 from twinledger.mirror import access_log
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.signing.actions import Action
+from twinledger.mirror.signing.actions.patches import NothingToChange
 from twinledger.mirror.signing.clients import Clients
 from twinledger.mirror.signing.drafts import Draft, deciding
-from twinledger.mirror.signing.idempotency import Idempotency, Store, Stored
+from twinledger.mirror.signing.idempotency import Idempotency, Store, Stored, Unchanged
 from twinledger.mirror.signing.keys import Keys
 from twinledger.mirror.signing.lookups import Lookups
 from twinledger.mirror.signing.outcomes import outcome_of, wait_for_block
@@ -215,14 +216,26 @@ class Signer:
                 if stored := self._store.find(name):
                     if stored.fingerprint != once.fingerprint:
                         raise LedgerError(Code.IDEMPOTENCY_KEY_REUSED)
-                    if receipt := await outcome_of(stored, ledger, self._mirror):
+                    if isinstance(stored, Unchanged):
+                        raise NothingToChange(stored.version, is_repetition=True)
+                    if receipt := await outcome_of(stored, actor.identity, ledger, self._mirror):
                         return Result(receipt, is_repetition=True)
-                try:
-                    return await self._call(request, action, ledger)
-                except LedgerError as error:
-                    if (stored or request.transaction) and _had_no_effect(request, error):
-                        await self._store.remove(name)
-                    raise
+                    await self._store.remove(name)
+                return await self._call_once(request, action, ledger, once)
+
+    async def _call_once(
+        self, request: _Request, action: Action, ledger: Ledger, once: Idempotency
+    ) -> Result:
+        name = once.name(request.actor.identity)
+        try:
+            return await self._call(request, action, ledger)
+        except NothingToChange as unchanged:  # a repetition must not find something to change
+            await self._store.put(name, Unchanged(once.fingerprint, unchanged.version))
+            raise
+        except LedgerError as error:
+            if request.transaction and _had_no_effect(request.transaction, error):
+                await self._store.remove(name)
+            raise
 
     async def _call(self, request: _Request, action: Action, ledger: Ledger) -> Result:
         async def gate(operations: Sequence[Operation], sign: Sign) -> SignedTransaction:
@@ -233,11 +246,13 @@ class Signer:
             transaction = await sign(operations)
             _log_signature(request.actor, transaction, operations)
             if is_deciding:
-                request.transaction = transaction
+                rejected, request.transaction = request.transaction, transaction
                 if once := request.once:
+                    name = once.name(request.actor.identity)
+                    if rejected:
+                        await self._store.remove(name)
                     height = self._mirror.follower.progress.height or 0
-                    stored = Stored(once.fingerprint, height, transaction)
-                    await self._store.put(once.name(request.actor.identity), stored)
+                    await self._store.put(name, Stored(once.fingerprint, height, transaction))
             return transaction
 
         with _gated(gate), redirected(request.warnings.setdefault):
@@ -305,10 +320,9 @@ async def _simulated(
     return sent, simulation
 
 
-def _had_no_effect(request: _Request, error: LedgerError) -> bool:
+def _had_no_effect(transaction: SignedTransaction, error: LedgerError) -> bool:
     """Returns whether it is certain that a request's last transaction never takes effect."""
-    transaction = request.transaction
-    if transaction is None or isinstance(error, KeptOut) or not transaction.deliveries.open:
+    if isinstance(error, KeptOut) or not transaction.deliveries.open:
         return True
     return isinstance(error, Rejected) and error.receipt.transaction_id == transaction.id
 

@@ -3,14 +3,14 @@
 import asyncio
 from collections.abc import Iterator
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import count
 
 import pytest
 
 from tests.support.mirror.followed import Followed, node_in, write
 from tests.support.nodes.single_node import SingleNode
-from twinledger.client import Identity, Role, connect, operations
+from twinledger.client import Identity, Profile, Role, connect, operations
 from twinledger.devnet.preview import vote_for_newest
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.signing.keys import Keys
@@ -69,9 +69,13 @@ def rig(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rig]:
                 await vote_for_newest([ledger])
 
         asyncio.run(enable())
+        auditor = Identity.generate(f"{admin.member}/mirror")
+        auditor.save(folder / "mirror.key")
+        write(node, operations.admit_identity(auditor.name, auditor.public_key, Role.AUDITOR))
+        replace(Profile.load(profile), key=folder / "mirror.key").save(folder / "auditor.toml")
         (folder / "keys").mkdir()
         with (
-            Followed(profile, folder) as followed,
+            Followed(folder / "auditor.toml", folder) as followed,
             closing(Mirror(followed.database, followed.follower)) as mirror,
         ):
             rig = Rig(node, followed, mirror, Keys(folder / "keys", admin.member))

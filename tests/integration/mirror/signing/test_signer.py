@@ -11,6 +11,7 @@ from tests.support.servers.key_holders import PIN, agent, hsm  # noqa: F401 - fi
 from twinledger.client import Code, Identity, LedgerError, Rejected, Role, operations
 from twinledger.client.sending.sender import Sender
 from twinledger.client.sending.signing import sign_transaction
+from twinledger.client.sending.transactions import OutcomeUnknown
 from twinledger.credentials.external import pkcs11_token, ssh_agent
 from twinledger.credentials.external.pkcs11_uri import Pkcs11Uri
 from twinledger.mirror.access_log import AccessLog
@@ -170,7 +171,12 @@ def test_a_stored_transaction_that_expired_unsent_on_an_idle_ledger_is_signed_an
     store = idempotency.Store(rig.followed.folder)
     rig.run(store.put(once.name(erp.identity), Stored(once.fingerprint, head.height, old)))
     rig.run(store.close())
-    assert not rig.run(rig.signer.submit(erp, counting(twin_id), once)).is_repetition
+    result = rig.run(rig.signer.submit(erp, counting(twin_id), once))
+    assert not result.is_repetition
+    (nudge,) = rig.run(
+        rig.mirror.ask(rig.mirror.follower.identity, chain.transactions, head.height + 1)
+    ).items
+    assert nudge.authors == (rig.mirror.follower.identity,)
     assert rig.read(twin_id).reported == {"count": 1}
 
 
@@ -282,3 +288,32 @@ def test_a_key_signs_from_wherever_it_is_kept(rig, holder, request, monkeypatch)
     rig.run(rig.signer.submit(Actor(name, "ana", lambda: None), counting(twin_id)))
     rig.restart()  # its client must not outlive the agent or the token
     assert rig.read(twin_id).reported == {"count": 1}
+
+
+def test_a_receipt_from_the_mirrors_blocks_is_read_with_the_actors_rights(rig, monkeypatch):
+    erp, twin_id, once = rig.actor(), rig.twin(count=0), Idempotency("down", b"a")
+    first = rig.run(rig.signer.submit(erp, counting(twin_id), once)).receipt
+    assert rig.run(rig.signer.followed(first))
+    readers, read = [], chain.transaction
+
+    async def silent(_sender, transaction):
+        raise OutcomeUnknown(transaction)
+
+    def spy(view, transaction_id):
+        readers.append(view.reader.identity)
+        return read(view, transaction_id)
+
+    monkeypatch.setattr(Sender, "submit", silent)
+    monkeypatch.setattr(chain, "transaction", spy)
+    assert rig.run(rig.signer.submit(erp, counting(twin_id), once)).receipt == first
+    assert readers == [erp.identity]
+
+
+def test_a_value_that_the_node_refuses_for_a_private_path_is_left_in_no_file(rig):
+    ana, twin_id = rig.actor(), rig.twin()
+    rig.run(rig.signer.submit(ana, setting(twin_id, "price", 1, readers=[])))
+    plain = actions.submit(operations.update_twin(twin_id, set={"price": "refused-text"}))
+    call = rig.signer.submit(rig.actor(), plain, Idempotency("plain", b"a"))
+    assert refusal(rig, call) is Code.PROPERTY_IS_PRIVATE
+    files = list(rig.followed.folder.glob(f"{idempotency.FILE_NAME}*"))
+    assert {b"refused-text" in file.read_bytes() for file in files} == {False}

@@ -85,7 +85,11 @@ async def run(write: Write, action: Action, twin_id: str = "", step: str = "") -
             return await _dry_run(write, action)
         result = await signer.submit(actor, action, write.once(step))
     except NothingToChange as unchanged:
-        return Written(version=unchanged.version, differences={} if write.is_dry_run else None)
+        return Written(
+            version=unchanged.version,
+            repeated=unchanged.is_repetition,
+            differences={} if write.is_dry_run else None,
+        )
     receipt, stage = result.receipt, Stage.COMMITTED
     warnings = (*result.warnings, *_deferrals(receipt))
     if write.waits_for_mirror:

@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from itertools import islice, zip_longest
+from itertools import groupby, islice, zip_longest
 from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
 
 from twinledger.client.operations import Change, Operation
@@ -26,6 +26,7 @@ Item = TypeVar("Item")
 Vocabularies: TypeAlias = Mapping[str, Vocabulary]
 """The words of each twin's model, by the twin's id."""
 _AT_ONCE: Final = 25
+_UNFOLDED_MAX: Final = 300
 _TWINS_MAX: Final = 200
 """The changes of further twins have their technical names."""
 _PRESENT_MAX: Final = 50
@@ -240,7 +241,7 @@ def _difference(difference: Difference, model: Vocabulary) -> tuple[str, str]:
 
 
 def add_rows(rows: Iterable[Row]) -> None:
-    """Adds rows; of very many the first, and a button for the next."""
+    """Adds rows. Of very many only values are folded, so that no operation can hide behind them."""
 
     def add(row: Row) -> None:
         if row.value is None:
@@ -249,7 +250,16 @@ def add_rows(rows: Iterable[Row]) -> None:
             with elements.fact(row.words):
                 elements.text(row.value, "value exact")
 
-    _in_portions(list(rows), add)
+    listed = list(rows)
+    runs = [(it, [*run]) for it, run in groupby(listed, lambda row: row.value is not None)]
+    share = max(1, _UNFOLDED_MAX // len(runs)) if len(listed) > _UNFOLDED_MAX else len(listed)
+    with elements.line(classes="rows"):
+        for are_values, run in runs:
+            count = share if are_values else len(run)
+            for row in run[:count]:
+                add(row)
+            if run[count:]:
+                _in_portions(run[count:], add, is_folded=True)
 
 
 def add_reason(reason: str, author: str = "") -> None:
@@ -285,19 +295,21 @@ def add_exact(
         )
 
 
-def _in_portions(items: Sequence[Item], add: Callable[[Item], object]) -> None:
+def _in_portions(
+    items: Sequence[Item], add: Callable[[Item], object], *, is_folded: bool = False
+) -> None:
     box, count = elements.line(classes="rows"), 0
 
-    def extend() -> None:
+    def extend(portion: int = _AT_ONCE) -> None:
         nonlocal count
         with box:
-            for each in items[count : count + _AT_ONCE]:
+            for each in items[count : count + portion]:
                 add(each)
-        count += _AT_ONCE
+        count += portion
         if count < len(items):
-            more.write(f"Show more: {len(items) - count:,} of {len(items):,} are not shown yet")
+            more.write(f"Show more: {len(items) - count:,} are not shown yet")
         else:
             more.delete()
 
     more = elements.button("", extend)
-    extend()
+    extend(0 if is_folded else _AT_ONCE)

@@ -39,9 +39,9 @@ _OF_AN_OLD_READ: Final = frozenset(
 class NothingToChange(Exception):  # noqa: N818 - it is a result
     """Ends a patch that needs no transaction. `version` is the twin's."""
 
-    def __init__(self, version: int) -> None:
+    def __init__(self, version: int, *, is_repetition: bool = False) -> None:
         super().__init__(version)
-        self.version = version
+        self.version, self.is_repetition = version, is_repetition
 
 
 def create(twin_id: str, model: str, values: Patch, *, observed_at: int | None = None) -> Action:

@@ -112,6 +112,15 @@ def test_a_patch_without_a_change_succeeds_and_signs_nothing(erp, patch):
     assert erp.refusal("PATCH /twins/none", patch) == (404, "TWIN_NOT_FOUND")
 
 
+def test_a_keyed_patch_that_changed_nothing_changes_nothing_when_it_is_repeated(erp):
+    twin_id = erp.twin({"flow": 1})
+    assert not erp.patch(twin_id, {"hold": None}, Idempotency_Key="release")["repeated"]
+    erp.patch(twin_id, {"hold": True})
+    again = erp.patch(twin_id, {"hold": None}, Idempotency_Key="release")
+    assert (again["repeated"], again["version"], again["receipt"]) == (True, 1, None)
+    assert erp.reported(twin_id) == {"flow": 1, "hold": True}
+
+
 def test_values_that_are_only_sent_back_with_their_version_keep_their_authors(rig, erp):
     values = {"flow": 1.0, "on": True, "site": {"town": "Aalen"}, "tags": [1]}
     twin_id = erp.twin(values)
