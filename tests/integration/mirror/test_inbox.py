@@ -244,5 +244,5 @@ def test_no_operation_of_an_approval_hides_behind_many_values(mirror, person, ta
     log_in(tab, mirror, person)
     visit(tab, f"{mirror.url}/approvals/{asked.events[0].subject}")
     press(tab, "Approve…")
-    expect(dialog(tab).get_by_text("Retire long-0")).to_be_visible()
+    expect(dialog(tab).get_by_text("Retire the twin long-0")).to_be_visible()
     expect(dialog(tab).get_by_role("button", name="are not shown yet")).to_have_count(3)
