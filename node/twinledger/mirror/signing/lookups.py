@@ -10,7 +10,7 @@ now, it would have had to be deleted, made private and erased within that second
 import asyncio
 import math
 import time
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final, Generic, TypeAlias, TypeVar
@@ -24,6 +24,8 @@ from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
+from twinledger.twins.access_rules import Permission
+from twinledger.twins.reading import find_twin
 
 Item = TypeVar("Item")
 Answer = TypeVar("Answer")
@@ -60,6 +62,20 @@ class KnownPaths:
     private: dict[str, bool] = field(default_factory=dict)
     public: set[str] = field(default_factory=set)
     is_current: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class Standing:
+    """The part of `KnownPaths` that may shape the answer to one identity's patch.
+
+    Attributes:
+        private: The private paths that it may read, or of which a node would tell it: those at or
+            below a path that it names and may write. For the others, a node refuses the patch.
+        may_write: Whether it may write every value of the patch.
+    """
+
+    private: Mapping[str, bool]
+    may_write: bool
 
 
 class _Rounds(Generic[Item, Answer]):
@@ -111,6 +127,16 @@ class Lookups:
         known = (await self._queries.join((twin_id, ())))[twin_id]
         return KnownPaths(known.private, is_current=is_current)
 
+    async def standing(
+        self,
+        identity: str,
+        twin_id: str,
+        private: Mapping[str, bool],
+        named: Iterable[str],
+    ) -> Standing:
+        """Returns an identity's standing. `named` are a patch's paths at any depth."""
+        return await self._mirror.ask(identity, _standing, TwinId(twin_id), private, named)
+
     async def unreadable(self, identity: str, twin_id: str, paths: Collection[str]) -> set[str]:
         """Returns those of a twin's paths that an identity may not read."""
 
@@ -135,6 +161,29 @@ class Lookups:
 
     async def _query(self, questions: list[_Question]) -> dict[str, KnownPaths]:
         return await self._mirror.ask(self._mirror.follower.identity, _known_paths, questions)
+
+
+def _standing(
+    view: View, twin_id: TwinId, private: Mapping[str, bool], named: Iterable[str]
+) -> Standing:
+    if (twin := find_twin(view.state, twin_id)) is None:
+        return Standing({}, may_write=False)
+    access, paths = view.visibility.access(twin), set(named)
+
+    def writes(path: str) -> bool:
+        return access.decide(view.reader, Permission.WRITE, path).allowed
+
+    def may_know(path: str) -> bool:
+        nearest = path
+        while nearest and nearest not in paths:
+            nearest = nearest.rpartition("/")[0]
+        return bool(nearest) and (writes(nearest) or view.visibility.reads(twin_id, path))
+
+    parents = {path.rpartition("/")[0] for path in paths}
+    return Standing(
+        {path: is_erased for path, is_erased in private.items() if may_know(path)},
+        may_write=bool(paths) and all(map(writes, paths - parents)),
+    )
 
 
 def _known_paths(view: View, questions: Collection[_Question]) -> dict[str, KnownPaths]:

@@ -2,10 +2,11 @@
 
 The patched document has the objects `reported` and `desired`. In it, an object looks the same
 whether the twin stores it whole (``site``) or by fields (``site/town``). A patch keeps that form,
-and stores a new object whole. Every path here begins with its section.
+and stores a new object by fields where it can, because only a whole one needs the twin's version.
+Every path here begins with its section.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import repeat
 from typing import Any, Final, TypeAlias
@@ -17,6 +18,8 @@ from twinledger.ledger.names import Section
 from twinledger.ledger.untrusted import excerpt
 
 MEMBERS_MAX: Final = 10_000
+FIELDS_MAX: Final = 256
+"""A patch with more members stores new objects whole, since a twin's properties are limited."""
 Patch: TypeAlias = Mapping[str, PropertyValue]
 """The new value, the patch or None, by the path of a property directly below a section."""
 
@@ -85,14 +88,18 @@ def _is_same(one: PropertyValue, other: PropertyValue, has_model: bool) -> bool:
     return (is_widened or type(one) is type(other)) and one == other
 
 
-def dependent(patch: Patch) -> Iterator[tuple[str, PropertyValue]]:
-    """Yields the nulls and objects at any depth, whose effect depends on what the twin has."""
+def paths_of(patch: Patch) -> Iterator[tuple[str, PropertyValue]]:
+    """Yields the paths that a patch names, at any depth, with their values."""
     for path, value in patch.items():
-        if value is None or isinstance(value, dict):
-            yield path, value
+        yield path, value
         for name, item in value.items() if isinstance(value, dict) else ():
             with suppress_codes(Code.BAD_PATH):  # only a whole object can have such a key
-                yield from dependent({f"{path}/{escape_segment(name)}": item})
+                yield from paths_of({f"{path}/{escape_segment(name)}": item})
+
+
+def dependent(patch: Patch) -> Iterator[tuple[str, PropertyValue]]:
+    """Yields the nulls and objects at any depth, whose effect depends on what the twin has."""
+    return (it for it in paths_of(patch) if it[1] is None or isinstance(it[1], dict))
 
 
 @dataclass(slots=True, kw_only=True)
@@ -105,6 +112,7 @@ class Merge:
         opened: The private values into which the patch merges an object.
         unreadable: The paths of `dependent` at which the twin may have a value that is not known.
         components: The paths that its model lets nobody set whole.
+        takes_field: Whether a field of a new object may be stored at a path; None for none.
         deletions: The paths to delete, before the values are set.
         values: The values to set.
         needs_version: Whether those would undo a write that came after the twin was read.
@@ -115,6 +123,7 @@ class Merge:
     opened: Mapping[str, PropertyValue] = field(default_factory=dict)
     unreadable: Collection[str] = ()
     components: Collection[str] = ()
+    takes_field: Callable[[str], bool] | None = None
     deletions: list[str] = field(default_factory=list)
     values: dict[str, PropertyValue] = field(default_factory=dict)
     needs_version: bool = False
@@ -125,6 +134,8 @@ class Merge:
         Raises:
             LedgerError: PROPERTY_IS_PRIVATE if it would remove a private property; BAD_PATH.
         """
+        if _count(patch) > FIELDS_MAX:
+            self.takes_field = None
         self._add_all(patch, [*self.public, *self.private], 2)
 
     def drop_unchanged(self, *, has_model: bool) -> None:
@@ -148,10 +159,22 @@ class Merge:
                 self._replace(path, value, fields)
             elif path in self.public or path in self.private:
                 self._set_whole(path, merged(self.public.get(path, self.opened.get(path)), value))
-            elif fields or path in self.components or path in self.unreadable:
+            elif fields or self._begins_fields(path, value):
                 self._add_fields(path, value, fields, depth)
             else:
                 self._set_whole(path, merged(None, value))
+
+    def _begins_fields(self, path: str, patch: Patch) -> bool:
+        """Returns whether an object of which nothing is known is to be stored by fields."""
+        if path in self.components or path in self.unreadable:
+            return True
+        with suppress_codes(Code.BAD_PATH):
+            return self.takes_field is not None and all(
+                segment_name(segment := escape_segment(name)) == name
+                and self.takes_field(f"{path}/{segment}")
+                for name in patch
+            )
+        return False
 
     def _add_fields(self, path: str, patch: Patch, fields: list[str], depth: int) -> None:
         members = {f"{path}/{escape_segment(name)}": value for name, value in patch.items()}
@@ -165,13 +188,15 @@ class Merge:
         self.values[path], self.needs_version = value, True
 
     def _replace(self, path: str, value: PropertyValue, fields: list[str]) -> None:
-        for each in (path, *fields):
-            if each in self.private and value is not None and each != path:
-                detail = f"{each} is private, so {path} cannot get a value that is no object"
-                raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
-            if value is None and self.private.get(each) is False:
-                detail = f"{each} cannot be removed by a patch; erasing it needs the command line"
-                raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
+        # The errors name only the patch's path, since the writer may not see those below it.
+        if value is not None and any(each in self.private for each in fields):
+            detail = f"a private property lies below {path}, so it can only get an object"
+            raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
+        if value is None and any(self.private.get(each) is False for each in (path, *fields)):
+            detail = (
+                f"a patch cannot remove what is private at {path}; erasing needs the command line"
+            )
+            raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
         self.deletions += [each for each in fields if each in self.public]
         if value is not None:
             self.values[path] = value

@@ -6,7 +6,7 @@ twin as the own member's node has it, and again if another write came between.
 
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
@@ -22,7 +22,7 @@ from twinledger.client.wire import PropertyValue
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.names import Section
 from twinledger.mirror.signing.actions import Action
-from twinledger.mirror.signing.actions.merging import Merge, Patch, dependent
+from twinledger.mirror.signing.actions.merging import Merge, Patch, dependent, paths_of
 from twinledger.mirror.signing.lookups import Lookups
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.operations.exposure import PutPaths
@@ -30,6 +30,13 @@ from twinledger.twins.operations.exposure import PutPaths
 ATTEMPTS_MAX: Final = 8
 TURN_S: Final = 15.0
 """How long a patch that reads its twin waits for earlier ones of the same twin."""
+_BUILT_AT_ONCE_MAX: Final = 100
+"""The changes of a plain patch with more values are built in a thread."""
+_BUSY: Final = (
+    "The patch merges into an object that is private or stored whole, so it needs the twin's"
+    " version, and other writes keep coming between. Repeat it; or delete a public object by null"
+    " and patch it anew, which stores a small one by fields"
+)
 _OF_AN_OLD_READ: Final = frozenset(
     {Code.VERSION_MISMATCH, Code.PATH_CONFLICT, Code.PROPERTY_NOT_FOUND, Code.PROPERTY_IS_PRIVATE}
 )
@@ -53,7 +60,7 @@ def create(twin_id: str, model: str, values: Patch, *, observed_at: int | None =
         return operations.create_twin(twin_id, changes, model=model, observed_at=observed_at)
 
     async def call(ledger: Ledger, _is_draft: bool) -> TransactionReceipt:
-        merge = Merge(components=await _components(ledger, model, values))
+        merge = await _empty_merge(ledger, model, values)
         return await ledger.submit(await asyncio.to_thread(operation, merge))
 
     return Action(call)
@@ -81,11 +88,19 @@ class MergePatch:
     async def _call(self, ledger: Ledger, is_draft: bool) -> TransactionReceipt:
         known = await self.lookups.paths(self.twin_id, self.patch)
         if known.is_current and not is_draft and self._is_plain(known.private):
+            if len(self.patch) > _BUILT_AT_ONCE_MAX:
+                changes = await asyncio.to_thread(_settings, self.patch)
+            else:
+                changes = _settings(self.patch)
             try:
-                return await ledger.submit(self._update(_settings(self.patch)))
+                return await ledger.submit(self._update(changes))
             except Rejected as error:
                 if error.code not in (Code.PATH_CONFLICT, Code.PROPERTY_IS_PRIVATE):
                     raise
+        named = (path for path, _ in paths_of(self.patch))
+        standing = await self.lookups.standing(_me(ledger), self.twin_id, known.private, named)
+        if is_draft or not standing.may_write:  # it changes nothing, so it holds up no writer
+            return await self._read_and_write(ledger, standing.private, is_draft)
         turn = self.lookups.turn(self.twin_id)
         try:
             async with asyncio.timeout(TURN_S):
@@ -93,7 +108,7 @@ class MergePatch:
         except TimeoutError:
             raise LedgerError(Code.OVERLOADED, f"too many patches of {self.twin_id} wait") from None
         try:
-            return await self._read_and_write(ledger, known.private, is_draft)
+            return await self._read_and_write(ledger, standing.private, is_draft)
         finally:
             turn.release()
 
@@ -117,7 +132,11 @@ class MergePatch:
                 return await ledger.submit(*steps)
             except Rejected as error:
                 attempts += 1
-                if error.code not in _OF_AN_OLD_READ or twin is None or attempts == ATTEMPTS_MAX:
+                if error.code not in _OF_AN_OLD_READ or twin is None:
+                    raise
+                if attempts == ATTEMPTS_MAX:
+                    if error.code is Code.VERSION_MISMATCH and self.expected_version is None:
+                        error.detail += f". {_BUSY}"
                     raise
                 previous, twin = twin, await self._twin(ledger)
                 if twin is None or twin.version == previous.version:
@@ -145,8 +164,8 @@ class MergePatch:
         version = twin.version if twin and merge.needs_version else self.expected_version
         are_all_private = self.readers is not None
         secret = {k: v for k, v in merge.values.items() if are_all_private or k in merge.private}
-        changes = [operations.delete_property(*_parts(path)) for path in merge.deletions]
-        changes += _settings({k: v for k, v in merge.values.items() if k not in secret})
+        public = {k: v for k, v in merge.values.items() if k not in secret}
+        changes = await asyncio.to_thread(_changes, merge.deletions, public)
         steps = [self._update(changes, version)] if changes else []
         if secret:
             reported, desired = _by_section(ledger, secret)
@@ -160,19 +179,21 @@ class MergePatch:
         return steps
 
     async def _merge(self, ledger: Ledger, twin: Twin | None, known: Mapping[str, bool]) -> Merge:
-        """`known` are the private paths that the mirror has, also the hidden ones."""
-        parts = dict(dependent(self.patch))
+        """`known` are the private paths of the writer's `Standing`, also the hidden ones."""
+        parts = await asyncio.to_thread(dict, dependent(self.patch))
         merge = Merge(private=known, unreadable=parts)
         if twin:
-            me = sender_of(ledger).signer().identity
+            me = _me(ledger)
             visible = {each.path: each.erased for each in twin.contents}
             hidden = {path: erased for path, erased in known.items() if path not in visible}
             still_private = private_paths_of(twin, me.partition("/")[0])
-            merge = Merge(
+            merge = replace(
+                await _empty_merge(ledger, twin.model, self.patch),
                 public={f"{each.section}/{each.path}": each.value for each in twin.properties},
                 private=hidden | {path: visible[path] for path in still_private},
-                components=await _components(ledger, twin.model, self.patch),
             )
+            if self.readers is not None:  # each field would be a private value of its own
+                merge.takes_field = None
             if twin.partial and parts:
                 merge.unreadable = await self.lookups.unreadable(me, self.twin_id, parts)
         opened = merge.opened = dict[str, PropertyValue]()
@@ -180,7 +201,7 @@ class MergePatch:
             if not is_erased and isinstance(parts.get(path), dict):
                 name, section = _parts(path)
                 opened[path] = await ledger.content.get(self.twin_id, name, section=section)
-        merge.add(self.patch)
+        await asyncio.to_thread(merge.add, self.patch)
         return merge
 
     def _update(self, changes: Sequence[Change], version: int | None = None) -> Operation:
@@ -192,17 +213,36 @@ class MergePatch:
         )
 
 
-async def _components(ledger: Ledger, model_id: str, patch: Patch) -> set[str]:
-    """Returns the paths of a model's components, if the patch has any object."""
+def _me(ledger: Ledger) -> str:
+    return sender_of(ledger).signer().identity
+
+
+async def _empty_merge(ledger: Ledger, model_id: str, patch: Patch) -> Merge:
+    """Returns a merge that knows in which forms a twin of a model can store the patch's objects."""
     has_objects = any(isinstance(value, dict) for value in patch.values())
     model = await writer_of(ledger).model(model_id) if has_objects else None
     tops = {path.partition("/")[0] for path in model.parts if "/" in path} if model else set()
-    return {f"{section}/{top}" for section in Section for top in tops}
+    depth_max = session_of(ledger).limits.max_path_depth
+
+    def takes_field(path: str) -> bool:
+        name, section = _parts(path)
+        with suppress_codes(Code.MODEL_VIOLATION):
+            if model:
+                model.compiled.property_type(section, name)
+            return path.count("/") <= depth_max
+        return False
+
+    components = {f"{section}/{top}" for section in Section for top in tops}
+    return Merge(components=components, takes_field=takes_field)
 
 
 def _parts(path: str) -> tuple[str, Section]:
     section, _, name = path.partition("/")
     return name, Section(section)
+
+
+def _changes(deletions: Iterable[str], values: Mapping[str, PropertyValue]) -> list[Change]:
+    return [operations.delete_property(*_parts(path)) for path in deletions] + _settings(values)
 
 
 def _settings(values: Mapping[str, PropertyValue]) -> list[Change]:

@@ -13,7 +13,9 @@ from twinledger.client import LedgerWarning
 from twinledger.client import operations as op
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.ledger.roles import Role
+from twinledger.mirror.reading.concurrency_limiter import ConcurrencyLimiter
 from twinledger.mirror.signing import lookups
+from twinledger.mirror.signing.actions import patches
 from twinledger.mirror.signing.actions.merging import document_of
 from twinledger.twins.access_rules import Effect, Permission
 
@@ -132,7 +134,7 @@ def test_values_that_are_only_sent_back_with_their_version_keep_their_authors(ri
 
 
 def test_concurrent_patches_of_one_object_lose_no_member(rig, erp):
-    twin_id = erp.twin()
+    twin_id = erp.twin({"o": {}})
 
     def add(number):
         url, body = f"{rig.url}/api/v1/twins/{twin_id}", {"reported": {"o": {f"k{number}": 1}}}
@@ -146,7 +148,7 @@ def test_concurrent_patches_of_one_object_lose_no_member(rig, erp):
 
 
 def test_a_write_between_reading_and_signing_is_not_undone(rig, erp, monkeypatch):
-    twin_id, read = erp.twin({"o": {"a": 1}}), PlainReads.twin
+    twin_id, read = erp.twin({"o": {}}), PlainReads.twin
 
     async def overtaken(self, *arguments):
         twin = await read(self, *arguments)
@@ -157,6 +159,30 @@ def test_a_write_between_reading_and_signing_is_not_undone(rig, erp, monkeypatch
     monkeypatch.setattr(PlainReads, "twin", overtaken)
     erp.patch(twin_id, {"o": {"c": 3}})
     assert erp.reported(twin_id) == {"o": {"a": 1, "b": 2, "c": 3}}
+
+
+def test_a_new_object_needs_no_version_and_a_whole_one_says_why_it_does(rig, erp, monkeypatch):
+    twin_id, read = erp.twin({"site": {"a": 0}, "whole": {}}), PlainReads.twin
+
+    async def overtaken(self, *arguments):
+        twin = await read(self, *arguments)
+        await rig.mirror.follower.ledger.submit(op.update_twin(twin_id, set={"t": 1}))
+        return twin
+
+    monkeypatch.setattr(patches, "ATTEMPTS_MAX", 1)
+    monkeypatch.setattr(PlainReads, "twin", overtaken)
+    erp.patch(twin_id, {"site": {"a": 1}, "new": {"b": {"c": 2}}})
+    assert erp.reported(twin_id) == {"site": {"a": 1}, "new": {"b": {"c": 2}}, "whole": {}, "t": 1}
+    refused = erp.send(f"PATCH /twins/{twin_id}", {"reported": {"whole": {"a": 1}}})
+    assert (refused.status_code, "patch it anew" in refused.json()["message"]) == (409, True)
+
+
+def test_an_object_that_does_not_fit_into_paths_is_stored_whole(rig, erp):
+    deep = {"a": {"b": {"c": {"d": {"e": {"f": {"g": {"h": 1}}}}}}}}
+    values = {"deep": deep, "long": {"x" * 100: 1}}
+    assert erp.reported(erp.twin(values)) == values
+    large = rig.get(f"/twins/{erp.twin({'map': {f'k{n}': n for n in range(300)}})}")
+    assert [each["key"] for each in large["properties"]] == ["reported/map"]
 
 
 def test_a_patch_of_plain_values_does_not_read_its_twin(erp, monkeypatch):
@@ -244,7 +270,8 @@ def test_a_path_that_was_erased_a_moment_ago_stays_private(
 
 
 def test_a_writer_neither_discloses_nor_overwrites_what_it_cannot_see(rig, erp, caplog):
-    twin_id, blind = erp.twin({"o": {"a": 1}, "old": 1}), Application(rig, "blind", Role.DEVICE)
+    twin_id, blind = erp.twin({"old": 1}), Application(rig, "blind", Role.DEVICE)
+    rig.write(op.update_twin(twin_id, set={"o": {"a": 1}}))
     erp.write(f"PATCH /twins/{twin_id}?readers=member:utility", {"reported": {"price": 1}})
     grant = op.rule("identity:utility/blind", [Permission.WRITE], path="reported")
     hiding = op.rule(grant.subject, [Permission.READ], path="reported", effect=Effect.REVOKE)
@@ -257,3 +284,36 @@ def test_a_writer_neither_discloses_nor_overwrites_what_it_cannot_see(rig, erp, 
     blind.patch(twin_id, {"old": None})
     assert erp.reported(twin_id) == {"o": {"a": 1}}
     assert_private(rig, twin_id, "unseen-1", caplog)
+
+
+def test_an_answer_shows_nothing_that_only_the_mirror_knows(rig, erp, caplog, monkeypatch):
+    stranger, plain, secret = Application(rig, "stranger", Role.DEVICE), erp.twin(), erp.twin()
+    rig.ledger.content.set(secret, {"patient/illness": "x"})
+    rights = [Permission.READ, Permission.WRITE]
+    revoke = op.rule("identity:utility/stranger", rights, effect=Effect.REVOKE)
+    rig.write(op.put_rule(plain, revoke), op.put_rule(secret, revoke))
+
+    def answer(twin_id, value, query="?dry_run=true"):
+        sent = stranger.send(f"PATCH /twins/{twin_id}{query}", {"reported": {"patient": value}})
+        return sent.status_code, sent.text.replace(twin_id, "ID")
+
+    with monkeypatch.context() as patch:
+        patch.delattr(lookups.Lookups, "turn")  # neither a stranger nor a dry run takes it
+        for value in (1, None, {"illness": "mute-1"}, {"illness": None}, {"illness": {"a": 1}}):
+            assert answer(secret, value) == answer(plain, value) == answer("none", value)
+            status, text = answer(secret, value, "")
+            assert (status, "ACCESS_DENIED" in text) == (403, True)
+        erp.write(f"PATCH /twins/{secret}?dry_run=true", {"reported": {"o": {"a": 1}}})
+    assert_private(rig, secret, "mute-1", caplog)
+    rig.write(op.put_rule(secret, op.rule(revoke.subject, [Permission.WRITE], path="reported")))
+    for value in (1, None):
+        status, text = answer(secret, value)
+        assert (status, "reported/patient" in text, "illness" in text) == (409, True, False)
+
+
+def test_only_large_bodies_wait_for_their_identitys_turn(rig, erp, monkeypatch):
+    turns = ConcurrencyLimiter("large writes", 4, 0, waiting_s=0, own_member="utility")
+    monkeypatch.setattr(rig.mirror, "large_writes", turns)
+    line = f"PATCH /twins/{erp.twin()}?dry_run=true"
+    assert erp.refusal(line, {"reported": {"a": "x" * 9000}}) == (503, "OVERLOADED")
+    assert erp.send(line, {"reported": {"a": "x" * 8000}}).ok
