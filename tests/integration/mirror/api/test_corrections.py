@@ -92,7 +92,7 @@ def test_lists_of_corrections_and_flagged_firings_are_as_described_and_follow_ri
     site.write(*restricted("pack", site.admit("guest"), "reported"))
     document = site.get("/openapi.json")
     for path, query, count in (("/corrections", {}, 2), ("/firings", {"corrected": "true"}, 1)):
-        route = next(each for name, each in document["paths"].items() if name.endswith(path))
+        route = document["paths"][f"/api/v1{path}"]
         schema = route["get"]["responses"]["200"]["content"]["application/json"]["schema"]
         answer = site.get(path, **query)
         jsonschema_rs.validate(schema | {"components": document["components"]}, answer)
