@@ -75,7 +75,7 @@ class UnknownOutcome(ErrorBody):
     transaction_id: bytes
 
 
-async def run(write: Write, action: Action, twin_id: str = "", step: str = "") -> Written:
+async def run(write: Write, action: Action, twin_id: str = "") -> Written:
     """Submits an action, asks for its approval or tries it out, as the request says."""
     signer, actor = write.signer, write.actor
     if (reason := write.request.query_params.get("ask")) is not None:
@@ -83,7 +83,7 @@ async def run(write: Write, action: Action, twin_id: str = "", step: str = "") -
     try:
         if write.is_dry_run:
             return await _dry_run(write, action)
-        result = await signer.submit(actor, action, write.once(step))
+        result = await signer.submit(actor, action, write.once())
     except NothingToChange as unchanged:
         return Written(
             version=unchanged.version,

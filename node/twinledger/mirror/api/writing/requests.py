@@ -146,8 +146,8 @@ class Write:
             refuse(IDEMPOTENCY_KEY, "expected 1 to 255 ASCII characters, without spaces")
         return key
 
-    def once(self, step: str = "") -> Idempotency | None:
-        """Returns the idempotency of its first transaction, or of a later `step`.
+    def once(self) -> Idempotency | None:
+        """Returns the idempotency of the request; None without a key.
 
         The request counts as it was sent, so a time such as `now` is the same in a repetition.
         """
@@ -162,8 +162,7 @@ class Write:
             self._header(IF_MATCH),
             self.media_type,
         )
-        key = f"{self.key} {step}" if step else self.key  # no caller's key has a space
-        return Idempotency(key, json.dumps(head).encode() + self.raw)
+        return Idempotency(self.key, json.dumps(head).encode() + self.raw)
 
     def _header(self, name: str) -> str | None:
         texts = self.request.headers.getlist(name)
