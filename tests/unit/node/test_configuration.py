@@ -17,6 +17,7 @@ OPERATIONS = Path(__file__).resolve().parents[3] / "docs" / "operations"
 SETTINGS = [
     pytest.param(text, id=f"{page.name}-{number}")
     for page in sorted(OPERATIONS.glob("*.md"))
+    if page.name != "sso.md"  # its settings are a mirror's
     for number, text in enumerate(
         re.findall(r"^```toml\n(.*?)^```$", page.read_text(), re.MULTILINE | re.DOTALL)
     )

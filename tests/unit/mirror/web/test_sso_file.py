@@ -33,6 +33,14 @@ def path(tmp_path, monkeypatch) -> Path:
     return Path(tmp_path, "sso.toml")
 
 
+def test_the_file_that_the_manual_shows_gives_the_identity_that_it_names(path):
+    page = Path(__file__).parents[4] / "docs/operations/sso.md"
+    path.write_text(page.read_text().partition("```toml\n")[2].partition("```")[0])
+    ben = Person("ben@maker.example", frozenset({"technicians"}))
+    mapping = next(each for each in configuration.read(path).mapping if each.fits(ben))
+    assert (mapping.identity, mapping.sign) == ("maker/tech-{name}", True)
+
+
 def test_a_mirror_with_only_single_sign_on_starts_without_asking_its_provider(path):
     public = PublicUrl.parse("https://example.com")
     with Port(Settings("127.0.0.1:0", public_url=public, sso=path)) as port:
