@@ -9,6 +9,9 @@ from playwright.sync_api import Page
 
 PACKAGE = "axe-core@4.10.3"
 _RUN = """async () => {
+    const style = document.createElement("style");  // a part is dimmed only while it reloads
+    style.textContent = ".region[aria-busy] > * { opacity: 1 !important; }";
+    document.head.append(style);
     await Promise.allSettled(document.getAnimations()  // a dialog that fades in has no contrast
         .filter((each) => each.effect.getTiming().iterations !== Infinity)
         .map((each) => each.finished));
