@@ -21,6 +21,7 @@ class ReverseProxy:
         ports: The port of the server behind each prefix.
         is_rewriting: Whether it takes the prefix off and replaces Host, as nginx does by default.
         strays: The requests that were below no prefix.
+        connections: All that it has accepted.
     """
 
     url: str
@@ -28,8 +29,10 @@ class ReverseProxy:
     ports: dict[str, int] = field(default_factory=dict)
     is_rewriting: bool = False
     strays: list[str] = field(default_factory=list)
+    connections: list[asyncio.StreamWriter] = field(default_factory=list)
 
     async def answer(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self.connections.append(writer)
         with closing(writer), suppress(OSError, EOFError, asyncio.CancelledError):
             first, *headers = (await reader.readuntil(b"\r\n\r\n")).decode().strip().split("\r\n")
             method, target, version = first.split()
@@ -69,7 +72,10 @@ def reverse_proxy(folder: Path) -> Iterator[ReverseProxy]:
         options = {"sock": listener, "ssl": tls, "ssl_shutdown_timeout": 0.1}
         with closing(await asyncio.start_server(proxy.answer, **options)):
             await asyncio.wrap_future(stop)
-        await asyncio.sleep(0.2)  # asyncio offers no wait for the TLS connections that are closing
+        for writer in proxy.connections:
+            writer.close()
+            with suppress(OSError):
+                await writer.wait_closed()
 
     thread = threading.Thread(target=lambda: asyncio.run(serve()), daemon=True)
     thread.start()
