@@ -24,13 +24,14 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1etwinledger/v1/read_token.proto\x12\rtwinledger.v1\"~\n\rReadTokenBody\x12\x10\n\x08\x63hain_id\x18\x01 \x01(\x0c\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x0e\n\x06method\x18\x03 \x01(\t\x12\x10\n\x08identity\x18\x04 \x01(\t\x12\x14\n\x0cissued_at_us\x18\x05 \x01(\x03\x12\x15\n\rexpires_at_us\x18\x06 \x01(\x03\",\n\tReadToken\x12\x0c\n\x04\x62ody\x18\x01 \x01(\x0c\x12\x11\n\tsignature\x18\x02 \x01(\x0c\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1etwinledger/v1/read_token.proto\x12\rtwinledger.v1\"~\n\rReadTokenBody\x12\x10\n\x08\x63hain_id\x18\x01 \x01(\x0c\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x0e\n\x06method\x18\x03 \x01(\t\x12\x10\n\x08identity\x18\x04 \x01(\t\x12\x14\n\x0cissued_at_us\x18\x05 \x01(\x03\x12\x15\n\rexpires_at_us\x18\x06 \x01(\x03\",\n\tReadToken\x12\x0c\n\x04\x62ody\x18\x01 \x01(\x0c\x12\x11\n\tsignature\x18\x02 \x01(\x0c\x42>B\x0eReadTokenProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'twinledger.v1.read_token_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
-  DESCRIPTOR._loaded_options = None
+  _globals['DESCRIPTOR']._loaded_options = None
+  _globals['DESCRIPTOR']._serialized_options = b'B\016ReadTokenProtoP\001Z*twinledger.example/twinledger/twinledgerv1'
   _globals['_READTOKENBODY']._serialized_start=49
   _globals['_READTOKENBODY']._serialized_end=175
   _globals['_READTOKEN']._serialized_start=177

@@ -25,13 +25,14 @@ _sym_db = _symbol_database.Default()
 from twinledger.v1 import operation_pb2 as twinledger_dot_v1_dot_operation__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1ftwinledger/v1/transaction.proto\x12\rtwinledger.v1\x1a\x1dtwinledger/v1/operation.proto\"\x9e\x01\n\x0fTransactionBody\x12\x10\n\x08\x63hain_id\x18\x01 \x01(\x0c\x12&\n\x07\x61uthors\x18\x02 \x03(\x0b\x32\x15.twinledger.v1.Author\x12\x15\n\rexpires_at_us\x18\x03 \x01(\x03\x12\x0c\n\x04salt\x18\x04 \x01(\x0c\x12,\n\noperations\x18\x05 \x03(\x0b\x32\x18.twinledger.v1.Operation\"=\n\x06\x41uthor\x12\x10\n\x08identity\x18\x01 \x01(\t\x12\x12\n\npublic_key\x18\x02 \x01(\x0c\x12\r\n\x05suite\x18\x03 \x01(\r\"5\n\x11SignedTransaction\x12\x0c\n\x04\x62ody\x18\x01 \x01(\x0c\x12\x12\n\nsignatures\x18\x02 \x03(\x0c\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1ftwinledger/v1/transaction.proto\x12\rtwinledger.v1\x1a\x1dtwinledger/v1/operation.proto\"\x9e\x01\n\x0fTransactionBody\x12\x10\n\x08\x63hain_id\x18\x01 \x01(\x0c\x12&\n\x07\x61uthors\x18\x02 \x03(\x0b\x32\x15.twinledger.v1.Author\x12\x15\n\rexpires_at_us\x18\x03 \x01(\x03\x12\x0c\n\x04salt\x18\x04 \x01(\x0c\x12,\n\noperations\x18\x05 \x03(\x0b\x32\x18.twinledger.v1.Operation\"=\n\x06\x41uthor\x12\x10\n\x08identity\x18\x01 \x01(\t\x12\x12\n\npublic_key\x18\x02 \x01(\x0c\x12\r\n\x05suite\x18\x03 \x01(\r\"5\n\x11SignedTransaction\x12\x0c\n\x04\x62ody\x18\x01 \x01(\x0c\x12\x12\n\nsignatures\x18\x02 \x03(\x0c\x42@B\x10TransactionProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'twinledger.v1.transaction_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
-  DESCRIPTOR._loaded_options = None
+  _globals['DESCRIPTOR']._loaded_options = None
+  _globals['DESCRIPTOR']._serialized_options = b'B\020TransactionProtoP\001Z*twinledger.example/twinledger/twinledgerv1'
   _globals['_TRANSACTIONBODY']._serialized_start=82
   _globals['_TRANSACTIONBODY']._serialized_end=240
   _globals['_AUTHOR']._serialized_start=242

@@ -24,13 +24,14 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19twinledger/v1/value.proto\x12\rtwinledger.v1\"\x90\x02\n\x05Value\x12\x14\n\nnull_value\x18\x01 \x01(\x08H\x00\x12\x14\n\nbool_value\x18\x02 \x01(\x08H\x00\x12\x13\n\tint_value\x18\x03 \x01(\x03H\x00\x12\x16\n\x0c\x64ouble_value\x18\x04 \x01(\x01H\x00\x12\x16\n\x0cstring_value\x18\x05 \x01(\tH\x00\x12\x15\n\x0b\x62ytes_value\x18\x06 \x01(\x0cH\x00\x12\x19\n\x0ftimestamp_value\x18\x07 \x01(\x03H\x00\x12.\n\nlist_value\x18\x08 \x01(\x0b\x32\x18.twinledger.v1.ListValueH\x00\x12,\n\tmap_value\x18\t \x01(\x0b\x32\x17.twinledger.v1.MapValueH\x00\x42\x06\n\x04kind\"0\n\tListValue\x12#\n\x05items\x18\x01 \x03(\x0b\x32\x14.twinledger.v1.Value\"4\n\x08MapValue\x12(\n\x07\x65ntries\x18\x01 \x03(\x0b\x32\x17.twinledger.v1.MapEntry\"<\n\x08MapEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12#\n\x05value\x18\x02 \x01(\x0b\x32\x14.twinledger.v1.Valueb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19twinledger/v1/value.proto\x12\rtwinledger.v1\"\x90\x02\n\x05Value\x12\x14\n\nnull_value\x18\x01 \x01(\x08H\x00\x12\x14\n\nbool_value\x18\x02 \x01(\x08H\x00\x12\x13\n\tint_value\x18\x03 \x01(\x03H\x00\x12\x16\n\x0c\x64ouble_value\x18\x04 \x01(\x01H\x00\x12\x16\n\x0cstring_value\x18\x05 \x01(\tH\x00\x12\x15\n\x0b\x62ytes_value\x18\x06 \x01(\x0cH\x00\x12\x19\n\x0ftimestamp_value\x18\x07 \x01(\x03H\x00\x12.\n\nlist_value\x18\x08 \x01(\x0b\x32\x18.twinledger.v1.ListValueH\x00\x12,\n\tmap_value\x18\t \x01(\x0b\x32\x17.twinledger.v1.MapValueH\x00\x42\x06\n\x04kind\"0\n\tListValue\x12#\n\x05items\x18\x01 \x03(\x0b\x32\x14.twinledger.v1.Value\"4\n\x08MapValue\x12(\n\x07\x65ntries\x18\x01 \x03(\x0b\x32\x17.twinledger.v1.MapEntry\"<\n\x08MapEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12#\n\x05value\x18\x02 \x01(\x0b\x32\x14.twinledger.v1.ValueB:B\nValueProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'twinledger.v1.value_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
-  DESCRIPTOR._loaded_options = None
+  _globals['DESCRIPTOR']._loaded_options = None
+  _globals['DESCRIPTOR']._serialized_options = b'B\nValueProtoP\001Z*twinledger.example/twinledger/twinledgerv1'
   _globals['_VALUE']._serialized_start=45
   _globals['_VALUE']._serialized_end=317
   _globals['_LISTVALUE']._serialized_start=319
