@@ -27,8 +27,9 @@ from twinledger.devnet.layout import (
 )
 from twinledger.files.user_files import errors_naming, write_new_file
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import IdentityName
+from twinledger.ledger.names import IdentityName, is_name
 from twinledger.ledger.transaction import Signer
+from twinledger.ledger.untrusted import excerpt
 from twinledger.maintenance.joining import NewMember, create_member
 from twinledger.storage.folder.data_folder import DataFolder
 
@@ -76,10 +77,12 @@ def create(
     clients use plaintext.
 
     Raises:
-        LedgerError: CONFIG_INVALID if the folder is in use or `node_count` is out of range.
+        LedgerError: CONFIG_INVALID if the folder is in use or `node_count` is out of range;
+            as `check_members`.
     """
     path = Path(path).resolve()
-    if not 1 <= (len(members) or node_count) <= NODES_MAX:
+    check_members(members)
+    if not members and not 1 <= node_count <= NODES_MAX:
         raise LedgerError(Code.CONFIG_INVALID, f"a devnet has 1 to {NODES_MAX} nodes")
     _claim(path)
     members = members or _member_names(node_count)
@@ -100,6 +103,21 @@ def create(
     layout = Layout(path, genesis.chain_id, nodes)
     layout.save()
     return layout
+
+
+def check_members(members: Sequence[str]) -> None:
+    """Raises CONFIG_INVALID unless these names can be those of a devnet's members."""
+    if len(members) > NODES_MAX:
+        detail = f"a devnet has at most {NODES_MAX} members, not {len(members)}"
+        raise LedgerError(Code.CONFIG_INVALID, detail)
+    for position, member in enumerate(members):
+        # Its node is MEMBER-1, which must be a name too, and must not look like an option.
+        if not (member[:1].isalnum() and is_name(f"{member}-1")):
+            rule = "1 to 62 of A-Z a-z 0-9 . _ -, beginning with a letter or digit"
+            raise LedgerError(Code.CONFIG_INVALID, f"the name {excerpt(member)} is not {rule}")
+        # The names become those of files, and some file systems ignore case.
+        if member.lower() in map(str.lower, members[:position]):
+            raise LedgerError(Code.CONFIG_INVALID, f"the member {member} is named twice")
 
 
 def _claim(path: Path) -> None:

@@ -30,7 +30,7 @@ from twinledger.devnet.control import (
     running_devnets,
     take_down,
 )
-from twinledger.devnet.creation import NODES_MAX, create
+from twinledger.devnet.creation import NODES_MAX, check_members, create
 from twinledger.devnet.following import newest_state
 from twinledger.devnet.layout import FILE_NAME, Layout
 from twinledger.devnet.mirror import VARIABLE as MIRROR_VARIABLE
@@ -86,11 +86,32 @@ def devnet() -> None:
     """
 
 
-@devnet.command(example="twinledger devnet up --nodes 4 --dir D --detach")
+def _read_members(_ctx: click.Context, _param: click.Parameter, texts: Sequence[str]) -> list[str]:
+    members = [name.strip() for text in texts for name in text.split(",")]
+    try:
+        check_members(members)
+    except LedgerError as error:
+        raise click.BadParameter(f"{error.detail}; separate the names with commas") from None
+    return members
+
+
+@devnet.command(
+    example="""
+twinledger devnet up --nodes 4 --dir D --detach
+twinledger devnet up --members maker,operator,insurer --dir D --detach
+"""
+)
 @click.option(
     "--nodes",
     type=click.IntRange(1, NODES_MAX),
     help=f"The number of nodes of a new devnet. [default: {_DEFAULT_NODES}]",
+)
+@click.option(
+    "--members",
+    metavar="NAME,...",
+    multiple=True,
+    callback=_read_members,
+    help="The members of a new devnet, each with one node. Commands sign as the first one's admin.",
 )
 @_DIR
 @click.option("--detach", is_flag=True, help="Return once it runs; else show it until Ctrl-C.")
@@ -108,7 +129,14 @@ def devnet() -> None:
     " later release may not open this devnet.",
 )
 def up(
-    nodes: int | None, folder: Path, detach: bool, insecure: bool, mirror: bool, preview: bool
+    *,
+    nodes: int | None,
+    members: list[str],
+    folder: Path,
+    detach: bool,
+    insecure: bool,
+    mirror: bool,
+    preview: bool,
 ) -> None:
     """Creates a trial ledger, or starts it again, and waits until it is ready.
 
@@ -117,7 +145,7 @@ def up(
     prints.
     """
     fresh = not (folder / FILE_NAME).exists()
-    net, warnings = _open_or_create(folder, nodes, insecure), list[str]()
+    net, warnings = _open_or_create(folder, nodes, members, insecure), list[str]()
     if preview:
         mark_preview(folder)
     try:
@@ -158,9 +186,12 @@ def _start_mirror(net: Devnet) -> None:
         click.echo(f"The nodes run, but there is no explorer: {error.detail}", err=True)
 
 
-def _open_or_create(folder: Path, nodes: int | None, insecure: bool) -> Devnet:
+def _open_or_create(folder: Path, nodes: int | None, members: list[str], insecure: bool) -> Devnet:
+    if members and nodes not in (None, len(members)):
+        detail = f"each member has one node, and --members names {len(members)}: omit --nodes"
+        raise click.UsageError(detail)
     if not (folder / FILE_NAME).exists():
-        return Devnet(create(folder, nodes or _DEFAULT_NODES, insecure=insecure))
+        return Devnet(create(folder, nodes or _DEFAULT_NODES, members=members, insecure=insecure))
     net = Devnet.open(folder)
     if insecure and not net.layout.profile.insecure:
         raise click.UsageError(f"{folder} holds a devnet that encrypts")
@@ -168,7 +199,18 @@ def _open_or_create(folder: Path, nodes: int | None, insecure: bool) -> Devnet:
     founders = [each for each in (*net.layout.nodes, *net.layout.retired) if each.seen_height == 0]
     if nodes not in (None, len(founders), len(net.layout.nodes)):
         raise click.UsageError(f"{folder} holds a devnet of {len(net.layout.nodes)} nodes")
+    if members and not _has_members(net.layout, {each.member for each in founders}, members):
+        raise click.UsageError(
+            f"{folder} holds a devnet of {','.join(net.layout.members)}: omit --members, or choose"
+            " another folder"
+        )
     return net
+
+
+def _has_members(layout: Layout, founders: set[str], members: list[str]) -> bool:
+    """Returns whether these are its founders or present members, and the first would sign."""
+    first_signs = members[0] == layout.default_member or members[0] not in layout.members
+    return first_signs and set(members) in (founders, set(layout.members))
 
 
 def _show_until_interrupted(folder: Path, *, live: bool) -> None:
