@@ -6,13 +6,20 @@ is valid only if serializing it gives exactly its bytes: ``docs/formats``, "Mess
 
 from __future__ import annotations
 
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 from google.protobuf.message import DecodeError, EncodeError, Message
 
 from twinledger.ledger.errors import Code, LedgerError
 
 M = TypeVar("M", bound=Message)
+
+_SIZED: Final = 2
+_FIXED_SIZES: Final = {1: 8, 5: 4}
+"""The bytes of a field's content, by protobuf's wire type."""
+_SEARCHED_FIELDS_MIN: Final = 32
+_BYTES_PER_SEARCHED_FIELD: Final = 12
+_SURPLUS: Final = "has its default value, is written twice, or is not the only field of its oneof"
 
 
 def read_message(kind: type[M], raw: bytes, *, newer: bool = False) -> M:
@@ -38,9 +45,68 @@ def read_message(kind: type[M], raw: bytes, *, newer: bool = False) -> M:
     except (DecodeError, EncodeError, ValueError, RecursionError):
         # The pure-Python runtime lets UnicodeDecodeError through.
         raise LedgerError(Code.MALFORMED, f"it is no {kind.DESCRIPTOR.name}") from None
+    name, difference = kind.DESCRIPTOR.name, _first_difference(kind.DESCRIPTOR, raw, written)
     if len(written) != size:
-        raise LedgerError(Code.UNKNOWN_FIELD, f"in {kind.DESCRIPTOR.name}")
-    raise LedgerError(Code.MALFORMED, f"a {kind.DESCRIPTOR.name} is not canonically encoded")
+        raise LedgerError(Code.UNKNOWN_FIELD, f"in {name}{difference}")
+    raise LedgerError(Code.MALFORMED, f"a {name} is not canonically encoded{difference}")
+
+
+def _first_difference(kind: Any, raw: bytes, canonical: bytes) -> str:
+    """Names the first field that differs from the canonical form, as the end of an error's detail.
+
+    Nodes also parse what a hostile leader puts into a block, so the search is given up, and the
+    result is empty, among more fields than an honest message of this size has.
+    """
+    path, at, their_at = "", 0, 0
+    counts: dict[int, int] = {}
+    for _ in range(_SEARCHED_FIELDS_MIN + len(raw) // _BYTES_PER_SEARCHED_FIELD):
+        if at >= len(raw):
+            break
+        number, start, end = _field_at(raw, at)
+        field = kind.fields_by_number.get(number)
+        if field is None:
+            return f": {path or kind.name} has no field {number}"
+        index = counts.get(number, 0)
+        counts[number] = index + 1
+        if canonical.startswith(raw[at:end], their_at):
+            at, their_at = end, their_at + end - at
+            continue
+        path = f"{path}.{field.name}" if path else field.name
+        if field.message_type is not None and is_repeated(field):
+            path += f"[{index}]"
+        if their_at >= len(canonical):
+            return f": {path} {_SURPLUS}"
+        their_number, their_start, their_end = _field_at(canonical, their_at)
+        if their_number < number and their_number in kind.fields_by_number:
+            return f": {path} must come after {kind.fields_by_number[their_number].name}"
+        if their_number != number:
+            return f": {path} {_SURPLUS}"
+        content, their_content = raw[start:end], canonical[their_start:their_end]
+        if field.message_type is None or content == their_content or not content:
+            return f": {path} is written twice, unpacked, or with more bytes than it needs"
+        kind, raw, canonical = field.message_type, content, their_content
+        at, their_at, counts = 0, 0, {}
+    return ""
+
+
+def _field_at(raw: bytes, at: int) -> tuple[int, int, int]:
+    """Returns the number of the field at this offset, and the offsets of its content and end."""
+    tag, start = _varint_at(raw, at)
+    wire_type = tag & 7
+    if wire_type in _FIXED_SIZES:
+        return tag >> 3, start, start + _FIXED_SIZES[wire_type]
+    value, end = _varint_at(raw, start)
+    return (tag >> 3, end, end + value) if wire_type == _SIZED else (tag >> 3, start, end)
+
+
+def _varint_at(raw: bytes, at: int) -> tuple[int, int]:
+    value, end = 0, at
+    for byte in raw[at : at + 10]:
+        value |= (byte & 0x7F) << 7 * (end - at)
+        end += 1
+        if not byte & 0x80:
+            break
+    return value, end
 
 
 def optional(message: Any, field: str) -> Any:

@@ -10,6 +10,7 @@ from itertools import islice
 
 import pytest
 from google.protobuf.descriptor import Descriptor
+from google.protobuf.descriptor_pb2 import DescriptorProto, FieldDescriptorProto
 
 from tests.support.execution.transactions import ADMIN, CHAIN, GATEWAY, SALT
 from tests.support.ledger.refusals import refused
@@ -36,6 +37,7 @@ from twinledger.ledger.transaction import assemble, sign, signature
 from twinledger.ledger.wire import read_message
 from twinledger.twins.access_rules import Permission
 from twinledger.v1.block_pb2 import BlockBody
+from twinledger.v1.operation_pb2 import Operation
 from twinledger.v1.read_token_pb2 import ReadToken, ReadTokenBody
 from twinledger.v1.telemetry_pb2 import Batch
 from twinledger.v1.transaction_pb2 import SignedTransaction, TransactionBody
@@ -154,6 +156,55 @@ def test_a_rule_is_malformed_long_before_it_nests_too_deeply_for_any_parser(in_l
     assert [levels for levels, raw in raws.items() if well_formed(raw)] == [*range(40, 49)]
 
 
+def in_body(*operations: bytes) -> bytes:
+    return b"".join(sized(5, each) for each in operations)
+
+
+def in_rule(expression: bytes) -> bytes:
+    return sized(80, sized(1, sized(4, expression)))
+
+
+CREATION = create("pump-7").SerializeToString()
+ANSWER = Operation.DESCRIPTOR.fields_by_name["answer_command"].number
+LONGER = "is written twice, unpacked, or with more bytes than it needs"
+SURPLUS = "has its default value, is written twice, or is not the only field of its oneof"
+WRONG_FORMS = {
+    # The first two are what Go's library writes.
+    "operations[1].answer_command.observed_at_us must come after error": in_body(
+        CREATION, sized(ANSWER, tag(6, 0) + b"\x07" + sized(5, b"jammed"))
+    ),
+    "operations[0].add_rule.definition.require.arguments[0] must come after call": in_body(
+        in_rule(sized(5, b"") + sized(4, b"_<=_"))
+    ),
+    f"operations[900].record.twin_id {SURPLUS}": in_body(
+        *[CREATION] * 900, sized(8, sized(1, b""))
+    ),
+    f"chain_id {SURPLUS}": sized(1, b"") + sized(4, b"salt"),
+    f"salt {LONGER}": sized(4, b"salt") + sized(4, b"pepper"),
+    f"expires_at_us {LONGER}": tag(3, 0) + varint(5, padding=1),
+    f"operations[0] {LONGER}": tag(5, 2) + varint(len(CREATION), padding=1) + CREATION,
+}
+
+
+@pytest.mark.parametrize("expected", WRONG_FORMS)
+def test_the_error_for_a_wrong_encoding_names_the_field(expected: str):
+    with refused(Code.MALFORMED) as caught:
+        read_message(TransactionBody, WRONG_FORMS[expected])
+    assert caught.value.detail == f"a TransactionBody is not canonically encoded: {expected}"
+
+
+def test_the_error_for_an_unknown_field_names_its_message_and_number():
+    detail = "in TransactionBody: operations[1].record has no field 99"
+    with refused(Code.UNKNOWN_FIELD, detail):
+        read_message(TransactionBody, in_body(CREATION, sized(8, tag(99, 0) + b"\x01")))
+
+
+def test_no_field_is_searched_for_among_a_flood_of_empty_ones():
+    with refused(Code.MALFORMED) as caught:
+        read_message(TransactionBody, in_body(*[b""] * 1_000) + sized(4, b""))
+    assert caught.value.detail == "a TransactionBody is not canonically encoded"
+
+
 def test_a_column_has_one_form():
     assert well_formed(with_columns(TIMES + sized(3, ONE + TWO)))
     for name, columns in OTHER_COLUMNS.items():
@@ -223,3 +274,29 @@ def test_every_library_writes_signed_messages_in_one_order():
             own = sorted(field.number for field in oneof.fields)
             start = numbers.index(own[0])
             assert numbers[start : start + len(own)] == own, descriptor.full_name
+
+
+def order_in_go(descriptor: Descriptor) -> list[int]:
+    """Returns the field numbers as Go's library writes them: each oneof after all other fields."""
+    declared = DescriptorProto()
+    descriptor.CopyToProto(declared)
+    return [
+        number
+        for _, number in sorted(
+            (each.oneof_index if is_in_oneof(each) else -1, each.number) for each in declared.field
+        )
+    ]
+
+
+def is_in_oneof(field: FieldDescriptorProto) -> bool:
+    return field.HasField("oneof_index") and not field.proto3_optional
+
+
+def test_no_new_signed_message_has_a_field_after_a_oneof_which_go_would_write_last():
+    seen: dict[str, Descriptor] = {}
+    for kind in SIGNED:
+        messages(kind.DESCRIPTOR, seen)
+    orders = {each.name: order_in_go(each) for each in seen.values()}
+    unordered = {name: order for name, order in orders.items() if order != sorted(order)}
+    # These two are frozen, and docs/formats warns of them.
+    assert unordered == {"AnswerCommand": [1, 2, 3, 6, 4, 5], "Expression": [5, 1, 2, 3, 4]}
