@@ -1,0 +1,294 @@
+package twinledger
+
+import (
+	"context"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	pb "twinledger.example/twinledger/twinledgerv1"
+)
+
+// A node refuses a plain value for a private path, but by then it has seen the value. The own
+// member's node may see it. Any other node gets a plain value only after a node has said that its
+// path is not private. The question is a simulation that sets the paths to null, so it holds no
+// value. It goes to the own member's node, and only if that is down to the recipient itself.
+
+// A twinPath is a twin's id, and a path that begins with its section.
+type twinPath struct{ twin, path string }
+
+// plainValues are the paths to which the operations of a transaction send plain values.
+type plainValues struct {
+	paths      []twinPath // without those that an earlier operation erases, to make them public
+	operations []int      // the operation of each
+	puts       []twinPath // the paths that the transaction itself makes private
+	deleted    []twinPath // these may turn private afterwards
+}
+
+// A carrier is an operation with values of properties.
+type carrier interface {
+	GetTwinId() string
+	GetChanges() []*pb.PropertyChange
+}
+
+func carrierOf(operation *pb.Operation) carrier {
+	if create := operation.GetCreateTwin(); create != nil {
+		return create
+	} else if migrate := operation.GetMigrateTwin(); migrate != nil {
+		return migrate
+	}
+	return operation.GetUpdateTwin()
+}
+
+func plainValuesOf(operations []*pb.Operation) (v plainValues) {
+	erased := map[twinPath]bool{}
+	for i, operation := range operations {
+		for _, change := range carrierOf(operation).GetChanges() {
+			path := twinPath{carrierOf(operation).GetTwinId(), "reported/" + change.GetPath()}
+			if change.GetSection() == pb.Section_SECTION_DESIRED {
+				path.path = "desired/" + change.GetPath()
+			}
+			if change.GetDelete() {
+				v.deleted = append(v.deleted, path)
+			} else if !erased[path] {
+				v.paths, v.operations = append(v.paths, path), append(v.operations, i)
+			}
+		}
+		for _, asked := range operation.GetAskApproval().GetOperations() { // no erasure frees a path for these
+			for _, path := range plainValuesOf([]*pb.Operation{asked}).paths {
+				v.paths, v.operations = append(v.paths, path), append(v.operations, i)
+			}
+		}
+		if put := operation.GetPutContent(); put != nil {
+			v.puts = append(v.puts, twinPath{put.TwinId, put.Path})
+		} else if erase := operation.GetEraseContent(); erase != nil {
+			erased[twinPath{erase.TwinId, erase.Path}] = true
+		}
+	}
+	return v
+}
+
+// meets reports whether a path lies at, above or below another.
+func (p twinPath) meets(other twinPath) bool {
+	a, b := p.path+"/", other.path+"/"
+	return p.twin == other.twin && (strings.HasPrefix(a, b) || strings.HasPrefix(b, a))
+}
+
+// recipient returns n if it may get the transaction, or else the own member's node.
+func (l *Ledger) recipient(ctx context.Context, n *node, t *Transaction) (*node, error) {
+	l.public.forget(t.values.deleted)
+	if n.isOwn() {
+		return n, nil
+	}
+	isOrdered := func() bool { // then sending it discloses nothing
+		answer, _ := n.ledger.GetTransaction(ctx, &pb.GetTransactionRequest{TransactionId: t.id[:]})
+		return answer.GetStatus().GetReceipt() != nil
+	}
+	first := slices.IndexFunc(t.values.paths, func(p twinPath) bool { return slices.ContainsFunc(t.values.puts, p.meets) })
+	if unknown := l.public.unknown(t.values.paths); first < 0 && len(unknown) > 0 {
+		private, err := l.privateAmong(ctx, n, unknown)
+		if err != nil && asError(err).Code == ErrNoLeader && isOrdered() {
+			return n, nil
+		} else if err != nil {
+			return nil, err
+		}
+		first = slices.IndexFunc(t.values.paths, func(p twinPath) bool { return private[p] })
+	}
+	if first < 0 {
+		return n, nil
+	} else if own := l.ownNode(); own != nil {
+		return own, nil
+	}
+	if answer, err := n.ledger.GetTransaction(ctx, &pb.GetTransactionRequest{TransactionId: t.id[:]}); err != nil {
+		return nil, err
+	} else if answer.Status.GetReceipt() != nil { // it was ordered before its path turned private
+		return n, nil
+	} else if t.expiresAtUs < l.Now().UnixMicro() { // nodes forget such an id
+		return nil, errorf(ErrExpired, "it was not sent").with(refused)
+	}
+	path := t.values.paths[first]
+	const format = "%+.80q of %+.80q was not sent; it was kept out of the blocks (operation %d, counted from 0)"
+	return nil, asKeptOut(errorf(ErrPropertyIsPrivate, format, path.path, path.twin, t.values.operations[first]), t, false)
+}
+
+var keptOutEnding = regexp.MustCompile(`it was kept out of the blocks \(operation (\d{1,9}), counted from 0\)$`)
+
+// asKeptOut turns the refusal of a transaction that would expose a value into its rejection. If
+// the own member's node says so, it is final, which spares other members the question.
+func asKeptOut(failure *Error, t *Transaction, final bool) *Error {
+	match := keptOutEnding.FindStringSubmatch(failure.Detail)
+	if match == nil {
+		return failure
+	}
+	return &Error{Code: failure.Code, Detail: failure.Detail, verdict: noEffect, final: final, Receipt: &Receipt{&pb.Receipt{
+		TransactionId: bytes32(t.id), Outcome: "REJECTED", Code: string(failure.Code), Detail: failure.Detail,
+		FailedOperation: proto.Uint32(uint32(Must(strconv.Atoi(match[1])))),
+	}}}
+}
+
+func bytes32(id TransactionID) []byte { return id[:] }
+
+// ownNode returns a node of the own member, unless there is none or one has just failed to answer.
+func (l *Ledger) ownNode() *node {
+	if !hasPassed(&l.ownSparedUntil) {
+		return nil
+	}
+	return l.first((*node).isOwn)
+}
+
+// questions lets concurrent calls share a question: one is asked while the next collects paths.
+type questions struct {
+	asking sync.Mutex
+	mu     sync.Mutex
+	next   *question
+}
+
+type question struct {
+	paths   map[twinPath]bool
+	done    chan struct{}
+	private map[twinPath]bool
+	err     error
+}
+
+// privateAmong returns the private ones among the paths, and perhaps among those of other calls.
+func (l *Ledger) privateAmong(ctx context.Context, n *node, paths []twinPath) (map[twinPath]bool, error) {
+	n.questions.mu.Lock()
+	if n.questions.next == nil {
+		n.questions.next = &question{paths: map[twinPath]bool{}, done: make(chan struct{})}
+		go l.askNext(n)
+	}
+	q := n.questions.next
+	for _, path := range paths {
+		q.paths[path] = true
+	}
+	n.questions.mu.Unlock()
+	select {
+	case <-q.done:
+		return q.private, q.err
+	case <-ctx.Done():
+		return nil, errorf(ErrConnectionLost, "%s did not say in time which paths are private", n)
+	}
+}
+
+func (l *Ledger) askNext(n *node) {
+	n.questions.asking.Lock()
+	defer n.questions.asking.Unlock()
+	n.questions.mu.Lock()
+	q := n.questions.next
+	n.questions.next = nil
+	n.questions.mu.Unlock()
+	defer close(q.done)
+	ctx, cancel := context.WithTimeout(l.open, attemptTimeout)
+	defer cancel()
+	paths := l.public.unknown(slices.Collect(maps.Keys(q.paths))) // the last question may have had some
+	if own := l.ownNode(); own != nil {
+		if q.private, q.err = l.askPrivate(ctx, own, paths, lateAfter); q.err == nil || asError(q.err).final {
+			return
+		}
+		l.ownSparedUntil.Store(time.Now().Add(15 * time.Second).UnixMicro())
+	}
+	q.private, q.err = l.askPrivate(ctx, n, paths, 4*lateAfter)
+}
+
+// askPrivate returns the paths that are private by a node's word, after all acknowledged writes.
+func (l *Ledger) askPrivate(ctx context.Context, n *node, paths []twinPath, patience time.Duration) (map[twinPath]bool, error) {
+	limit := func(name string) int { return int(min(max(1, l.limits["/limits/max_"+name]), 1<<30)) }
+	var left []twinPath
+	var nulls [][]byte
+	for _, path := range paths {
+		if null := nullFor(path, limit("path_depth")); null != nil {
+			left, nulls = append(left, path), append(nulls, null)
+		}
+	}
+	if len(left) == 0 {
+		return nil, nil
+	}
+	catchingUp, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	if newest, err := n.ledger.GetReadHeight(catchingUp, &pb.GetReadHeightRequest{}); err != nil {
+		return nil, err
+	} else if _, err := n.ledger.GetHead(catchingUp, &pb.GetHeadRequest{MinHeight: newest.Height}); err != nil {
+		return nil, err
+	}
+	// A path takes less than 1 KiB and 300 units of work.
+	most := max(1, min(128, limit("operations"), limit("transaction_bytes")>>10, limit("block_work")/300)-1)
+	private := map[twinPath]bool{}
+	for len(left) > 0 {
+		count := min(most, len(left))
+		// No twin has version 0. So no rules run, and no twins are in the answer.
+		last := &pb.Operation_RetireTwin{RetireTwin: &pb.RetireTwin{TwinId: left[0].twin, ExpectedVersion: new(uint64)}}
+		operations := append(slices.Clone(nulls[:count]), Must(Marshal(&pb.Operation{Kind: last})))
+		answer, err := n.ledger.Simulate(ctx, &pb.SimulateRequest{Operations: operations[:min(count+1, limit("operations"))]})
+		if err != nil {
+			return nil, err
+		}
+		if failed := answer.Receipt.GetFailedOperation(); Code(answer.Receipt.GetCode()) != ErrPropertyIsPrivate {
+			l.public.add(left[:count])
+		} else if failed < uint32(count) {
+			l.public.add(left[:failed])
+			private[left[failed]], count = true, int(failed)+1
+		} else {
+			return nil, errorf(ErrAnswerUnproven, "%s named an operation that was not asked about", n)
+		}
+		left, nulls = left[count:], nulls[count:]
+	}
+	return private, nil
+}
+
+// nullFor returns the operation that sets a path to null, or nil if no twin can have its beginning.
+// A path that is invalid or too deep may still lie below a private one, so it is cut short.
+func nullFor(p twinPath, depthMax int) []byte {
+	section, path, _ := strings.Cut(p.path, "/")
+	segments := strings.Split(path, "/")
+	count := 0
+	for count < min(depthMax, len(segments)) && segmentGrammar.isLegal(segments[count]) {
+		count++
+	}
+	if count == 0 || !twinGrammar.isLegal(p.twin) {
+		return nil
+	}
+	change := &pb.PropertyChange{Path: strings.Join(segments[:count], "/"), Change: &pb.PropertyChange_Set{Set: Must(ToValue(nil))}}
+	if section == "desired" {
+		change.Section = pb.Section_SECTION_DESIRED
+	}
+	update := &pb.UpdateTwin{TwinId: p.twin, Changes: []*pb.PropertyChange{change}}
+	return Must(Marshal(&pb.Operation{Kind: &pb.Operation_UpdateTwin{UpdateTwin: update}}))
+}
+
+// publicPaths remembers for a minute which paths are not private. A property can be deleted, and turn private.
+type publicPaths struct {
+	mu    sync.Mutex
+	until map[twinPath]time.Time
+}
+
+func (p *publicPaths) add(paths []twinPath) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.until == nil || len(p.until) > 200_000 {
+		p.until = map[twinPath]time.Time{}
+	}
+	for _, path := range paths {
+		p.until[path] = time.Now().Add(time.Minute)
+	}
+}
+
+func (p *publicPaths) unknown(paths []twinPath) []twinPath {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	return slices.DeleteFunc(slices.Clone(paths), func(path twinPath) bool { return now.Before(p.until[path]) })
+}
+
+func (p *publicPaths) forget(paths []twinPath) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, path := range paths {
+		delete(p.until, path)
+	}
+}

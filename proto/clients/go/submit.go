@@ -1,0 +1,226 @@
+package twinledger
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"sync"
+	"time"
+
+	pb "twinledger.example/twinledger/twinledgerv1"
+)
+
+// A Receipt is a node's word on a transaction's outcome. Events[i] is about operation i, and has
+// its twin's new version.
+type Receipt struct{ *pb.Receipt }
+
+// Cursor returns the position after the transaction, from which a watch can begin.
+func (r *Receipt) Cursor() Cursor { return Cursor{r.Height, r.Index} }
+
+// Submit signs operations that succeed or fail together, and waits until they are in a block. It
+// returns the errors of Send.
+func (l *Ledger) Submit(ctx context.Context, operations ...Operation) (*Receipt, error) {
+	t, err := l.Sign(SignOptions{}, operations...)
+	if err != nil {
+		return nil, err
+	}
+	return l.Send(ctx, t)
+}
+
+// Send sends the same bytes to node after node, until one reports that they are in a block.
+//
+// It returns ErrOutcomeUnknown if a node may have the transaction and none reports its outcome, also
+// when the context ends. Sending it again is always safe. Every other error means that it had no effect.
+func (l *Ledger) Send(ctx context.Context, t *Transaction) (*Receipt, error) {
+	if t == nil || t.raw == nil {
+		return nil, errorf(ErrBadRequest, "Send needs a transaction from Sign, ParseTransaction or an Error")
+	}
+	l.submissions.Add(1)
+	t.open.Add(1) // a concurrent Send must not report a refusal while this one may yet deliver it
+	receipt, err := ask(ctx, l, func(ctx context.Context, n *node) (*Receipt, error) {
+		n, err := l.recipient(ctx, n, t)
+		if err != nil {
+			return nil, err
+		}
+		return l.deliver(ctx, n, t)
+	})
+	l.submissions.Add(-1)
+	if err == nil {
+		t.open.Add(-1)
+		return receipt, nil
+	}
+	l.public.forget(t.values.paths)
+	failure := asError(err)
+	if failure.verdict != unconfirmed { // else a node may have kept it
+		t.open.Add(-1)
+	}
+	// A node refuses by its own state, while another may have the transaction in a block by now.
+	if t.open.Load() == 0 || failure.verdict == noEffect {
+		return nil, failure
+	}
+	detail := fmt.Sprintf("transaction %s; %s", t.id, failure.summary())
+	return nil, &Error{Code: ErrOutcomeUnknown, Detail: detail, Transaction: t, cause: failure.cause}
+}
+
+// deliver hands a transaction to one node.
+func (l *Ledger) deliver(ctx context.Context, n *node, t *Transaction) (*Receipt, error) {
+	t.open.Add(1)
+	var status *pb.TransactionStatus
+	var err error
+	// A stream ends with its caller's key, and may then lose its last answers.
+	if l.submissions.Load() >= busySubmissions && !t.mayEndKeys && hasPassed(&l.singleCallsUntil) {
+		status, err = l.submitOnStream(ctx, n, t.raw)
+	} else {
+		var response *pb.SubmitResponse
+		response, err = n.ledger.Submit(ctx, &pb.SubmitRequest{Transaction: t.raw, WaitFor: pb.WaitFor_WAIT_FOR_COMMITTED})
+		status = response.GetStatus()
+	}
+	if err == nil {
+		return l.receiptIn(status, t.id, n)
+	}
+	failure := asError(err)
+	if !failure.notAccepted() {
+		return nil, failure
+	}
+	// An honest node may refuse the sender just because a liar got the transaction ordered.
+	if !t.mayEndKeys || failure.Code != ErrTokenRefused && failure.Code != ErrIdentityRevoked {
+		t.open.Add(-1)
+	}
+	return nil, asKeptOut(failure, t, n.isOwn())
+}
+
+// receiptIn returns the receipt of a transaction that took effect, or the reason why it did not.
+func (l *Ledger) receiptIn(status *pb.TransactionStatus, id TransactionID, n *node) (*Receipt, error) {
+	receipt := status.GetReceipt()
+	switch {
+	case !bytes.Equal(status.GetTransactionId(), id[:]), receipt != nil && !bytes.Equal(receipt.TransactionId, id[:]):
+		return nil, errorf(ErrAnswerUnproven, "%s answered about a transaction other than %s", n, id)
+	case status.Stage == pb.Stage_STAGE_EXPIRED:
+		return nil, errorf(ErrExpired, "transaction %s", id).with(noEffect)
+	case receipt.GetOutcome() != "COMMITTED" && receipt.GetOutcome() != "REJECTED":
+		return nil, errorf(ErrAnswerUnproven, "%s gave no outcome for transaction %s", n, id)
+	}
+	l.note(n, receipt.Height)
+	if receipt.Outcome == "COMMITTED" {
+		return &Receipt{receipt}, nil
+	}
+	detail := cmp.Or(receipt.Detail, fmt.Sprintf("block %d, transaction %d", receipt.Height, receipt.Index))
+	if receipt.GetFailedOperation() > 0 {
+		detail += fmt.Sprintf(" (operation %d, counted from 0)", *receipt.FailedOperation)
+	}
+	rejection := nodeError(Code(receipt.Code), detail, 0).with(noEffect)
+	rejection.Receipt = &Receipt{receipt}
+	return nil, rejection
+}
+
+// Transaction asks for the outcome of a transaction, of which only the id is left. It returns the
+// receipt, the error that rejected it, or ErrExpired. Any other error leaves the outcome open; the
+// usual one is ErrTransactionNotFound. Send settles more cases.
+func (l *Ledger) Transaction(ctx context.Context, id TransactionID) (*Receipt, error) {
+	seen := l.seen.Load()
+	return ask(ctx, l, func(ctx context.Context, n *node) (*Receipt, error) {
+		if err := catchUp(ctx, n, seen); err != nil {
+			return nil, err
+		}
+		answer, err := n.ledger.GetTransaction(ctx, &pb.GetTransactionRequest{TransactionId: id[:]})
+		if err != nil {
+			return nil, err
+		} else if stage := answer.Status.GetStage(); stage == pb.Stage_STAGE_UNKNOWN || stage == pb.Stage_STAGE_PENDING {
+			return nil, errorf(ErrTransactionNotFound, "%s has no receipt yet, and may still take effect", id)
+		}
+		return l.receiptIn(answer.Status, id, n)
+	})
+}
+
+// A Result is the outcome of one item of SubmitMany.
+type Result struct {
+	Position    int          // among the items, from 0
+	Transaction *Transaction // nil if it could not be built
+	Receipt     *Receipt     // nil if Err is set
+	Err         error        // as from Submit
+}
+
+// SubmitMany submits one transaction for each item, over a stream and with one signature for up to 64.
+// They are not ordered, and each succeeds or fails on its own. At most window are in flight; 1024
+// suits most programs.
+//
+// It calls handle in the caller's goroutine, once for each transaction, as the results become known.
+// To stop early, cancel the context: those in flight still get a result, which may be
+// ErrOutcomeUnknown. It returns an error only if it stopped before the end of the items, and an item
+// without a result was not sent. The items are read in another goroutine; after such an error, that
+// may run until the next yield.
+func (l *Ledger) SubmitMany(ctx context.Context, items iter.Seq[[]Operation], window int, handle func(Result)) error {
+	if window < 1 || window > 1<<16 || items == nil || handle == nil {
+		return errorf(ErrBadRequest, "SubmitMany needs items, a window from 1 to 65536, and a handler")
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // also if handle panics
+	room, drafts, results := make(chan struct{}, window), make(chan Result, window), make(chan Result, window)
+	go func() {
+		position, options := 0, SignOptions{Authors: []*Identity{l.identity}}
+		for item := range items {
+			select {
+			case room <- struct{}{}:
+			case <-ctx.Done():
+				return
+			}
+			t, err := l.draft(options, item)
+			drafts <- Result{Position: position, Transaction: t, Err: err}
+			position++
+		}
+		close(drafts)
+	}()
+	var err error
+	go func() {
+		defer close(results)
+		err = l.sendDrafts(ctx, drafts, min(window, groupSizeMax), results)
+	}()
+	for result := range results {
+		handle(result)
+		<-room
+	}
+	return err
+}
+
+// sendDrafts signs and sends drafts until they end, and returns when each that it took has a result.
+func (l *Ledger) sendDrafts(ctx context.Context, drafts <-chan Result, groupSize int, results chan<- Result) error {
+	var sending sync.WaitGroup
+	defer sending.Wait()
+	for more := true; more; {
+		var group []Result
+		var unsigned []*Transaction
+		var linger <-chan time.Time
+		for isDue := false; more && !isDue && len(group) < groupSize; {
+			var draft Result
+			select {
+			case draft, more = <-drafts:
+				if draft.Err != nil {
+					results <- draft
+				} else if more {
+					group, unsigned = append(group, draft), append(unsigned, draft.Transaction)
+				}
+				if linger == nil {
+					linger = time.After(2 * time.Millisecond)
+				}
+			case <-linger:
+				isDue = true
+			case <-ctx.Done():
+				return errorf(ErrConnectionLost, "not all items were sent: %w", ctx.Err())
+			case <-l.open.Done():
+				return errClosed
+			}
+		}
+		if err := signTogether(l.identity, unsigned); err != nil {
+			return err
+		}
+		for _, result := range group {
+			sending.Go(func() {
+				result.Receipt, result.Err = l.Send(ctx, result.Transaction)
+				results <- result
+			})
+		}
+	}
+	return nil
+}
