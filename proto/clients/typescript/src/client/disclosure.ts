@@ -1,0 +1,261 @@
+/**
+ * Decides which node may be handed a transaction, so that no private value leaves its member.
+ *
+ * A node refuses a plain value for a private path, but by then it has seen the value. The own
+ * member's node may see it. Any other node gets a plain value only after a node has said that its
+ * path is not private. The question is a simulation that sets the paths to null.
+ *
+ * The own member's node is asked, since another could deny that a path is private. Only if that one
+ * does not answer is the recipient's word taken.
+ */
+
+import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
+import { fromHex } from "../core/bytes.js";
+import { Timestamp } from "../core/canonical.js";
+import { fail, LedgerError } from "../core/errors.js";
+import { excerpt } from "../core/untrusted.js";
+import { LedgerService } from "../v1/ledger_service_pb.js";
+import { type Operation, OperationSchema, Section } from "../v1/operation_pb.js";
+import { SignedTransactionSchema, TransactionBodySchema } from "../v1/transaction_pb.js";
+import { ATTEMPT_MS, LATE_MS } from "./attempts.js";
+import { hasCode, KeptOut, NotAccepted, NotSigned, Rejected } from "./failures.js";
+import { Limit } from "./limit.js";
+import type { RemoteNode } from "./nodes.js";
+import type { Session } from "./session.js";
+import type { OperationInput, SignedTransaction } from "./signing.js";
+
+const { getHead, getReadHeight, getTransaction, simulate } = LedgerService.method;
+
+const PATHS_AT_ONCE = 128;
+/** More than the longest path takes in a question, in bytes and in work. */
+const PATH_BYTES = 1024n;
+const PATH_WORK = 300n;
+/** How long the own member's node is not asked after it failed to answer. */
+const SPARED_MS = 15_000;
+/** How long an answer counts. A public property can be deleted, and turn private. */
+const KEPT_MS = 60_000;
+const KEPT_PATHS_MAX = 200_000;
+/** How a node's refusal of such a value ends. */
+const KEPT_OUT = /it was kept out of the blocks \(operation \d+, counted from 0\)$/;
+
+/** The paths, as TWIN/SECTION/PATH, to which operations send plain values. */
+export class PlainValues {
+  /** Those that an earlier operation erases are left out: the author means to make them public. */
+  readonly paths = new Set<string>();
+  /** The paths that the transaction itself makes private. */
+  readonly puts: string[] = [];
+  /** The twins of which it deletes a property, which may then turn private. */
+  readonly deleted: string[] = [];
+
+  constructor(operations: readonly Operation[]) {
+    const erased = new Set<string>();
+    for (const { kind } of operations) {
+      if (kind.case === "createTwin" || kind.case === "updateTwin" || kind.case === "migrateTwin") {
+        const { twinId, changes } = kind.value;
+        for (const { section, path, change } of changes) {
+          const whole = `${twinId}/${section === Section.DESIRED ? "desired" : "reported"}/${path}`;
+          if (change.case === "delete") this.deleted.push(twinId);
+          else if (!erased.has(whole)) this.paths.add(whole);
+        }
+      } else if (kind.case === "askApproval") {
+        // No erasure frees a path for an operation that waits.
+        for (const each of kind.value.operations) {
+          for (const path of new PlainValues([each]).paths) this.paths.add(path);
+        }
+      } else if (kind.case === "putContent") {
+        this.puts.push(`${kind.value.twinId}/${kind.value.path}`);
+      } else if (kind.case === "eraseContent") {
+        erased.add(`${kind.value.twinId}/${kind.value.path}`);
+      }
+    }
+  }
+
+  /** One of the paths that lies at, above or below one that the transaction makes private. */
+  get put(): string | undefined {
+    const isWithin = (path: string, above: string) => `${path}/`.startsWith(`${above}/`);
+    const meets = (path: string) =>
+      this.puts.some((put) => isWithin(path, put) || isWithin(put, path));
+    return this.puts.length ? [...this.paths].find(meets) : undefined;
+  }
+}
+
+export class Disclosure {
+  /** By twin: the paths that are not private, and until when that counts. */
+  readonly #public = new Map<string, { until: number; paths: Set<string> }>();
+  #additions = 0;
+  #ownSparedUntil = 0;
+  /** For each recipient the question that has not begun, which concurrent calls join. */
+  readonly #next = new Map<RemoteNode, { paths: Set<string>; answer: Promise<Set<string>> }>();
+
+  constructor(readonly session: Session) {}
+
+  /** Returns `node` if it may get a transaction, or else the own member's. Throws `Rejected`. */
+  async recipient(
+    node: RemoteNode,
+    transaction: SignedTransaction,
+    limit: Limit,
+  ): Promise<RemoteNode> {
+    if (node.isOwn) return node;
+    const body = bodyOf(transaction);
+    const values = new PlainValues(body.operations);
+    for (const twinId of values.deleted) this.#public.delete(twinId);
+    let hidden: string | undefined;
+    try {
+      hidden = values.put ?? (await this.#firstPrivate(node, [...values.paths], limit));
+    } catch (error) {
+      if (hasCode(error, "NO_LEADER") && (await isOrdered(node, transaction, limit))) return node;
+      throw error;
+    }
+    if (hidden === undefined) return node;
+    const own = this.#ownNode();
+    if (own) return own;
+    if (await isOrdered(node, transaction, limit)) return node; // before its path turned private
+    // Nodes forget the id of an expired transaction, so it may have been ordered all the same.
+    if (body.expiresAtUs < this.session.nowUs) throw new NotAccepted("EXPIRED", "it was not sent");
+    const detail = `${excerpt(hidden)} was not sent`;
+    throw new Rejected("PROPERTY_IS_PRIVATE", detail, keptOutReceipt(transaction));
+  }
+
+  /** Returns a node's error for a transaction, as `Rejected` if it has kept a value out. */
+  failure(error: unknown, transaction: SignedTransaction, node: RemoteNode): unknown {
+    if (!(error instanceof NotAccepted && KEPT_OUT.test(error.detail))) return error;
+    const kind = node.isOwn ? KeptOut : Rejected;
+    return new kind(error.code, error.detail, keptOutReceipt(transaction));
+  }
+
+  /** Has the paths of a failed transaction asked for again: they are not taken in public. */
+  forget(transaction: SignedTransaction): void {
+    if (this.#public.size === 0) return;
+    const { paths } = new PlainValues(bodyOf(transaction).operations);
+    for (const path of paths) this.#public.delete(twinOf(path));
+  }
+
+  async #firstPrivate(
+    node: RemoteNode,
+    paths: string[],
+    limit: Limit,
+  ): Promise<string | undefined> {
+    const unknown = paths.filter((path) => !this.#publicPaths(twinOf(path))?.has(path));
+    if (unknown.length === 0) return undefined;
+    let question = this.#next.get(node);
+    if (!question) {
+      const wanted = new Set<string>();
+      const answer = new Promise(setImmediate).then(() => this.#askNext(node, wanted));
+      question = { paths: wanted, answer };
+      this.#next.set(node, question);
+    }
+    for (const path of unknown) question.paths.add(path);
+    const timedOut = () => new LedgerError("CONNECTION_LOST", `${node.address}: no answer in time`);
+    const hidden = await limit.race(question.answer, timedOut);
+    for (const path of unknown) if (!hidden.has(path)) this.#remember(path);
+    return unknown.find((path) => hidden.has(path));
+  }
+
+  #publicPaths(twinId: string): Set<string> | undefined {
+    const entry = this.#public.get(twinId);
+    return entry && entry.until > performance.now() ? entry.paths : undefined;
+  }
+
+  #remember(path: string): void {
+    if (++this.#additions % KEPT_PATHS_MAX === 0) this.#public.clear();
+    if (this.#publicPaths(twinOf(path))?.add(path)) return;
+    this.#public.set(twinOf(path), { until: performance.now() + KEPT_MS, paths: new Set([path]) });
+  }
+
+  async #askNext(node: RemoteNode, paths: Set<string>): Promise<Set<string>> {
+    this.#next.delete(node);
+    const [own, limit] = [this.#ownNode(), new Limit(ATTEMPT_MS)];
+    try {
+      if (own) return await this.#ask(own, paths, limit, LATE_MS / 2);
+    } catch (error) {
+      if (error instanceof NotSigned) throw error;
+      this.#ownSparedUntil = performance.now() + SPARED_MS;
+    }
+    return this.#ask(node, paths, limit, LATE_MS * 2);
+  }
+
+  #ownNode(): RemoteNode | undefined {
+    if (performance.now() < this.#ownSparedUntil) return undefined;
+    return this.session.nodes.first((node) => node.isOwn);
+  }
+
+  /** Returns the paths that are private by a node's word, after all acknowledged writes. */
+  async #ask(
+    node: RemoteNode,
+    paths: Set<string>,
+    limit: Limit,
+    stepMs: number,
+  ): Promise<Set<string>> {
+    const limits = this.session.limits ?? fail("INTERNAL", "the limits are not known");
+    const room = [
+      limits.max_operations,
+      limits.max_transaction_bytes / PATH_BYTES,
+      limits.max_block_work / PATH_WORK,
+    ];
+    const most = Math.max(1, Math.floor(Math.min(PATHS_AT_ONCE, ...room.map(Number))) - 1);
+    const left = [...paths].flatMap((path) => questionFor(path, Number(limits.max_path_depth)));
+    const hidden = new Set<string>();
+    const { height } = await node.call(getReadHeight, {}, limit.atMost(stepMs));
+    await node.call(getHead, { minHeight: height }, limit.atMost(stepMs));
+    while (left[0]) {
+      const asked = left.slice(0, most);
+      // No twin has version 0. So no rules run, and no twins are in the answer.
+      const value = { twinId: twinOf(left[0].path), expectedVersion: 0n };
+      const last =
+        limits.max_operations > 1 ? [encode({ kind: { case: "retireTwin", value } })] : [];
+      const operations = [...asked.map((each) => each.operation), ...last];
+      const { receipt } = await node.call(simulate, { operations }, limit);
+      const failed =
+        receipt?.code === "PROPERTY_IS_PRIVATE" ? (receipt.failedOperation ?? 0) : most;
+      const path = asked[failed]?.path;
+      if (path) hidden.add(path);
+      left.splice(0, Math.min(failed + 1, most));
+    }
+    return hidden;
+  }
+}
+
+/**
+ * Returns the operation that sets a path to null; none if no twin can have its beginning. A path
+ * that is invalid or too deep may still lie below a private one, so it is cut short.
+ */
+function questionFor(path: string, depthMax: number): { path: string; operation: Uint8Array }[] {
+  const valid = /^([A-Za-z0-9][\w.:-]{0,127})\/(reported|desired)((?:\/[\w.-]{1,64}(?=\/|$))+)/;
+  const [, twinId, section, segments] = valid.exec(path) ?? [];
+  if (!segments) return [];
+  const change = {
+    path: segments.slice(1).split("/", depthMax).join("/"),
+    section: section === "desired" ? Section.DESIRED : Section.REPORTED,
+    change: { case: "set", value: { kind: { case: "nullValue", value: true } } },
+  } as const;
+  const operation = encode({ kind: { case: "updateTwin", value: { twinId, changes: [change] } } });
+  return [{ path, operation }];
+}
+
+function encode(operation: OperationInput): Uint8Array {
+  return toBinary(OperationSchema, create(OperationSchema, operation));
+}
+
+function twinOf(path: string): string {
+  return path.slice(0, path.indexOf("/"));
+}
+
+function bodyOf(transaction: SignedTransaction) {
+  const { body } = fromBinary(SignedTransactionSchema, transaction.bytes);
+  return fromBinary(TransactionBodySchema, body);
+}
+
+/** Returns whether a node has a transaction in a block, so that sending it discloses nothing. */
+async function isOrdered(
+  node: RemoteNode,
+  transaction: SignedTransaction,
+  limit: Limit,
+): Promise<boolean> {
+  const answer = await node.call(getTransaction, { transactionId: fromHex(transaction.id) }, limit);
+  return answer.status?.receipt !== undefined;
+}
+
+function keptOutReceipt({ id: transactionId }: SignedTransaction) {
+  const position = { height: 0, index: 0, cursor: "0:0", blockTime: new Timestamp(0n) };
+  return { transactionId, committed: false, ...position, events: [], proven: false };
+}

@@ -1,0 +1,383 @@
+/** Receipts, twins and updates, as calls return them. Ids and hashes are in hex. */
+
+import { toHex } from "../core/bytes.js";
+import { Timestamp } from "../core/canonical.js";
+import { fail } from "../core/errors.js";
+import { pathName, twinName } from "../core/escapes.js";
+import { fromWire } from "../core/values.js";
+import type { Receipt as ReceiptMessage } from "../v1/block_pb.js";
+import { type Operation, Section } from "../v1/operation_pb.js";
+import type * as wire from "../v1/twin_service_pb.js";
+import type * as verified from "../verify/result.js";
+import { fromNode, unproven } from "./failures.js";
+import { fromCanonical, type Value, type ValueInput } from "./values.js";
+
+/** The outcome of a transaction in its block. */
+export interface Receipt {
+  readonly transactionId: string;
+  /** False only in `Rejected` and in a status. */
+  readonly committed: boolean;
+  readonly height: number;
+  /** Its position in the block, from 0. */
+  readonly index: number;
+  /** Pass it as `after` to watch what follows. */
+  readonly cursor: string;
+  readonly blockTime: Timestamp;
+  /** One for each operation, and then those of rules. `failure` says why one failed, unproven. */
+  readonly events: readonly { kind: string; subject: string; version: number; failure?: string }[];
+  /** Whether it was checked against the members' signatures, or is only one node's word. */
+  readonly proven: boolean;
+}
+
+/** The transaction that wrote something. */
+export interface Origin {
+  readonly transactionId: string;
+  readonly authors: readonly string[];
+  /** The device's time, if it stated one. */
+  readonly observedAt: Timestamp | undefined;
+  readonly blockTime: Timestamp;
+  readonly height: number;
+  readonly index: number;
+}
+
+export interface Property {
+  readonly section: "reported" | "desired";
+  /** In the ledger's form, with escapes. */
+  readonly path: string;
+  readonly value: Value;
+  /** The value with its ints as bigints and its whole doubles as `Double`s, for an exact copy. */
+  readonly exact: ValueInput;
+  readonly origin: Origin;
+}
+
+export interface Relationship {
+  readonly name: string;
+  readonly targetId: string;
+  readonly properties: Record<string, Value>;
+  readonly origin: Origin;
+}
+
+export interface Series {
+  readonly name: string;
+  readonly count: number;
+  readonly earliest: Timestamp;
+  readonly latest: Timestamp;
+  /** The value of the latest sample. */
+  readonly value: Value;
+  readonly origin: Origin;
+}
+
+/** A request to a twin's devices, with its answer if it has one. */
+export interface Command {
+  readonly twinId: string;
+  /** The version that the request gave the twin. */
+  readonly number: number;
+  readonly name: string;
+  readonly value: Value;
+  readonly sender: string;
+  /** The first block time at which an answer is too late. */
+  readonly deadline: Timestamp;
+  /** The one identity that may answer, if it names one. */
+  readonly device: string | undefined;
+  readonly answered: boolean;
+  readonly result: Value;
+  /** Why the device failed, if it answered so. */
+  readonly error: string | undefined;
+  /** That of the answer, or of the request while there is none. */
+  readonly origin: Origin;
+}
+
+/** A twin at one height. */
+export interface Twin {
+  /** In the ledger's form, with escapes. */
+  readonly id: string;
+  /** Its own name, such as `AHU 1/2`. */
+  readonly name: string;
+  readonly model: string;
+  readonly owner: string;
+  readonly version: number;
+  readonly retired: boolean;
+  readonly successorId: string | undefined;
+  /** The values of the public properties, by their own names. */
+  readonly reported: Record<string, Value>;
+  readonly desired: Record<string, Value>;
+  readonly properties: readonly Property[];
+  readonly relationships: readonly Relationship[];
+  readonly series: readonly Series[];
+  /** Its newest requests, open or not, ordered by number. */
+  readonly commands: readonly Command[];
+  /** The paths of its private properties and files, which this client does not read. */
+  readonly privatePaths: readonly string[];
+  /** Whether it has parts that this identity may not read. A node could then omit others too. */
+  readonly partial: boolean;
+  /** The height at which it was read. */
+  readonly height: number;
+  /** Whether it was checked against the members' signatures, or is only one node's word. */
+  readonly proven: boolean;
+}
+
+export interface Change {
+  readonly section: "reported" | "desired";
+  readonly path: string;
+  readonly action: "set" | "increment" | "delete";
+  /** The value that was set, or the amount that was added; null for a deletion. */
+  readonly value: Value;
+}
+
+/** One update of one twin. Check `withheld` first, so that no unknown change passes for none. */
+export type TwinUpdate = {
+  readonly twinId: string;
+  /** The twin's version after it. */
+  readonly version: number;
+  /** Where to resume after it. Among the updates of one transaction, that repeats all of them. */
+  readonly cursor: string;
+  /** Whether it was checked against the members' signatures. One that is withheld never is. */
+  readonly proven: boolean;
+} & (
+  | {
+      /** This identity may not read all of the operation, or only a newer release knows it. */
+      readonly withheld: true;
+    }
+  | {
+      readonly withheld: false;
+      readonly kind: NonNullable<Operation["kind"]["case"]>;
+      /** As it was signed, or as a rule or an approval made it. */
+      readonly operation: Operation;
+      /** The changes of public properties, in order. */
+      readonly changes: readonly Change[];
+      /** The samples that it recorded, by the series' own names. */
+      readonly samples: Record<string, [Timestamp, Value][]>;
+      readonly origin: Origin;
+    }
+);
+
+/** A leaf of a twin, with what a proof and a plain answer both have. */
+type Part =
+  | Omit<verified.PropertyLeaf, "key" | "fields">
+  | Omit<verified.RelationshipLeaf, "key" | "fields">
+  | Omit<verified.SeriesLeaf, "key" | "fields">
+  | Omit<verified.CommandLeaf, "key" | "fields">
+  | Pick<verified.ContentLeaf, "kind" | "path" | "readers">;
+
+type Summary = Omit<verified.TwinRecord, "propertyRoot" | "historyHead">;
+
+export function receiptOf(message: ReceiptMessage): Receipt {
+  const { outcome, height, index } = message;
+  if (outcome !== "COMMITTED" && outcome !== "REJECTED") throw unproven("its outcome is unknown");
+  return {
+    transactionId: toHex(message.transactionId),
+    committed: outcome === "COMMITTED",
+    height: Number(height),
+    index,
+    cursor: `${height}:${index}`,
+    blockTime: new Timestamp(message.blockTimeUs),
+    events: message.events.map(({ kind, subject, version, code, detail }) => ({
+      kind,
+      subject,
+      version: Number(version),
+      ...(code && { failure: fromNode(detail ? `${code}: ${detail}` : code) }),
+    })),
+    proven: false,
+  };
+}
+
+function originOf(origin: verified.Origin): Origin {
+  return {
+    transactionId: toHex(origin.transactionId),
+    authors: origin.authors,
+    observedAt: origin.observedAtUs === null ? undefined : new Timestamp(origin.observedAtUs),
+    blockTime: new Timestamp(origin.blockTimeUs),
+    height: Number(origin.height),
+    index: Number(origin.index),
+  };
+}
+
+function readOrigin({ origin }: { origin?: wire.Origin }): verified.Origin {
+  if (!origin) throw unproven("an origin is missing");
+  const { height = 0n, index = 0 } = origin.cursor ?? {};
+  return { ...origin, observedAtUs: origin.observedAtUs ?? null, height, index: BigInt(index) };
+}
+
+function sectionOf(section: Section): Property["section"] {
+  return section === Section.DESIRED ? "desired" : "reported";
+}
+
+/** Returns the twin of a record and its leaves. */
+export function twinOf(
+  { id, model, owner, version, retired, successorId }: Summary,
+  parts: readonly Part[],
+  read: Pick<Twin, "partial" | "height" | "proven">,
+): Twin {
+  const ofKind = <Kind extends Part["kind"]>(kind: Kind) =>
+    parts.filter((part): part is Extract<Part, { kind: Kind }> => part.kind === kind);
+  const properties = ofKind("property").map(({ section, path, value, origin }) => ({
+    section,
+    path,
+    value: fromCanonical(value),
+    exact: fromCanonical(value, true),
+    origin: originOf(origin),
+  }));
+  const values = (section: string) =>
+    Object.fromEntries(
+      properties.filter((it) => it.section === section).map((it) => [pathName(it.path), it.value]),
+    );
+  return {
+    id,
+    name: twinName(id),
+    model,
+    owner,
+    version: Number(version),
+    retired,
+    successorId: successorId || undefined,
+    reported: values("reported"),
+    desired: values("desired"),
+    properties,
+    relationships: ofKind("relationship").map((each) => ({
+      name: each.name,
+      targetId: each.target,
+      properties: fromCanonical(each.properties) as Record<string, Value>,
+      origin: originOf(each.origin),
+    })),
+    series: ofKind("series").map(seriesOf),
+    commands: ofKind("command")
+      .map((each) => commandOf(id, each))
+      .sort((a, b) => a.number - b.number),
+    privatePaths: ofKind("content").flatMap(({ path, readers }) => (readers.length ? [path] : [])),
+    ...read,
+  };
+}
+
+function seriesOf(leaf: Extract<Part, { kind: "series" }>): Series {
+  return {
+    name: leaf.name,
+    count: Number(leaf.count),
+    earliest: new Timestamp(leaf.earliestUs),
+    latest: new Timestamp(leaf.latestUs),
+    value: fromCanonical(leaf.value),
+    origin: originOf(leaf.origin),
+  };
+}
+
+function commandOf(twinId: string, leaf: Extract<Part, { kind: "command" }>): Command {
+  return {
+    twinId,
+    number: Number(leaf.number),
+    name: leaf.name,
+    value: fromCanonical(leaf.value),
+    sender: leaf.sender,
+    deadline: new Timestamp(leaf.deadlineUs),
+    device: leaf.device || undefined,
+    answered: leaf.answered,
+    result: fromCanonical(leaf.result),
+    error: leaf.error || undefined,
+    origin: originOf(leaf.origin),
+  };
+}
+
+/** Converts a node's plain answer. */
+export function twinOfMessage(twin: wire.Twin, height: bigint): Twin {
+  const valued = <T extends Pick<wire.Series, "value" | "origin">>(each: T) => ({
+    ...each,
+    value: fromWire(each.value),
+    origin: readOrigin(each),
+  });
+  const parts = [
+    ...twin.properties.map(
+      (it): Part => ({ ...valued(it), kind: "property", section: sectionOf(it.section) }),
+    ),
+    ...twin.series.map((it): Part => ({ ...valued(it), kind: "series" })),
+    ...twin.commands.map(
+      (it): Part => ({ ...valued(it), kind: "command", result: fromWire(it.result) }),
+    ),
+    ...twin.contents.map((it): Part => ({ ...it, kind: "content" })),
+    ...twin.relationships.map((it): Part => {
+      const properties = it.properties ? fromWire(it.properties) : new Map();
+      if (!(properties instanceof Map)) throw unproven("a relationship's properties are no map");
+      return {
+        kind: "relationship",
+        name: it.name,
+        target: it.targetId,
+        properties,
+        origin: readOrigin(it),
+      };
+    }),
+  ];
+  const read = { partial: twin.partial, height: Number(height), proven: false };
+  return twinOf({ ...twin, id: twin.twinId }, parts, read);
+}
+
+/** Converts an update. `cursor` is where to resume after it. */
+export function updateOf(message: wire.TwinUpdate, cursor: Position, proven: boolean): TwinUpdate {
+  const { twinId, operation } = message;
+  const position = {
+    twinId,
+    version: Number(message.version),
+    cursor: `${cursor.height}:${cursor.index}`,
+  };
+  if (message.withheld || !operation?.kind.case)
+    return { ...position, proven: false, withheld: true };
+  return {
+    ...position,
+    proven,
+    withheld: false,
+    kind: operation.kind.case,
+    operation,
+    changes: changesOf(operation),
+    samples: samplesOf(operation),
+    origin: originOf(readOrigin(message)),
+  };
+}
+
+function changesOf({ kind }: Operation): Change[] {
+  if (kind.case !== "createTwin" && kind.case !== "updateTwin" && kind.case !== "migrateTwin")
+    return [];
+  return kind.value.changes.map(({ section, path, change }) => {
+    if (!change.case) throw unproven("a change of a property does nothing that this client knows");
+    const value = change.case === "delete" ? null : fromCanonical(fromWire(change.value));
+    return { section: sectionOf(section), path, action: change.case, value };
+  });
+}
+
+function samplesOf({ kind }: Operation): Record<string, [Timestamp, Value][]> {
+  const bySeries = new Map<string, [Timestamp, Value][]>();
+  for (const { series, timesUs, doubles, ints, values } of kind.case === "record"
+    ? kind.value.batches
+    : []) {
+    const column = [...doubles, ...ints, ...values.map((each) => fromWire(each))];
+    const samples = bySeries.get(pathName(series)) ?? [];
+    for (const [index, us] of timesUs.entries()) {
+      samples.push([new Timestamp(us), fromCanonical(column[index] ?? null)]);
+    }
+    bySeries.set(pathName(series), samples);
+  }
+  return Object.fromEntries(bySeries);
+}
+
+/** A position in the chain: after the transaction `index` of the block at `height`. */
+export interface Position {
+  readonly height: bigint;
+  readonly index: number;
+}
+
+const WHOLE_BLOCK = 2 ** 32 - 1;
+
+export function afterBlock(height: number | bigint): Position {
+  return { height: BigInt(height), index: WHOLE_BLOCK };
+}
+
+export function positionOf(update: wire.TwinUpdate): Position {
+  return update.origin?.cursor ?? { height: 0n, index: 0 };
+}
+
+/** Compares as `Array.sort` expects. */
+export function comparePositions(one: Position, other: Position): number {
+  return Number(one.height - other.height) || one.index - other.index;
+}
+
+export function parseCursor(cursor: string): Position {
+  const [, height, index] = /^(\d{1,18}):(\d{1,10})$/.exec(cursor) ?? [];
+  if (!height || Number(index) > WHOLE_BLOCK) {
+    fail("BAD_REQUEST", "a cursor is the text HEIGHT:INDEX, as in receipt.cursor or update.cursor");
+  }
+  return { height: BigInt(height), index: Number(index) };
+}

@@ -1,0 +1,295 @@
+/** Signs transactions, and sends each to node after node until one reports its outcome. */
+
+import { toHex } from "../core/bytes.js";
+import { fail, LedgerError } from "../core/errors.js";
+import { LedgerService, Stage, type TransactionStatus } from "../v1/ledger_service_pb.js";
+import { Attempts, LATE_MS } from "./attempts.js";
+import { type Identity, signerTimedOut } from "./credentials.js";
+import { Disclosure } from "./disclosure.js";
+import {
+  Expired,
+  hasCode,
+  NoEffect,
+  NotAccepted,
+  Rejected,
+  reasonOf,
+  Unconfirmed,
+  unproven,
+} from "./failures.js";
+import { type CallOptions, Limit, relayAbort, sleep, Wakeup } from "./limit.js";
+import type { RemoteNode } from "./nodes.js";
+import type { Reads } from "./reads.js";
+import { type Receipt, receiptOf } from "./records.js";
+import type { Session } from "./session.js";
+import {
+  Draft,
+  type OperationInput,
+  OutcomeUnknown,
+  SignedTransaction,
+  SigningQueue,
+} from "./signing.js";
+import { SubmitStream, TRANSACTION_BYTES_MAX } from "./stream.js";
+
+/** The operations of one transaction, which succeed or fail together. */
+export type Operations = OperationInput | readonly OperationInput[];
+
+export interface SendOptions extends CallOptions {
+  /** Wait until a quorum of the members has signed the block, and prove the receipt. */
+  certified?: boolean;
+}
+
+export interface WriteOptions extends SendOptions {
+  /** All who sign. The first one's member owns new twins. Default: the client's identity. */
+  authors?: readonly Identity[];
+}
+
+/** The result of one item of `submitMany`: a receipt, or the error that `submit` would throw. */
+export type TransactionResult = {
+  /** The item's position among the items, from 0. */
+  readonly position: number;
+  readonly transaction: SignedTransaction;
+} & (
+  | { readonly receipt: Receipt; readonly error?: undefined }
+  | { readonly receipt?: undefined; readonly error: LedgerError }
+);
+
+/** Every consortium allows twice this lifetime. */
+export const LIFETIME_MS = 300_000;
+/** With this many submissions at once, a client uses a stream. */
+const BUSY_CALLS = 4;
+/** How long no stream is opened after a node had no room for one. */
+const SINGLE_CALLS_MS = 5_000;
+const SEND_AGAIN_MS_MIN = 50;
+
+export class Sender {
+  readonly #signing = new SigningQueue();
+  readonly #disclosure: Disclosure;
+  readonly #streams = new WeakMap<RemoteNode, SubmitStream>();
+  #calls = 0;
+
+  constructor(
+    readonly session: Session,
+    readonly reads: Reads,
+  ) {
+    this.#disclosure = new Disclosure(session);
+  }
+
+  draft(operations: Operations, authors?: readonly Identity[], lifetimeMs = LIFETIME_MS): Draft {
+    const { chainId, identity } = this.session.nodes.caller;
+    return new Draft(chainId, authors ?? [identity], operations, this.session.nowUs, lifetimeMs);
+  }
+
+  async submit(operations: Operations, options: WriteOptions): Promise<Receipt> {
+    const limit = this.session.limit(options, "authors", "certified");
+    const transaction = await this.sign(this.draft(operations, options.authors), limit);
+    return this.send(transaction, limit, options);
+  }
+
+  /** Signs a draft, in one group with those of concurrent calls. */
+  sign(draft: Draft, limit: Limit): Promise<SignedTransaction> {
+    limit.signal?.throwIfAborted();
+    return limit.race(this.#signing.sign(draft), signerTimedOut);
+  }
+
+  /** Sends the same bytes until the outcome is known. `oneOfMany` is for `submitMany`. */
+  async send(
+    transaction: SignedTransaction,
+    limit: Limit,
+    { certified = false, oneOfMany = false }: { certified?: boolean; oneOfMany?: boolean },
+  ): Promise<Receipt> {
+    const { deliveries, bytes } = transaction;
+    if (bytes.length > TRANSACTION_BYTES_MAX) {
+      fail("TOO_LARGE", `${bytes.length} of ${TRANSACTION_BYTES_MAX} bytes, the protocol's limit`);
+    }
+    // While a node works through a stream, sending all of it to another would only add load.
+    const isLate = (node: RemoteNode) =>
+      !oneOfMany || (this.#streams.get(node)?.silentMs ?? LATE_MS) >= LATE_MS;
+    const attempts = new Attempts<Receipt>(this.session.nodes, limit, isLate);
+    this.#calls++;
+    deliveries.open++; // for a concurrent call with the same transaction, this one may yet send it
+    try {
+      return await attempts.run(async (asked, each) => {
+        const node = await this.#disclosure.recipient(asked, transaction, each);
+        const status = await this.#deliver(transaction, node, each, oneOfMany);
+        return this.#outcome(transaction, status, node, certified ? each : undefined);
+      });
+    } catch (failure) {
+      this.#disclosure.forget(transaction);
+      // A node that refused it may have kept it, if too few others confirmed the refusal.
+      const isAborted = !(failure instanceof LedgerError) || this.session.nodes.isClosed;
+      if (failure instanceof Unconfirmed || (isAborted && attempts.refusals.best))
+        deliveries.open++;
+      // A node refuses by its own state, while another may have the transaction in a block by now.
+      if (failure instanceof NoEffect || deliveries.open === 1) throw failure;
+      throw new OutcomeUnknown(transaction, failure);
+    } finally {
+      this.#calls--;
+      deliveries.open--;
+    }
+  }
+
+  /** Hands a transaction to a node. One of many waits there while the node asks for a pause. */
+  async #deliver(
+    transaction: SignedTransaction,
+    node: RemoteNode,
+    limit: Limit,
+    oneOfMany: boolean,
+  ) {
+    for (;;) {
+      try {
+        return await this.#deliverOnce(transaction, node, limit, oneOfMany);
+      } catch (error) {
+        const isFull = error instanceof NotAccepted && hasCode(error, "POOL_FULL", "RATE_LIMITED");
+        const pause = isFull ? Math.max(error.retryAfterUs / 1000, SEND_AGAIN_MS_MIN) : 0;
+        if (!oneOfMany || !isFull || pause >= limit.remainingMs) {
+          throw this.#disclosure.failure(error, transaction, node);
+        }
+        await sleep(pause, limit.signal);
+      }
+    }
+  }
+
+  async #deliverOnce(
+    { bytes, deliveries }: SignedTransaction,
+    node: RemoteNode,
+    limit: Limit,
+    oneOfMany: boolean,
+  ) {
+    limit.signal?.throwIfAborted();
+    // A stream ends with the caller's key, and gRPC may drop the last answers before an error.
+    const isBusy = (oneOfMany || this.#calls >= BUSY_CALLS) && !deliveries.mayEndKeys;
+    const stream = isBusy ? this.#streamTo(node) : undefined;
+    let hasBegun = false;
+    const begin = () => {
+      hasBegun = true;
+      deliveries.open++;
+    };
+    try {
+      if (!stream) {
+        const request = { transaction: bytes };
+        return (await node.call(LedgerService.method.submit, request, limit, begin)).status;
+      }
+      begin();
+      return await stream.send(bytes, limit);
+    } catch (error) {
+      if (hasBegun) deliveries.end(error);
+      throw error;
+    }
+  }
+
+  #streamTo(node: RemoteNode): SubmitStream | undefined {
+    let stream = this.#streams.get(node);
+    if (stream?.failure?.code === "OVERLOADED" && stream.silentMs < SINGLE_CALLS_MS)
+      return undefined;
+    if (!stream || stream.failure) {
+      stream = new SubmitStream(node);
+      this.#streams.set(node, stream);
+    }
+    return stream;
+  }
+
+  /** Returns the receipt in a node's answer, proven if there is a limit for that. */
+  async #outcome(
+    { id }: SignedTransaction,
+    status: TransactionStatus | undefined,
+    node: RemoteNode,
+    proving?: Limit,
+  ) {
+    const reported = status?.receipt;
+    if (!status || [status, reported].some((each) => each && toHex(each.transactionId) !== id)) {
+      throw unproven(`it is about a transaction other than ${id}`);
+    }
+    if (status.stage === Stage.EXPIRED) throw new Expired(id);
+    if (!reported) throw unproven(`transaction ${id} has no receipt`);
+    let receipt = receiptOf(reported);
+    if (proving) receipt = await this.reads.proveReceipt(receipt, proving);
+    this.session.note(node, receipt.height);
+    if (receipt.committed) return receipt;
+    const { code, detail, failedOperation } = reported;
+    const where = detail || `block ${receipt.height}, transaction ${receipt.index}`;
+    const which = failedOperation ? ` (operation ${failedOperation}, counted from 0)` : "";
+    throw new Rejected(...reasonOf(code, where + which), receipt);
+  }
+}
+
+type Item = Operations | SignedTransaction;
+export type Items = Iterable<Item> | AsyncIterable<Item>;
+
+/** One run of `submitMany`. Its window holds the unsettled items and the untaken results. */
+export class Pipeline {
+  readonly #results: TransactionResult[] = [];
+  readonly #changed = new Wakeup();
+  readonly #room = new Wakeup();
+  readonly #abort = new AbortController();
+  #unsettled = 0;
+  #isFeeding = true;
+  /** The errors that ended the feeding; the first is thrown. */
+  readonly #errors: unknown[] = [];
+
+  constructor(
+    readonly sender: Sender,
+    readonly window: number,
+    readonly timeoutMs: number,
+  ) {}
+
+  /** Yields each result when it is known. Any error comes after the results of all that was sent. */
+  async *run(items: Items, signal?: AbortSignal): AsyncGenerator<TransactionResult, void> {
+    signal?.throwIfAborted();
+    const stopRelaying = relayAbort(this.#abort, signal, this.sender.session.nodes.closed);
+    this.#abort.signal.addEventListener("abort", () => this.#stop(this.#abort.signal.reason));
+    this.#feed(items).catch((error) => this.#stop(error));
+    try {
+      while (this.#isFeeding || this.#unsettled > 0 || this.#results.length > 0) {
+        const result = this.#results.shift();
+        this.#room.notify();
+        if (result) yield result;
+        else await this.#changed.wait();
+      }
+      if (this.#errors.length > 0) throw this.#errors[0];
+    } finally {
+      stopRelaying();
+      this.#abort.abort();
+    }
+  }
+
+  async #feed(items: Items): Promise<void> {
+    let position = 0;
+    for await (const item of items) {
+      if (!this.#isFeeding) return;
+      const unsigned = item instanceof SignedTransaction ? item : this.sender.draft(item);
+      this.#unsettled++;
+      this.#settle(position++, unsigned)
+        .catch((error) => this.#stop(error))
+        .then(() => {
+          this.#unsettled--;
+          this.#room.notify();
+          this.#changed.notify();
+        });
+      while (this.#isFeeding && this.#unsettled + this.#results.length >= this.window) {
+        await this.#room.wait();
+      }
+      if (!this.#isFeeding) return;
+    }
+    this.#isFeeding = false;
+    this.#changed.notify();
+  }
+
+  async #settle(position: number, item: Draft | SignedTransaction): Promise<void> {
+    const limit = new Limit(this.timeoutMs, this.#abort.signal);
+    const transaction = item instanceof Draft ? await this.sender.sign(item, limit) : item;
+    try {
+      const receipt = await this.sender.send(transaction, limit, { oneOfMany: true });
+      this.#results.push({ position, transaction, receipt });
+    } catch (error) {
+      if (!(error instanceof LedgerError)) throw error; // aborted before it was sent
+      this.#results.push({ position, transaction, error });
+    }
+  }
+
+  #stop(error: unknown): void {
+    if (this.#errors.length === 0) this.#errors.push(error);
+    this.#isFeeding = false;
+    this.#room.notify();
+    this.#changed.notify();
+  }
+}

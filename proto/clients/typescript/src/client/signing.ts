@@ -1,0 +1,265 @@
+/**
+ * Builds transactions and signs them. Those of the same authors that wait at the same moment share
+ * one signature (docs/formats, "Transaction"), which spares every node all checks but one.
+ */
+
+import { createHash, randomBytes } from "node:crypto";
+import {
+  create,
+  type DescField,
+  type DescMessage,
+  type MessageInitShape,
+  ScalarType,
+} from "@bufbuild/protobuf";
+import { compare, concat, isBytes, toHex } from "../core/bytes.js";
+import { fail, LedgerError } from "../core/errors.js";
+import { inDomain } from "../core/hashes.js";
+import { readMessage, writeMessage } from "../core/messages.js";
+import { excerpt } from "../core/untrusted.js";
+import { type Operation, OperationSchema } from "../v1/operation_pb.js";
+import { SignedTransactionSchema, TransactionBodySchema } from "../v1/transaction_pb.js";
+import { checkIdentity, type Identity, signAs } from "./credentials.js";
+import { hasCode, NotAccepted } from "./failures.js";
+import { checkText } from "./values.js";
+
+/** An operation: a message from `operations` or from the stubs, or a plain object of its form. */
+export type OperationInput = MessageInitShape<typeof OperationSchema>;
+
+const GROUP_MAX = 64;
+/** A larger transaction is signed alone: a group's path might take it over a consortium's limit. */
+const GROUPED_BYTES_MAX = 32_768;
+const GROUP_SIGNATURE_BYTES_MAX = 265;
+/** An observation further ahead has a wrong unit or year. */
+const LEAD_US_MAX = 366n * 86_400_000_000n;
+/** The operations after which nodes may refuse their sender. */
+const ENDING_KEYS = ["revokeIdentity", "rotateKey", "propose", "vote", "approve"];
+
+/** A signed transaction. Sending it twice, to any nodes, has one effect and gives one receipt. */
+export class SignedTransaction {
+  /** @internal Use `ledger.sign` or `SignedTransaction.fromBytes`. */
+  constructor(
+    /** Its id, in hex. */
+    readonly id: string,
+    /** Store these to learn its outcome after a restart. */
+    readonly bytes: Uint8Array,
+    /** @internal */
+    readonly deliveries: Deliveries,
+  ) {}
+
+  /** Reads stored bytes, or throws MALFORMED. They count as sent, since they may have been. */
+  static fromBytes(bytes: Uint8Array): SignedTransaction {
+    const { body } = readMessage(SignedTransactionSchema, bytes);
+    const { operations } = readMessage(TransactionBodySchema, body, { newer: true });
+    if (operations.length === 0) fail("NO_OPERATIONS");
+    const deliveries = new Deliveries(operations, 1);
+    return new SignedTransaction(toHex(idOf(body)), new Uint8Array(bytes), deliveries);
+  }
+}
+
+/**
+ * Counts the deliveries of a transaction that were not refused, so that a node may have it.
+ *
+ * A delivery counts from before it starts, and only a refusal by the very node that it went to
+ * cancels it. Any other ending therefore leaves the outcome open, with no special handling.
+ */
+export class Deliveries {
+  /** Whether the transaction's own effect may make nodes refuse its sender. */
+  readonly mayEndKeys: boolean;
+
+  constructor(
+    operations: readonly Operation[],
+    public open = 0,
+  ) {
+    this.mayEndKeys = operations.some(({ kind }) => !kind.case || ENDING_KEYS.includes(kind.case));
+  }
+
+  /** Records the failure of a delivery. */
+  end(failure: unknown): void {
+    // An honest node may refuse the sender just because a liar got the transaction ordered.
+    const isOwnEffect = this.mayEndKeys && hasCode(failure, "TOKEN_REFUSED", "IDENTITY_REVOKED");
+    if (failure instanceof NotAccepted && !isOwnEffect) this.open--;
+  }
+}
+
+/** A node may have the transaction, but none reports its outcome. Do not sign it again. */
+export class OutcomeUnknown extends LedgerError {
+  override name = "OutcomeUnknown";
+
+  constructor(
+    /** `ledger.send(error.transaction)` asks again, and never applies it twice. */
+    readonly transaction: SignedTransaction,
+    cause: unknown,
+  ) {
+    const reason = cause instanceof LedgerError ? cause.summary : "the call was aborted";
+    super("OUTCOME_UNKNOWN", `transaction ${transaction.id}; ${reason}`);
+    this.cause = cause;
+  }
+
+  override get nextStep(): string {
+    return "Call ledger.send(error.transaction). If you repeat the write, both may take effect.";
+  }
+}
+
+/** A transaction that is complete but for its signatures. */
+export class Draft {
+  readonly body: Uint8Array;
+  readonly id: Uint8Array;
+  readonly #deliveries: Deliveries;
+
+  constructor(
+    chainId: Uint8Array,
+    readonly authors: readonly Identity[],
+    input: OperationInput | readonly OperationInput[],
+    nowUs: bigint,
+    lifetimeMs: number,
+  ) {
+    const operations = [input].flat().map((each) => checkOperation(each, nowUs));
+    if (operations.length === 0) fail("NO_OPERATIONS");
+    if (!Array.isArray(authors) || !authors[0]) fail("BAD_REQUEST", "authors lists all who sign");
+    const body = create(TransactionBodySchema, {
+      chainId,
+      authors: authors
+        .map(checkIdentity)
+        .map(({ name, publicKey }) => ({ identity: name, publicKey, suite: 1 })),
+      expiresAtUs: nowUs + BigInt(Math.round(lifetimeMs * 1000)),
+      salt: randomBytes(16),
+      operations,
+    });
+    try {
+      this.body = writeMessage(TransactionBodySchema, body);
+    } catch (error) {
+      throw new LedgerError("BAD_REQUEST", error instanceof Error ? error.message : "");
+    }
+    this.id = idOf(this.body);
+    this.#deliveries = new Deliveries(operations);
+  }
+
+  get fitsGroup(): boolean {
+    return this.body.length + this.authors.length * GROUP_SIGNATURE_BYTES_MAX <= GROUPED_BYTES_MAX;
+  }
+
+  withSignatures(signatures: Uint8Array[]): SignedTransaction {
+    const signed = create(SignedTransactionSchema, { body: this.body, signatures });
+    const bytes = writeMessage(SignedTransactionSchema, signed);
+    return new SignedTransaction(toHex(this.id), bytes, this.#deliveries);
+  }
+}
+
+function checkOperation(input: OperationInput, nowUs: bigint): Operation {
+  checkFields(OperationSchema, input, 0);
+  const operation = create(OperationSchema, input);
+  const { value } = operation.kind;
+  if (!value) fail("UNKNOWN_OPERATION", "its kind is not set");
+  if ("observedAtUs" in value && (value.observedAtUs ?? 0n) > nowUs + LEAD_US_MAX) {
+    fail("BAD_SAMPLE_TIME", "the time of observation is more than a year in the future");
+  }
+  return operation;
+}
+
+/** Refuses what protobuf would silently drop or convert, such as a misspelt field. */
+function checkFields(schema: DescMessage, message: unknown, depth: number): void {
+  if (
+    typeof message !== "object" ||
+    !message ||
+    Symbol.iterator in message ||
+    "then" in message ||
+    depth > 100
+  ) {
+    fail("BAD_REQUEST", `expected a message ${schema.name}`);
+  }
+  for (const [key, content] of Object.entries(message)) {
+    if (key === "$unknown" || content === undefined) continue; // a node judges fields from a parser
+    if (key === "$typeName" && content === schema.typeName) continue;
+    const member = schema.members.find((each) => each.localName === key);
+    if (!member) fail("UNKNOWN_FIELD", `${schema.name} has no ${excerpt(key)}`);
+    if (member.kind === "field") {
+      const isList = member.fieldKind === "list";
+      if (isList !== Array.isArray(content)) fail("BAD_REQUEST", `${member} has the wrong type`);
+      for (const item of isList ? content : [content]) checkField(member, item, depth);
+    } else if (Object.values(content ?? [null]).some((each) => each !== undefined)) {
+      const field = member.fields.find((each) => each.localName === content?.case);
+      if (!field)
+        fail("UNKNOWN_FIELD", `${schema.name}.${key} is {case, value}, with a known case`);
+      checkField(field, content.value, depth);
+    }
+  }
+}
+
+function checkField(field: DescField, content: unknown, depth: number): void {
+  if (field.message) {
+    checkFields(field.message, content, depth + 1);
+  } else if (!fitsScalar(field.scalar, content)) {
+    fail("BAD_REQUEST", `${field} has the wrong type`);
+  } else if (typeof content === "string") {
+    checkText(content);
+  }
+}
+
+/** The encoder checks the ranges of numbers. */
+function fitsScalar(type: ScalarType | undefined, content: unknown): boolean {
+  if (type === ScalarType.STRING) return typeof content === "string";
+  if (type === ScalarType.BOOL) return typeof content === "boolean";
+  if (type === ScalarType.BYTES) return isBytes(content);
+  if (type === ScalarType.DOUBLE) return typeof content === "number";
+  return typeof content === "bigint" || Number.isSafeInteger(content);
+}
+
+/** The same as in core/hashes, but several times as fast. */
+function sha256(...parts: Uint8Array[]): Uint8Array {
+  return createHash("sha256")
+    .update(concat(...parts))
+    .digest();
+}
+
+function idOf(body: Uint8Array): Uint8Array {
+  return sha256(inDomain("transaction", body));
+}
+
+/** Returns the root over some ids, and each one's path of siblings from its leaf upwards. */
+function groupTree(ids: Uint8Array[]): { root: Uint8Array; paths: Uint8Array[][] } {
+  if (ids.length === 1) return { root: sha256(Uint8Array.of(0), ...ids), paths: [[]] };
+  const half = ids.length >> 1;
+  const [left, right] = [groupTree(ids.slice(0, half)), groupTree(ids.slice(half))];
+  for (const path of left.paths) path.push(right.root);
+  for (const path of right.paths) path.push(left.root);
+  const root = sha256(Uint8Array.of(1), ...[left.root, right.root].sort(compare));
+  return { root, paths: [...left.paths, ...right.paths] };
+}
+
+/** Signs drafts of the same authors, and returns the signatures of each. */
+async function signGroup(first: Draft, drafts: Draft[]): Promise<Uint8Array[][]> {
+  const tree = drafts.length > 1 ? groupTree(drafts.map((draft) => draft.id)) : undefined;
+  const message = tree
+    ? inDomain("sign-group", tree.root)
+    : inDomain("sign-transaction", first.body);
+  const signatures: Uint8Array[] = [];
+  for (const author of first.authors) signatures.push(await signAs(author, message));
+  if (!tree) return [signatures];
+  return tree.paths.map((path) =>
+    signatures.map((each) => concat(Uint8Array.of(2), each, ...path)),
+  );
+}
+
+/** Signs together the drafts that are handed in during one turn of the event loop. */
+export class SigningQueue {
+  #open: { first: Draft; drafts: Draft[]; signatures: Promise<Uint8Array[][]> } | undefined;
+
+  async sign(draft: Draft): Promise<SignedTransaction> {
+    let group = this.#open;
+    if (!group || group.drafts.length === GROUP_MAX || !canShare(group.first, draft)) {
+      const drafts: Draft[] = [];
+      const signatures = new Promise(setImmediate).then(() => {
+        if (this.#open?.drafts === drafts) this.#open = undefined;
+        return signGroup(draft, drafts);
+      });
+      group = this.#open = { first: draft, drafts, signatures };
+    }
+    const position = group.drafts.push(draft) - 1;
+    return draft.withSignatures((await group.signatures)[position] ?? []);
+  }
+}
+
+function canShare(one: Draft, other: Draft): boolean {
+  const isAlike = one.authors.every((author, index) => author === other.authors[index]);
+  return isAlike && one.authors.length === other.authors.length && one.fitsGroup && other.fitsGroup;
+}

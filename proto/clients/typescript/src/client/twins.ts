@@ -1,0 +1,199 @@
+/** `ledger.twins`. Each write is one transaction, and throws as `ledger.submit` does. */
+
+import { Timestamp } from "../core/canonical.js";
+import { fail } from "../core/errors.js";
+import { escapePrefix, escapeTwinId } from "../core/escapes.js";
+import { excerpt } from "../core/untrusted.js";
+import type { Operation } from "../v1/operation_pb.js";
+import {
+  type CommandOutcome,
+  CommandPending,
+  openRequests,
+  outcome,
+  unanswered,
+} from "./commands.js";
+import { type CallOptions, checkObject, Limit, positive, version } from "./limit.js";
+import * as operations from "./operations.js";
+import type { Reads, TwinFilter } from "./reads.js";
+import {
+  afterBlock,
+  type Command,
+  parseCursor,
+  type Receipt,
+  type Twin,
+  type TwinUpdate,
+} from "./records.js";
+import type { Sender, WriteOptions } from "./sender.js";
+import type { Session } from "./session.js";
+import { history, Watch } from "./updates.js";
+import type { ValueInput } from "./values.js";
+
+const DAY_MS = 86_400_000;
+
+export interface WatchOptions extends CallOptions {
+  /** Up to 100 twins. Without `ids` and `prefix`, all twins are watched. */
+  ids?: readonly string[];
+  prefix?: string;
+  /** The `cursor` of a receipt or an update. Default: the newest block. */
+  after?: string;
+}
+
+export interface CommandOptions extends Omit<WriteOptions, "certified"> {
+  /** How long a device has to answer; at most a day. Default: 30 seconds. */
+  withinMs?: number;
+  /** The one identity that may answer. */
+  device?: string;
+  /** If false, the status is SENT as soon as the request is on the ledger. */
+  wait?: boolean;
+}
+
+export class Twins {
+  readonly #sender: Sender;
+  readonly #reads: Reads;
+  readonly #session: Session;
+
+  /** @internal */
+  constructor(sender: Sender) {
+    [this.#sender, this.#reads, this.#session] = [sender, sender.reads, sender.session];
+  }
+
+  /** Creates a twin. */
+  create(twin: string, options: operations.Creation & WriteOptions = {}): Promise<Receipt> {
+    return this.#write(options, (rest) => operations.createTwin(twin, rest));
+  }
+
+  /** Changes properties of a twin. Every member can see the values. */
+  update(twin: string, options: operations.Update & WriteOptions): Promise<Receipt> {
+    return this.#write(options, (rest) => operations.updateTwin(twin, rest));
+  }
+
+  /** Adds a relationship from one twin to another. */
+  relate(
+    source: string,
+    name: string,
+    target: string,
+    options: operations.Relation & WriteOptions = {},
+  ): Promise<Receipt> {
+    return this.#write(options, (rest) => operations.relate(source, name, target, rest));
+  }
+
+  /** Records samples, all or none. One transaction holds about 15,000 numbers. */
+  record(
+    twin: string,
+    samples: operations.Samples,
+    options: operations.Precondition & WriteOptions = {},
+  ): Promise<Receipt> {
+    return this.#write(options, (rest) => operations.record(twin, samples, rest));
+  }
+
+  /** Answers a request that `commands` yielded. */
+  answer(
+    request: Pick<Command, "twinId" | "name" | "number">,
+    options: operations.Answer & WriteOptions = {},
+  ): Promise<Receipt> {
+    const { twinId, name, number } = request;
+    return this.#write(options, (rest) =>
+      operations.answerCommand(twinId, name, number, rest as operations.Answer),
+    );
+  }
+
+  async #write<T extends WriteOptions>(
+    options: T,
+    build: (rest: Omit<T, keyof WriteOptions>) => Operation,
+  ): Promise<Receipt> {
+    checkObject(options);
+    const { authors, certified, timeoutMs, signal, ...rest } = options;
+    return this.#sender.submit(build(rest), { authors, certified, timeoutMs, signal });
+  }
+
+  /** Returns a twin, no older than this client's last write. Throws TWIN_NOT_FOUND. */
+  async get(twin: string, options: CallOptions = {}): Promise<Twin> {
+    return this.#reads.twin(escapeTwinId(twin), this.#session.limit(options));
+  }
+
+  /** Yields twins in the order of their ids. Each is proven, but not that none is missing. */
+  async *list(options: TwinFilter & CallOptions = {}): AsyncGenerator<Twin, void> {
+    const limitOf = this.#limits(options, "prefix", "owner", "model", "onlyActive");
+    yield* this.#reads.list({ ...options, prefix: escapePrefix(options.prefix ?? "") }, limitOf);
+  }
+
+  /** Yields a twin's updates from the first. Each is proven, and that none is missing. */
+  async *history(
+    twin: string,
+    options: { afterVersion?: number } & CallOptions = {},
+  ): AsyncGenerator<TwinUpdate, void> {
+    const limitOf = this.#limits(options, "afterVersion");
+    yield* history(this.#reads, escapeTwinId(twin), version(options.afterVersion ?? 0), limitOf);
+  }
+
+  /**
+   * Starts a watch, which yields every later update until it is aborted or the client is closed. It
+   * resumes at another node without gaps or repetitions. Each update is proven, but not that a
+   * dishonest node has left out none.
+   */
+  async watch(options: WatchOptions = {}): Promise<AsyncGenerator<TwinUpdate, void>> {
+    const limit = this.#session.limit(options, "ids", "prefix", "after");
+    const { ids, prefix = "", after, timeoutMs = this.#session.timeoutMs, signal } = options;
+    if (ids !== undefined && !(Array.isArray(ids) && (ids.length > 0 || prefix))) {
+      fail("BAD_REQUEST", "ids lists at least one twin; leave it out to watch all");
+    }
+    const wildcard = ids?.find((id) => String(id).includes("*"));
+    if (wildcard) fail("BAD_TWIN_ID", `${excerpt(wildcard)}; a watch has no wildcards`);
+    const watched = [ids?.map((id) => escapeTwinId(id)) ?? [], escapePrefix(prefix)] as const;
+    const start =
+      after === undefined ? afterBlock((await this.#reads.head(limit)).height) : parseCursor(after);
+    return new Watch(this.#reads, ...watched, start).run(timeoutMs, signal);
+  }
+
+  /**
+   * Sends a request to a twin's devices, and waits for its outcome. `timeoutMs` does not limit the
+   * waiting. If only the waiting fails, it throws `CommandPending`.
+   */
+  async command(
+    twin: string,
+    name: string,
+    value: ValueInput = null,
+    options: CommandOptions = {},
+  ): Promise<CommandOutcome> {
+    const limitOf = this.#limits(options, "withinMs", "device", "wait", "authors");
+    const { withinMs = 30_000, device, wait = true, ...rest } = options;
+    const deadline = new Timestamp(
+      this.#session.nowUs + BigInt(Math.round(positive("withinMs", withinMs, DAY_MS) * 1000)),
+    );
+    const request = operations.sendCommand(twin, name, value, { deadline, device });
+    // With an unproven number, a node could have the caller wait for the answer to another request.
+    const receipt = await this.#sender.submit(request, {
+      ...rest,
+      certified: this.#reads.verifies,
+    });
+    const number = receipt.events[0]?.version ?? 0;
+    if (!wait) return unanswered("SENT", number);
+    return outcome(this.#sender, escapeTwinId(twin), number, limitOf).catch((error) => {
+      throw new CommandPending(number, error);
+    });
+  }
+
+  /** Waits until a request is answered or has expired. */
+  async outcome(twin: string, number: number, options: CallOptions = {}): Promise<CommandOutcome> {
+    return outcome(this.#sender, escapeTwinId(twin), number, this.#limits(options));
+  }
+
+  /**
+   * Yields each open request for this identity once, and waits for more unless `follow` is false. A
+   * device that stops between acting and answering sees the request again when it restarts.
+   */
+  async *commands(
+    twin: string,
+    options: { follow?: boolean } & CallOptions = {},
+  ): AsyncGenerator<Command, void> {
+    const limitOf = this.#limits(options, "follow");
+    yield* openRequests(this.#reads, escapeTwinId(twin), options.follow ?? true, limitOf);
+  }
+
+  /** Checks the options of a call of many steps, and returns the function that limits each step. */
+  #limits<T extends CallOptions>(options: T, ...others: (keyof T & string)[]): () => Limit {
+    this.#session.limit(options, ...others);
+    const { timeoutMs = this.#session.timeoutMs, signal } = options;
+    return () => new Limit(timeoutMs, signal);
+  }
+}
