@@ -98,8 +98,10 @@ def founded(name: str, names: Sequence[str]) -> Genesis:
 class World(Chain):
     """The chain and the book of certificates of one honest node, to build proofs from."""
 
-    def __init__(self, name: str = "four", members: Sequence[str] = NAMES) -> None:
-        self.genesis = founded(name, members)
+    def __init__(
+        self, name: str = "four", members: Sequence[str] = NAMES, genesis: Genesis | None = None
+    ) -> None:
+        self.genesis = genesis or founded(name, members)
         self.state = KeepingState()
         self._salt = 0
         self.history = MemoryHistory()
