@@ -29,13 +29,18 @@ from twinledger.ledger.roles import Role
 from twinledger.twins.series.corrections import SampleChange
 from twinledger.v1.operation_pb2 import Operation
 
-HOSTILE = (
-    "<b>1</b>\". On 1 May ''x'' `y` \\ \n\r\t\b\f\x00\x1b[2J\x7f\x9b\u2028\u202e   \U0001f600"
-)
+HOSTILE = "<b>1</b>\". On 1 May ''x'' `y` \\ \n\r\t\b\f\x00\x1b[2J\x7f\x9b\u2028\u202e   \U0001f600"
 AWKWARD: list[CanonicalValue] = [
     *(0.0, -0.0, 13.0, 0.1 + 0.2, 1e15, 1e16, 1.5e21, 1e22, 1e-4, 1.5e-5, 1e-7, 5e-324, 1.7e308),
     *(0, -1, 2**53 + 1, INT_MAX, INT_MIN, True, False, None),
-    *("", HOSTILE, "M\u00fcller 20 \u00b0C \u6c34", "\ufeffmark", "\U0001f600" * 80, "\U00020000" * 81),
+    *(
+        "",
+        HOSTILE,
+        "M\u00fcller 20 \u00b0C \u6c34",
+        "\ufeffmark",
+        "\U0001f600" * 80,
+        "\U00020000" * 81,
+    ),
     *(b"", b"\xff", bytes(1_234)),
     *map(Timestamp, (0, -1, 999_999, INT_MAX, INT_MIN, -62_135_596_800_000_000)),
     *map(Timestamp, (-62_135_596_800_000_001, 253_402_300_799_999_999, 253_402_300_800_000_000)),

@@ -11,10 +11,10 @@ import pytest
 
 from tests.support.lengths import endurance
 from tests.support.proofs.cases import Case, cases
+from tests.support.proofs.corruptions import CLASSES
 from tests.support.proofs.verdicts import PAGE, REFERENCE, both, reference_verdict, verdict
 from tests.support.proofs.world import World
 from tests.unit.proofs.bundles import text
-from tests.support.proofs.corruptions import CLASSES
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.names import TwinId
 from twinledger.proofs.bundle import Bundle

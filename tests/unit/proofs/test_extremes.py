@@ -16,8 +16,8 @@ import pytest
 from tests.support.ledger.trees import MemoryHistory
 from tests.support.lengths import endurance
 from tests.support.proofs.cases import cases, world
-from tests.support.proofs.verdicts import REFERENCE, both
 from tests.support.proofs.corruptions import slots, taken, written
+from tests.support.proofs.verdicts import REFERENCE, both
 from twinledger.ledger import canonical
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.heads.checkpoint import Checkpoint

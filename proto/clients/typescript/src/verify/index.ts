@@ -7,6 +7,12 @@
 
 export { type CanonicalMap, type CanonicalValue, Timestamp } from "../core/canonical.js";
 export { type Code, LedgerError } from "../core/errors.js";
+export {
+  type Description,
+  describe,
+  describeFailure,
+  type FailureDescription,
+} from "../wording/describe.js";
 export { type Claim, MAX_BYTES } from "./bundle.js";
 export { checkClaim } from "./claims/checks.js";
 export { checkSamples, type Sample } from "./claims/totals.js";

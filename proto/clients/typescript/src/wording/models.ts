@@ -1,0 +1,148 @@
+/** The plain sentences for registered models. */
+
+import { fromJson, type JsonValue } from "@bufbuild/protobuf";
+import { startsWith } from "../core/bytes.js";
+import type { CanonicalValue } from "../core/canonical.js";
+import { fail } from "../core/errors.js";
+import {
+  type Content,
+  type EnumValue,
+  type Field,
+  type Model,
+  ModelSchema,
+  type Quantity,
+  type Schema,
+} from "../v1/model_pb.js";
+import { origin } from "../verify/claims/records.js";
+import type { BlockHeader, CheckedState, Origin } from "../verify/result.js";
+import { fields, map, stored } from "../verify/shapes.js";
+import { day, legibleQuote, shortened } from "./formats.js";
+import { listing, names, when } from "./phrases.js";
+
+interface ModelRecord {
+  readonly definition: Model;
+  readonly origin: Origin;
+}
+
+const TEXT_LENGTH_MAX = 60;
+const LISTED_MAX = 50;
+/** How many arrays and maps may nest in a model that the ledger accepts. */
+const NESTING_MAX = 8;
+const DAMAGED = "the record of a model";
+
+/** Returns the models if a claim is that of models' records and nothing else. */
+export function modelsIn({ values }: CheckedState): ModelRecord[] | undefined {
+  const records = values.flatMap(({ key, value }) =>
+    startsWith(key, "model/") && value?.length ? [value] : [],
+  );
+  if (records.length === 0 || records.length < values.length) return undefined;
+  return records.map((raw) => stored(raw, fields({ definition: readModel, origin }), DAMAGED));
+}
+
+/** Reads a model from the map of its fields, which is nearly protobuf's own JSON. */
+function readModel(definition: CanonicalValue | undefined): Model {
+  try {
+    return fromJson(ModelSchema, plain(map(definition)));
+  } catch {
+    return fail("DATA_DAMAGED", DAMAGED);
+  }
+}
+
+function plain(value: CanonicalValue): JsonValue {
+  if (value instanceof Map)
+    return Object.fromEntries([...value].map(([key, it]) => [key, plain(it)]));
+  if (Array.isArray(value)) return value.map(plain);
+  return typeof value === "boolean" ? value : String(value);
+}
+
+/** Yields the sentences, first for the models that no other needs. */
+export function* modelSentences(records: ModelRecord[], header: BlockHeader): Generator<string> {
+  const needed = new Set(records.flatMap((each) => needs(each.definition)));
+  const rank = ({ definition }: ModelRecord) => Number(needed.has(definition.id));
+  for (const { definition: model, origin } of records.toSorted((a, b) => rank(a) - rank(b))) {
+    const registered = `${names(origin.authors)} registered on ${day(origin.blockTimeUs)}`;
+    yield `On ${when(header)} the ledger held the model ${model.id}, which ${registered}.`;
+    if (model.extends.length > 0) yield `It extends ${listing(model.extends)}.`;
+    yield* model.contents.map((content) => contentSentence(model, content));
+  }
+  for (const { definition } of records) needed.delete(definition.id);
+  if (needed.size > 0) yield `This file does not show ${listing([...needed].sort())}.`;
+}
+
+function needs(model: Model): string[] {
+  const components = model.contents.flatMap(({ kind }) =>
+    kind.case === "component" ? [kind.value] : [],
+  );
+  return [...model.extends, ...components];
+}
+
+function contentSentence(model: Model, { name, kind }: Content): string {
+  const writable = kind.case === "property" && kind.value.writable ? "writable " : "";
+  const type = typeText(model, kind);
+  return `It has the ${writable}${kind.case} ${name}${type && ` (${type})`}.`;
+}
+
+function typeText(model: Model, kind: Content["kind"]): string {
+  switch (kind.case) {
+    case "property":
+      return quantityText(model, kind.value.quantity, false);
+    case "telemetry":
+      return quantityText(model, kind.value, false);
+    case "component":
+      return kind.value;
+    case "relationship": {
+      const { target, maxMultiplicity: most, properties } = kind.value;
+      const text = `to ${shortened(target, 128) || "any twin"}${most ? `, at most ${most}` : ""}`;
+      const list = listed(properties.map((each) => fieldText(model, each, false)));
+      return list ? `${text}, with {${list}}` : text;
+    }
+    case "command":
+      return Object.entries({ takes: kind.value.request, returns: kind.value.response })
+        .flatMap(([verb, end]) => (end?.name ? [`${verb} ${fieldText(model, end, false)}`] : []))
+        .join(", ");
+    case undefined:
+      return fail("DATA_DAMAGED", DAMAGED);
+  }
+}
+
+function fieldText(model: Model, field: Field, isNested: boolean): string {
+  return `${field.name}: ${quantityText(model, field.quantity, isNested)}`;
+}
+
+function quantityText(model: Model, quantity: Quantity | undefined, isNested: boolean): string {
+  const [type, unit] = [schemaText(model, quantity?.schema, isNested), quantity?.unit];
+  return unit ? `${type} in ${/^[\w.-]{1,64}$/.test(unit) ? unit : quote(unit)}` : type;
+}
+
+/** Lists the fields of one object only: schemas are shared, so all could be very many. */
+function schemaText(
+  model: Model,
+  schema: Schema | undefined,
+  isNested: boolean,
+  depth = 0,
+): string {
+  if (schema?.kind.case !== "complex") return schema?.kind.value ?? "";
+  const kind = model.schemas[schema.kind.value]?.kind;
+  if (!kind?.case || depth > NESTING_MAX) fail("DATA_DAMAGED", DAMAGED);
+  if (kind.case === "array" || kind.case === "map") {
+    const item = kind.case === "array" ? kind.value : kind.value.schema;
+    return `${kind.case} of ${schemaText(model, item, isNested, depth + 1)}`;
+  }
+  if (isNested) return kind.case;
+  if (kind.case === "enum") return `one of ${listed(kind.value.values.map(enumText))}`;
+  return `{${listed(kind.value.fields.map((each) => fieldText(model, each, true)))}}`;
+}
+
+function enumText({ name, value }: EnumValue): string {
+  if (value?.kind.case === "intValue") return `${value.kind.value} (${name})`;
+  return quote(value?.kind.case === "stringValue" ? value.kind.value : "");
+}
+
+function quote(text: string): string {
+  return legibleQuote(shortened(text, TEXT_LENGTH_MAX));
+}
+
+function listed(texts: string[]): string {
+  const more = texts.length > LISTED_MAX ? ` and ${texts.length - LISTED_MAX} more` : "";
+  return texts.slice(0, LISTED_MAX).join(", ") + more;
+}

@@ -1,0 +1,199 @@
+"""The TypeScript verifier gives the verdict, the error code and the text of `twinledger verify`."""
+
+import json
+import re
+import struct
+import subprocess
+from base64 import b64encode
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from itertools import islice
+from pathlib import Path
+
+import pytest
+
+from tests.support.cli.commands import invoke
+from tests.support.clients.toolchains import npm_package, run
+from tests.support.lengths import by_length, only_full, seeds
+from tests.support.proofs.alterations import altered, random_operations
+from tests.support.proofs.cases import cases, until_the_second_change, world
+from tests.support.proofs.files import (
+    Ledger,
+    ProofFile,
+    case_files,
+    files_of,
+    published_files,
+    released_chains,
+)
+from tests.support.proofs.stories import opened_files, random_floats, story, traffic
+from tests.support.twins.bad_operations import BAD
+from tests.support.twins.every_operation import EVERY_KIND
+from twinledger.cli.verify import _json_text
+from twinledger.ledger.json_form import operation_json
+from twinledger.proofs.building.reads import block_claim
+from twinledger.proofs.wording.operations import ACTIONS, PROPOSALS, describe
+from twinledger.proofs.wording.phrases import rounded
+from twinledger.v1.operation_pb2 import Operation
+
+OPTIONS = {"head": "--trusted-head", "recovery": "--recovery", "attached": "--file"}
+
+
+class Verifiers:
+    """The command, and one process of test/verdicts.ts."""
+
+    def __init__(self, node: subprocess.Popen[str], folder: Path) -> None:
+        self._node, self._folder = node, folder
+
+    def typescript(self, **question: bytes | None) -> list[str]:
+        assert self._node.stdin is not None
+        assert self._node.stdout is not None
+        given = {key: b64encode(raw).decode() for key, raw in question.items() if raw is not None}
+        print(json.dumps(given), file=self._node.stdin, flush=True)
+        return list(json.loads(self._node.stdout.readline()))
+
+    def python(self, file: ProofFile) -> list[str]:
+        words = ["--chain-id", file.chain_id.hex()] if file.chain_id else []
+        for field, option in OPTIONS.items():
+            if (raw := getattr(file, field)) is not None:
+                words += [option, self._written(field, raw)]
+        done = invoke("verify", self._written("proof", file.raw), *words)
+        code = re.search(r"^Error (\w+):", done.stderr, re.MULTILINE)
+        return [code[1] if code else "PROVEN", (done.stdout + done.stderr).removesuffix("\n")]
+
+    def _written(self, name: str, raw: bytes) -> str:
+        (self._folder / name).write_bytes(raw)
+        return str(self._folder / name)
+
+    def agreed(self, files: Iterable[ProofFile]) -> Counter[str]:
+        """Asserts that both say the same of each file, and counts the verdicts."""
+        verdicts = Counter[str]()
+        for file in files:
+            code, text = self.python(file)
+            other_code, other_text = self.typescript(
+                proof=file.raw,
+                chainId=file.chain_id,
+                trustedHead=file.head,
+                recovery=file.recovery,
+                attached=file.attached,
+            )
+            assert [other_code, *other_text.split("\n")] == [code, *text.split("\n")], file.name
+            verdicts[code] += 1
+        return verdicts
+
+
+@pytest.fixture(scope="module")
+def verifiers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Verifiers]:
+    package, folder = npm_package(), tmp_path_factory.mktemp("verifiers")
+    program = folder / "verdicts.mjs"
+    options = ("--bundle", "--platform=node", "--format=esm", f"--outfile={program}")
+    run(package / "node_modules/.bin/esbuild", "test/verdicts.ts", *options, cwd=package)
+    with subprocess.Popen(
+        ["node", program], stdin=subprocess.PIPE, stdout=subprocess.PIPE, encoding="utf-8"
+    ) as node:
+        yield Verifiers(node, folder)
+
+
+def test_the_published_proofs_read_alike(verifiers: Verifiers):
+    assert verifiers.agreed(published_files()) == {"PROVEN": 35}
+
+
+@pytest.mark.full
+def test_the_proofs_of_the_released_chains_read_alike(verifiers: Verifiers):
+    verdicts = Counter[str]()
+    for name, ledger in released_chains():
+        files = files_of(ledger)
+        verdicts += verifiers.agreed(replace(it, name=f"{name}: {it.name}") for it in files)
+    assert verdicts.keys() == {"PROVEN"}
+    assert verdicts.total() > 2_000
+
+
+def test_proofs_through_changes_of_witnesses_and_a_recovery_read_alike(verifiers: Verifiers):
+    files = case_files()[:: by_length(5, 1)]
+    assert verifiers.agreed(files) == {"PROVEN": len(files)}
+
+
+@pytest.mark.parametrize("protocol", [*only_full([1]), 2])
+def test_every_kind_of_file_with_awkward_values_reads_alike(verifiers: Verifiers, protocol: int):
+    files = list(files_of(story(protocol)))
+    assert verifiers.agreed(files) == {"PROVEN": len(files)}
+    opened = verifiers.agreed(opened_files(story(protocol)))
+    assert opened == {"PROVEN": 3, "FILE_DIFFERS": 1, "NO_FILE_PROVEN": 2}
+
+
+@pytest.mark.parametrize("seed", seeds(0, 8))
+def test_the_proofs_of_a_random_chain_read_alike(verifiers: Verifiers, seed: int):
+    assert verifiers.agreed(files_of(traffic(seed, rounds=30))).keys() == {"PROVEN"}
+
+
+def test_missing_signatures_read_alike(verifiers: Verifiers):
+    ledger = until_the_second_change()
+    ledger.append()
+    builder = ledger.builder(without=["maker"])
+    file = ProofFile("three of four", builder.bundle(builder.head_claim()), ledger.genesis.chain_id)
+    assert verifiers.agreed([file]) == {"PROVEN": 1}
+    assert "maker      no signature in this file" in verifiers.python(file)[1]
+
+
+def test_wrong_anchors_a_recovery_and_a_mailed_file_read_alike(verifiers: Verifiers):
+    by_name = {file.name: file for file in case_files()}
+    twin, later = by_name["twin from genesis"], by_name["head from a head"]
+    recovery, early = until_the_second_change().recover().raw, world().builder(4)
+    files = [
+        replace(twin, chain_id=None),
+        replace(twin, chain_id=bytes(32)),
+        replace(twin, head=later.head),
+        replace(later, head=None),
+        replace(later, head=twin.raw),
+        replace(twin, recovery=recovery),
+        replace(later, head=None, chain_id=twin.chain_id, recovery=recovery),
+        replace(twin, recovery=recovery[1:]),
+        replace(twin, raw=early.bundle(early.head_claim()), recovery=recovery + b"\r\n"),
+        replace(twin, raw=b"\xef\xbb\xbf" + twin.raw.replace(b"\n", b"\r\n") + b"\r\n"),
+        replace(twin, raw=b""),
+    ]
+    assert verifiers.agreed(files) == {
+        "PROOF_NOT_ANCHORED": 4,
+        "PROOF_WRONG_CHAIN": 1,
+        "PROOF_TRUNCATED": 2,
+        "PROOF_RECOVERY": 1,
+        "PROVEN": 2,
+        "PROOF_MALFORMED": 1,
+    }
+
+
+def test_every_operation_and_proposal_is_worded_alike(verifiers: Verifiers):
+    operations = [
+        Operation(),
+        *EVERY_KIND,
+        *(operation for operation, _ in BAD.values()),
+        *random_operations(seed=0, each_kind=by_length(30, 500)),
+    ]
+    worded = set[str | None]()
+    for each in operations:
+        done, requested = describe(each, done=True), describe(each, done=False)
+        expected = [done, requested, _json_text(operation_json(each))]
+        assert verifiers.typescript(operation=each.SerializeToString()) == expected
+        if "cannot read" not in done:
+            worded |= {each.WhichOneof("kind"), each.propose.WhichOneof("change")}
+    assert worded == {None, *ACTIONS, *PROPOSALS}
+
+
+def test_a_block_with_every_operation_reads_alike(verifiers: Verifiers):
+    ledger = Ledger()
+    ledger.append(*map(ledger.sign, EVERY_KIND))
+    file = ledger.file("every operation", block_claim(ledger.builder(), 1))
+    assert verifiers.agreed([file]) == {"PROVEN": 1}
+
+
+def test_floats_are_written_alike(verifiers: Verifiers):
+    halves = [123456789012344.5, -123456789012345.5, 2**-22, 12345678901234.25]
+    for each in (*halves, *random_floats(seed=0, count=by_length(500, 20_000))):
+        assert verifiers.typescript(double=struct.pack(">d", each)) == [repr(each), rounded(each)]
+
+
+@pytest.mark.parametrize("seed", seeds(1, 10))
+def test_altered_files_get_the_same_verdict(verifiers: Verifiers, seed: int):
+    files = [*case_files(), *files_of(story(2), each_transaction=False), *opened_files(story(2))]
+    verdicts = verifiers.agreed(islice(altered(files, seed), by_length(2_000, 2_000)))
+    print(dict(verdicts.most_common()))
