@@ -49,7 +49,16 @@ html_theme_options = {
     "dark_css_variables": {"color-brand-primary": "#5eead4", "color-brand-content": "#5eead4"},
 }
 
+
+def _page_of_client(language: str) -> str:
+    """Returns the README that a client's package ships, without its title."""
+    readme = Path(__file__).resolve().parents[2] / "proto" / "clients" / language / "README.md"
+    return readme.read_text().partition("\n")[2]
+
+
 _REFERENCES: Final[dict[str, Callable[[], str]]] = {
+    "reference/go": lambda: _page_of_client("go"),
+    "reference/typescript": lambda: _page_of_client("typescript"),
     "reference/commands": commands.reference,
     "reference/sdk": sdk.calls,
     "reference/sdk-types": sdk.types,

@@ -36,6 +36,7 @@ GUIDES = [
         "aas.md",
         "approvals.md",
         "cli.md",
+        "clients.md",
         "commands.md",
         "connectors/mqtt.md",
         "contracts.md",
@@ -104,8 +105,8 @@ def test_a_page_works_in_an_empty_folder(page: Path, tmp_path: Path) -> None:
     blocks = blocks_of(page)
     if any("mosquitto_pub" in each.text for each in blocks) and not shutil.which("mosquitto_pub"):
         pytest.skip("Mosquitto is not installed: sudo apt-get install mosquitto mosquitto-clients")
-    if page.name == "monitoring.md" and not shutil.which("grpcurl"):
-        pytest.skip("grpcurl is not installed; conda-forge has it")
+    if page.name == "clients.md" and not (shutil.which("grpcurl") and shutil.which("mvn")):
+        pytest.skip("grpcurl or Maven is not installed; conda-forge has both")
     if page.name == "keys.md":
         require_programs("ssh-agent", "softhsm2-util", "pkcs11-tool")
     with terminal_in(tmp_path) as terminal:

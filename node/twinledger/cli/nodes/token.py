@@ -71,7 +71,7 @@ def token(
 
     It is valid for one METHOD, and for the reflection by which the tool learns the node's messages.
     Without a METHOD it serves to list and describe them, and to check the node's health
-    (docs/operations/monitoring.md). --json adds the node's address, TLS name and certificates. The
+    (docs/clients.md). --json adds the node's address, TLS name and certificates. The
     node is not asked.
     """
     parts = _METHOD.fullmatch(_HEALTH if method is None else method)
