@@ -24,6 +24,7 @@ COMMANDS: Final = {
     "import": "cluster.imports",
     "connectors": "cluster.connectors",
     "content": "cluster.content",
+    "fixture": "cluster.fixture",
     "hostile": "hostile.main",
     "mirror": "mirror.main",
     "audit": "parts.audits",

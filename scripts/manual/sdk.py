@@ -11,7 +11,7 @@ from unittest.mock import Mock
 
 from sphinx import addnodes
 
-from twinledger import client, connectors
+from twinledger import client, connectors, testing
 from twinledger.client import former_names
 
 _BLOCKING: Final = ("SyncBatcher", "SyncLedger", "SyncOperatedNode")
@@ -45,6 +45,7 @@ def calls() -> str:
         functions = (name for name in _names(module) if inspect.isfunction(getattr(module, name)))
         sections[module.__name__] = "".join(_entry(module, name) for name in functions)
     sections[connectors.__name__] = "".join(_entry(connectors, n) for n in connectors.__all__)
+    sections[testing.__name__] = "".join(_entry(testing, name) for name in testing.__all__)
     return _markdown(sections)
 
 

@@ -25,6 +25,8 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.twins.commands import Command
 
+_JUMP_POLL_SECONDS: Final = 0.2
+"""How soon a caller that waits for an answer notices that a test ledger has been advanced."""
 REREAD_SECONDS: Final = 10.0
 """The longest time between two reads, and so the longest delay by a watch that omits updates."""
 
@@ -133,7 +135,8 @@ async def outcome(
         if left_us <= 0:
             left_us = request.deadline_us - await _cause_block(sender, request)
         if left_us > 0:
-            await _until_changed(reads, twin, min(left_us / 1e6, REREAD_SECONDS))
+            reread_seconds = _JUMP_POLL_SECONDS if session.time.may_jump else REREAD_SECONDS
+            await _until_changed(reads, twin, min(left_us / 1e6, reread_seconds))
 
 
 def _request(twin: Twin, number: int) -> Command:

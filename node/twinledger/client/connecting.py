@@ -2,7 +2,7 @@
 
 import asyncio
 import logging
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import AbstractAsyncContextManager
 from pathlib import Path
 from typing import Final, NoReturn
@@ -48,6 +48,9 @@ _REFRESH_SECONDS: Final = 15.0
 and checks whether its first node is back."""
 
 _USAGE: Final = "write `async with connect(...) as ledger:`, or without asyncio use `connect_sync`"
+
+TEST_LEDGERS: Final[dict[bytes, Callable[[Session], None]]] = {}
+"""For each test ledger in this process, by chain id, the function that attaches a new client."""
 
 _logger = logging.getLogger(__name__)
 
@@ -243,6 +246,8 @@ class _Connector:
 
     def _begin(self, chain_id: bytes) -> None:
         self._session.chain_id = chain_id
+        if attach := TEST_LEDGERS.get(chain_id):
+            attach(self._session)
         self._tokens.learn_chain(chain_id)
         self._light.begin(HeadFile.beside(self._file) if self._file else None)
 

@@ -5,7 +5,7 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Final
 
-from twinledger.client import Ledger, connect, operations
+from twinledger.client import Identity, Ledger, connect, operations
 from twinledger.client.governing.upgrades import FILLER_BLOCKS, ask_readiness, fill_blocks
 from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.consortium.governance.proposals import Status
@@ -62,8 +62,10 @@ async def enable_preview(layout: Layout) -> list[str]:
         return warnings
 
 
-async def vote_for_newest(admins: Sequence[Ledger]) -> None:
+async def vote_for_newest(admins: Sequence[Ledger], keys: Sequence[Identity] = ()) -> None:
     """Passes that vote with these admins, one for each member, and makes the blocks up to it.
+
+    `keys` are further admins, whose votes the first client sends.
 
     Raises:
         LedgerError: PROTOCOL_TOO_OLD if an earlier vote chose a height that is far away.
@@ -71,10 +73,10 @@ async def vote_for_newest(admins: Sequence[Ledger]) -> None:
     ledger = admins[0]
     for spare_blocks in _SPARE_BLOCKS[:-1]:
         with suppress_codes(Code.PROTOCOL_NOT_LATER):  # others' writes overtook the vote
-            begins = await _agree(admins, spare_blocks)
+            begins = await _agree(admins, keys, spare_blocks)
             break
     else:
-        begins = await _agree(admins, _SPARE_BLOCKS[-1])
+        begins = await _agree(admins, keys, _SPARE_BLOCKS[-1])
     height = await ledger.linearize()
     if begins - height > FILLER_BLOCKS:
         detail = f"{PREVIEW_VERSION}, which is agreed and begins with block {begins:,}"
@@ -82,21 +84,22 @@ async def vote_for_newest(admins: Sequence[Ledger]) -> None:
     await fill_blocks(ledger, height, begins - 1, FILLER_BLOCKS)
 
 
-async def _agree(admins: Sequence[Ledger], spare_blocks: int) -> int:
+async def _agree(admins: Sequence[Ledger], keys: Sequence[Identity], spare_blocks: int) -> int:
     """Votes for the newest protocol unless it is agreed on; returns its first block."""
     height = await admins[0].linearize()
     now = await admins[0].consortium(allow_uncertified=True)
     if now.protocol is not None and now.protocol.version >= PREVIEW_VERSION:
         return now.protocol.activation_height
     needed = now.plan(ChangeProtocol(PREVIEW_VERSION, now.height + 2)).approvals_needed
-    if len(admins) < needed:
-        detail = f"{needed} members must vote, and the devnet has the keys of {len(admins)}"
+    voters: list[tuple[Ledger, list[Identity]]] = [(each, []) for each in admins]
+    voters += [(admins[0], [each]) for each in keys]
+    if len(voters) < needed:
+        detail = f"{needed} members must vote, and the devnet has the keys of {len(voters)}"
         raise LedgerError(Code.PROTOCOL_TOO_OLD, detail)
     begins = max(height, now.height) + needed + 1 + spare_blocks
     planned = now.plan(ChangeProtocol(PREVIEW_VERSION, begins))
     receipt = await admins[0].submit(operations.propose(planned.ground, planned.change))
-    for voter in admins[1:needed]:
-        await voter.submit(
-            operations.vote(int(receipt.events[0].subject), planned.hash, approve=True)
-        )
+    vote = operations.vote(int(receipt.events[0].subject), planned.hash, approve=True)
+    for client, authors in voters[1:needed]:
+        await client.submit(vote, authors=authors)
     return begins

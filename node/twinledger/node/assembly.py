@@ -110,7 +110,7 @@ class Components:
         self.rounds = Rounds()
 
         transport = self._build_transport()
-        keeper = restore_keeper(resources, transport.clock.now_us)
+        keeper = restore_keeper(resources, transport.clock.real_us)
         self.replica = replica = self._build_replica(transport, keeper)
         self.reads = ReadHeights(replica)
         self.heads = self._build_heads(keeper)

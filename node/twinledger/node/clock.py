@@ -86,6 +86,8 @@ class Clock:
 
     machine_us: Callable[[], int] = machine_us
     timer_us: Callable[[], int] = _timer_us
+    skipped_us: int = 0
+    """How far a test ledger has been advanced. It is 0 in every other node."""
     _peers: dict[NodeId, _PeerClock] = field(default_factory=dict)
     _gone: dict[NodeId, int] = field(default_factory=dict)
     """The last offsets from this machine's timer of the nodes to which there is no stream."""
@@ -100,6 +102,10 @@ class Clock:
 
     def now_us(self) -> int:
         """Returns the time in microseconds since 1970. Safety never depends on it."""
+        return self.real_us() + self.skipped_us
+
+    def real_us(self) -> int:
+        """Returns the time without `skipped_us`, for what clients compare with their own clocks."""
         timer_us = self.timer_us()
         return timer_us + self._median(self.machine_us() - timer_us)
 
@@ -121,7 +127,7 @@ class Clock:
         ahead_us = max(low, self._median(own) - _YIELDS_US_MAX)
         clocks = [self._others[node] for node in others if node in self._others]
         accepting = sum(ahead_us - min(max(each, low), high) <= lead_us for each in clocks)
-        return timer_us + ahead_us if accepting >= needed else None
+        return timer_us + ahead_us + self.skipped_us if accepting >= needed else None
 
     def _median(self, own: int) -> int:
         """Returns the agreed time's offset from the timer, given the offset `own` of this clock."""
@@ -139,7 +145,7 @@ class Clock:
 
     def ahead_us(self) -> dict[NodeId, int]:
         """Returns how far the clock of each connected node is ahead of the agreed time."""
-        ahead_us = self.now_us() - self.timer_us()
+        ahead_us = self.real_us() - self.timer_us()
         return {node: best.ahead_us - ahead_us for node, best in self._best().items()}
 
     def source(self) -> str:

@@ -5,6 +5,7 @@ import os
 import threading
 import time
 from collections.abc import Sequence
+from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Self, TypeVar
 
@@ -18,7 +19,6 @@ from tests.support.nodes.calling import calling_as
 from twinledger.client import Identity
 from twinledger.consensus import NodeId
 from twinledger.consortium.files.genesis import Genesis, build
-from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.consortium.members import Admin, Member
 from twinledger.credentials.channels import Credential
 from twinledger.credentials.node_keys import CERTIFICATE_VALIDITY_US, NodeKeys
@@ -28,10 +28,10 @@ from twinledger.ledger.limits import Limits
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.transaction import Signer, sign
 from twinledger.node.configuration import load
-from twinledger.node.running import RunningNode
 from twinledger.storage.chain.store import KEPT_HEIGHTS
 from twinledger.storage.disk.room import FreeBytes, free_bytes
 from twinledger.storage.folder.data_folder import DataFolder
+from twinledger.testing.nodes import RESERVE_BYTES, started_node
 from twinledger.v1 import ledger_service_pb2, operation_pb2, operator_service_pb2
 from twinledger.v1.ledger_service_pb2_grpc import LedgerServiceStub
 from twinledger.v1.operator_service_pb2_grpc import OperatorServiceStub
@@ -80,7 +80,7 @@ class SingleNode:
             f'peer = "{node.peer_address}"\n[pool]\nmax_transactions = {pool}\n'
             f"[storage]\nmin_free_mib = 1\nkept_heights = {kept_heights}\n"
         )
-        DataFolder.create(folder / "data", raw, self.node_id, reserve_bytes=1 << 20)
+        DataFolder.create(folder / "data", raw, self.node_id, reserve_bytes=RESERVE_BYTES)
         self.loop = asyncio.new_event_loop()
 
     def _member(self, admin: Signer) -> Member:
@@ -132,22 +132,18 @@ class SingleNode:
 
     async def _start(self) -> None:
         self._stop = asyncio.Event()
+        self._opened = AsyncExitStack()
         await self._open()
         self._running = asyncio.run_coroutine_threadsafe(self._run(), self.loop)
 
     async def _open(self) -> None:
-        self._data = DataFolder.open(self.folder / "data", min_free_bytes=1 << 20, free=self._free)
-        self.node = await RunningNode.start(
-            self._data, load(self.folder / "node.toml"), protocol_versions=KNOWN_VERSIONS
-        )
+        starting = started_node(load(self.folder / "node.toml"), self._free)
+        self.node = await self._opened.enter_async_context(starting)
 
     async def _run(self) -> None:
         while True:
-            try:
+            async with self._opened:
                 again = await self.node.run_until(self._stop)
-            finally:
-                await self.node.close()
-                self._data.close()
             if not again:
                 return
             await self._open()  # as after a recovery has opened its epoch

@@ -1,5 +1,6 @@
 """The wheel and its dependencies: it must be enough for an auditor who installs no server."""
 
+import re
 import shlex
 import shutil
 import subprocess
@@ -13,6 +14,7 @@ from pathlib import Path
 import pytest
 
 import twinledger
+from tests.support.cli.pages import PROGRAM, blocks_of
 from tests.support.installations import Installation, made_once, without_settings
 from tests.support.proofs.cases import Case, cases
 
@@ -21,6 +23,7 @@ PARTS = {
     *("cli", "client", "consensus", "consortium", "demos", "devnet", "execution", "ledger", "node"),
     *("compiled", "connectors", "credentials", "dtdl", "files", "maintenance", "mirror"),
     *("predictions", "proofs", "queries", "rule_text", "simulation", "storage", "twins", "v1"),
+    "testing",
 }
 
 
@@ -145,6 +148,24 @@ def test_the_command_for_a_missing_extra_works_as_typed_when_the_wheel_is_gone(
     run("bash", "-c", advised_command(installed, "twin", "--help"))
     done = installed.run("twinledger", "twin", "--help")
     assert done.returncode == 0, done.stderr
+
+
+@pytest.mark.full
+@pytest.mark.timeout(900)
+def test_pytest_finds_the_fixture_which_names_its_extra_and_needs_no_other(
+    wheel: Path, tmp_path: Path
+) -> None:
+    install(wheel, tmp_path / "venv", with_pip=True)
+    install("pytest", tmp_path / "venv")
+    installed = Installation(tmp_path / "venv" / "bin")
+    (example,) = (it.text for it in blocks_of(ROOT / "docs/testing.md") if it.language == PROGRAM)
+    (tmp_path / "test_orders.py").write_text(f"{example}\n\ndef test_other():\n    pass\n")
+    command = ("pytest", "-Werror", "--strict-markers", str(tmp_path / "test_orders.py"))
+    output = installed.run(*command).stdout
+    assert " 1 passed, 1 error in " in output
+    (advice,) = set(re.findall(r"^E .* run `(.*)` to add the node extra", output, re.MULTILINE))
+    run("bash", "-c", advice)
+    assert " 2 passed in " in installed.run(*command).stdout
 
 
 def advised_command(installed: Installation, *verb: str) -> str:

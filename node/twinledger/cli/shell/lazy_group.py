@@ -84,7 +84,7 @@ class LazyGroup(ExampledGroup):
         try:
             command = getattr(import_module(entry.module), entry.attribute)
         except ModuleNotFoundError as error:
-            raise _missing_extra(entry.extra, error) from error
+            raise missing_extra(entry.extra, error) from error
         if not isinstance(command, click.Command):
             raise LedgerError(Code.INTERNAL, f"{entry.module}.{entry.attribute} is no command")
         if extend := self.when_loaded.pop(cmd_name, None):
@@ -139,10 +139,10 @@ class LazyGroup(ExampledGroup):
         except ModuleNotFoundError as error:
             # Some commands import slow or optional parts only when they run.
             entry = self._lazy_commands.get(ctx.invoked_subcommand or "")
-            raise _missing_extra(entry.extra if entry else "client", error) from error
+            raise missing_extra(entry.extra if entry else "client", error) from error
 
 
-def _missing_extra(extra: str, error: ModuleNotFoundError) -> Exception:
+def missing_extra(extra: str, error: ModuleNotFoundError) -> Exception:
     """Returns the error that names the extra to install; a missing module of ours stays a bug."""
     library = (error.name or "").partition(".")[0]
     if library == "twinledger":

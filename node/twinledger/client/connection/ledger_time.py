@@ -6,6 +6,7 @@ own clock would then sign transactions that have already expired.
 """
 
 import time
+from collections.abc import Callable
 from typing import Final
 
 from twinledger.ledger.limits import DEFAULT_LIMITS
@@ -19,14 +20,25 @@ class LedgerTime:
     """The later of this machine's clock and the newest certified block's time.
 
     Until a certified head is known, the time that nodes report is used instead.
+
+    Attributes:
+        skipped_us: Returns how far a test ledger has been advanced; 0 for any other ledger.
+        may_jump: Whether it is a test ledger's.
     """
 
-    __slots__ = ("_block_time_us", "_max_lifetime_us", "_proven")
+    __slots__ = ("_block_time_us", "_max_lifetime_us", "_proven", "may_jump", "skipped_us")
 
-    def __init__(self) -> None:
+    def __init__(self, skipped_us: Callable[[], int] | None = None) -> None:
+        self.skipped_us = skipped_us or (lambda: 0)
+        self.may_jump = skipped_us is not None
         self._block_time_us = 0
         self._max_lifetime_us = DEFAULT_LIMITS.max_lifetime_us
         self._proven = False
+
+    @property
+    def _clock_us(self) -> int:
+        """This machine's clock, which follows a test ledger's."""
+        return time.time_ns() // 1000 + self.skipped_us()
 
     def claim(self, block_time_us: int, max_lifetime_us: int) -> None:
         """Records the newest block's time and the maximum lifetime, as reported by nodes."""
@@ -37,7 +49,7 @@ class LedgerTime:
     @property
     def is_unproven(self) -> bool:
         """Whether the expiry of a transaction signed now would depend on unproven values."""
-        ahead = self._block_time_us > time.time_ns() // 1000
+        ahead = self._block_time_us > self._clock_us
         shorter = self._max_lifetime_us < DEFAULT_LIMITS.max_lifetime_us
         return not self._proven and (ahead or shorter)
 
@@ -50,7 +62,7 @@ class LedgerTime:
     @property
     def now_us(self) -> int:
         """Microseconds since 1970."""
-        return max(time.time_ns() // 1000, self._block_time_us)
+        return max(self._clock_us, self._block_time_us)
 
     def expiry_us(self, lifetime_seconds: float | None = None) -> int:
         """Returns the expiry of a transaction that is signed now.

@@ -10,7 +10,7 @@ import math
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from typing import Final, Self
+from typing import Self
 
 from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Time
@@ -25,8 +25,6 @@ from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import Value
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
-
-_HOUR_SECONDS: Final = HOUR_US // 1_000_000
 
 
 @checked_methods
@@ -48,6 +46,7 @@ class Batcher:
         timeout_seconds: float | None,
     ) -> None:
         self._recorder = Recorder(session, sender, timeout_seconds)
+        self._skipped_us = session.time.skipped_us
         self._max_samples = max_samples
         self._max_age_seconds = max_age_seconds
         self._buffer: dict[str, dict[str, Samples]] = {}
@@ -86,7 +85,7 @@ class Batcher:
         """
         self._require_open()
         try:
-            time_us, checked = sample_of(time.time_ns() // 1000 if at is None else at, value)
+            time_us, checked = sample_of(self._now_us() if at is None else at, value)
         except LedgerError as error:
             raise LedgerError(error.code, f"value of {series}: {error.detail}") from None
         self._recorder.check_samples(series, time_us, (checked,))
@@ -131,12 +130,15 @@ class Batcher:
 
     async def _after_adding(self, count: int) -> None:
         if self._added == self._taken:
-            to_full_hour = _HOUR_SECONDS - time.time() % _HOUR_SECONDS
+            to_full_hour = (HOUR_US - self._now_us() % HOUR_US) / 1e6
             self._send_by(time.monotonic() + min(self._max_age_seconds, to_full_hour))
         self._added += count
         if not self._has_room():
             self._send_by(-math.inf)
         await self._wait_until(self._has_room)
+
+    def _now_us(self) -> int:
+        return time.time_ns() // 1000 + self._skipped_us()
 
     def _has_room(self) -> bool:
         return self._added - self._taken < self._max_samples
@@ -167,7 +169,7 @@ class Batcher:
             while (seconds := self._due_at - time.monotonic()) > 0:
                 self._wake_sender.clear()
                 with suppress(TimeoutError):
-                    async with asyncio.timeout(min(seconds, _HOUR_SECONDS)):
+                    async with asyncio.timeout(min(seconds, HOUR_US / 1e6)):
                         await self._wake_sender.wait()
             self._recorder.enqueue(self._buffer)
             self._buffer, self._taken, self._due_at = {}, self._added, math.inf

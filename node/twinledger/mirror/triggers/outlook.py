@@ -6,14 +6,14 @@ from typing import Final
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.operations.context import Context
 from twinledger.execution.faults import OwnState
+from twinledger.execution.results import JudgedState
 from twinledger.execution.rules.book import ActiveRule, Changed, RuleBook, decode_version
 from twinledger.execution.rules.inputs import Inputs
 from twinledger.execution.rules.turn import Bound, Turn
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import Overlay, StateView
 from twinledger.ledger.transaction import TransactionId
-from twinledger.mirror.triggers.deadlines import next_change_us
-from twinledger.mirror.triggers.state import RuleState
+from twinledger.mirror.triggers.deadlines import HORIZON_US, next_change_us
 from twinledger.twins import tallies
 from twinledger.twins.fleets import charged_access
 from twinledger.twins.reading import find_twin
@@ -66,7 +66,16 @@ def find_definition(state: StateView, rule: str, version: int) -> Definition | N
 class Outlooks:
     """The outlooks in one snapshot, for a block with the time `now_us`."""
 
-    def __init__(self, state: RuleState, agreed: Consortium, height: int, now_us: int) -> None:
+    def __init__(
+        self,
+        state: JudgedState,
+        agreed: Consortium,
+        height: int,
+        now_us: int,
+        horizon_us: int = HORIZON_US,
+    ) -> None:
+        """A condition that reads `now` is searched for a change within `horizon_us`."""
+        self._horizon_us = horizon_us
         self._state, self._own = state, OwnState(state)
         self._before = Overlay(self._own)
         self._book = RuleBook(agreed)
@@ -113,7 +122,7 @@ class Outlooks:
             outlook.at_us = due_us(second, run, turn.written_us(False) if second.silent else 0)
         if (condition := rule.definition.expression).reads_now:
             read = at_rest(Inputs(state, twin, access, rule, budget).read, budget)
-            change_us = next_change_us(condition, read, now_us, budget)
+            change_us = next_change_us(condition, read, now_us, budget, self._horizon_us)
             outlook.at_us = min(outlook.at_us or change_us, change_us)
         elif second.silent and outlook.at_us is not None and rule.definition.fan_out is None:
             outlook.heeds_samples = False  # they can only put a silence off

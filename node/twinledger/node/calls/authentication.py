@@ -162,7 +162,7 @@ class Authenticator:
 
     def _check_time(self, token: ReadToken) -> None:
         try:
-            token.check_time(self.clock.now_us(), self.clock.source)
+            token.check_time(self.clock.real_us(), self.clock.source)
         except LedgerError as error:
             if self.clock.is_comparing() and len(self.consortium().peers) > 1:
                 raise LedgerError(Code.TIME_UNCERTAIN, error.detail) from error

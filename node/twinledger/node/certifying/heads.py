@@ -257,7 +257,7 @@ class Heads:
         """Writes the signing mark of the newest head, and only then signs the batch."""
         if self.witness.mark is None:
             return []
-        newest, now = batch[-1], self.network.transport.clock.now_us() // 1_000_000
+        newest, now = batch[-1], self.network.transport.clock.real_us() // 1_000_000
         key = self.witness.signer.public_key
         self.stores.log.note_signed(newest.size)
         self.witness.mark.advance(SignedMark(key, newest.origin, newest.size, newest.root, now))

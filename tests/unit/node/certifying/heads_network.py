@@ -66,7 +66,7 @@ class Network:
         )
         log: Any = SimpleNamespace(last_index=lambda: 1 << 40, note_signed=lambda _: None)
         transport: Any = SimpleNamespace(
-            clock=SimpleNamespace(now_us=itertools.count(10**15, 10**6).__next__),
+            clock=SimpleNamespace(real_us=itertools.count(10**15, 10**6).__next__),
             announce_at_once=lambda: None,
             peers={
                 node_id(to): SimpleNamespace(

@@ -1,0 +1,245 @@
+"""`TestLedger`: starts a consortium, hands out its clients and keys, and advances its clock."""
+
+import math
+import tempfile
+import threading
+from collections.abc import Sequence
+from contextlib import AbstractAsyncContextManager, ExitStack, suppress
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Final, Self
+
+from twinledger.arguments.checking import checked
+from twinledger.arguments.forms import Time
+from twinledger.client import Identity, Ledger, Rejected, Role, SyncLedger, connect, connect_sync
+from twinledger.client.blocking.loop_thread import LoopThread
+from twinledger.client.connecting import TEST_LEDGERS
+from twinledger.client.ledger import relay_only
+from twinledger.client.operations import withdraw
+from twinledger.client.wire import microseconds
+from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
+from twinledger.consortium.identities import find_identity
+from twinledger.consortium.members import load_consortium
+from twinledger.devnet.creation import check_members
+from twinledger.devnet.layout import DEFAULT_IDENTITY, key_path
+from twinledger.devnet.preview import vote_for_newest
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.names import IdentityName, MemberName
+from twinledger.ledger.untrusted import excerpt
+from twinledger.testing import folder
+from twinledger.testing.nodes import Nodes
+from twinledger.testing.triggers import Advance
+from twinledger.v1.operation_pb2 import Operation
+
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+
+
+class TestLedger:
+    """A new consortium inside this process, with one real node for each member. Use it in `with`.
+
+    Where a call takes a `name`, that is an identity (member/name), or a member for its admin. The
+    default is the first member. Every client in this process follows the ledger's clock, and sees
+    the writes of all others at once.
+
+    Args:
+        members: The members' names.
+        protocol: The protocol version in force. Rules with time, approvals and corrections need 2;
+            under 1 they raise PROTOCOL_TOO_OLD.
+
+    Attributes:
+        members: The members that it began with.
+    """
+
+    __test__ = False  # pytest would collect a class of this name
+
+    @checked
+    def __init__(
+        self, members: Sequence[str] = ("utility", "maintenance"), *, protocol: int = 2
+    ) -> None:
+        if not members:
+            raise LedgerError(Code.CONFIG_INVALID, "a test ledger needs at least one member")
+        check_members(members)
+        if protocol not in KNOWN_VERSIONS:
+            known = " or ".join(map(str, sorted(KNOWN_VERSIONS)))
+            raise LedgerError(Code.CONFIG_INVALID, f"protocol is {known}, not {protocol}")
+        self.members = tuple(members)
+        self._protocol = protocol
+        self._opened: ExitStack | None = None
+        self._lock = threading.RLock()
+
+    def __enter__(self) -> Self:
+        """Starts the nodes, in a temporary folder."""
+        if self._opened is not None:
+            raise LedgerError(Code.BAD_REQUEST, "this test ledger is running already")
+        self._opened = ExitStack()
+        try:
+            self._start(self._opened)
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        """Closes the clients, stops the nodes and deletes their folder."""
+        opened, self._opened = self._opened, None
+        if opened is not None:
+            opened.close()
+
+    def _start(self, stack: ExitStack) -> None:
+        self._folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="twinledger-")))
+        admins = [Identity.generate(f"{member}/{DEFAULT_IDENTITY}") for member in self.members]
+        self._identities = {admin.name: admin for admin in admins}
+        self._clients: dict[str, SyncLedger] = {}
+        self._senders: dict[str, Ledger] = {}
+        self._profile, configurations = folder.create(self._folder, admins, stack)
+        self._thread, self._nodes = stack.enter_context(LoopThread()), Nodes()
+        stack.enter_context(self._thread.enter(self._nodes.running(configurations)))
+        TEST_LEDGERS[self._profile.chain_id] = self._nodes.attach
+        stack.callback(TEST_LEDGERS.pop, self._profile.chain_id)
+        if self._protocol > 1:
+            self._thread.run(vote_for_newest([self._sender(admins[0])], admins[1:]))
+
+    # Clients and keys.
+
+    @checked
+    def client(self, name: str | None = None) -> SyncLedger:
+        """Returns the blocking client of an identity. It stays open as long as the ledger."""
+        identity = self.identity(name)
+        with self._lock:
+            if identity.name not in self._clients:
+                node = f"{identity.member}-1"
+                connector = connect_sync(node, profile=self._profile, identity=identity)
+                self._clients[identity.name] = self._running().enter_context(connector)
+            return self._clients[identity.name]
+
+    @checked
+    def connect(self, name: str | None = None) -> AbstractAsyncContextManager[Ledger]:
+        """Opens an asynchronous client of an identity, for use in `async with`."""
+        identity = self.identity(name)
+        return connect(f"{identity.member}-1", profile=self._profile, identity=identity)
+
+    @checked
+    def admit(self, name: str, role: Role = Role.OPERATOR) -> Identity:
+        """Creates an identity (member/name), has its member's admin admit it, and returns it."""
+        new = Identity.generate(name)
+        key_proof = new.key_proof if role is Role.ADMIN else b""
+        self.client(new.member).identities.admit(name, new.public_key, role, key_proof=key_proof)
+        self._identities[name] = new
+        return new
+
+    @checked
+    def identity(self, name: str | None = None) -> Identity:
+        """Returns an admin, or an identity from `admit`, with its key."""
+        self._running()
+        name = self.members[0] if name is None else name
+        identity = self._identities.get(name if "/" in name else f"{name}/{DEFAULT_IDENTITY}")
+        if identity is None:
+            is_member = name.partition("/")[0] in self.members
+            members = f"its members are {', '.join(self.members)}"
+            advice = "create it with `admit`" if is_member else members
+            detail = f"the test ledger has no key for {excerpt(name)}; {advice}"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        return identity
+
+    @checked
+    def key_file(self, name: str | None = None) -> Path:
+        """Returns an identity's key file, for `Identity.load`."""
+        identity = self.identity(name)
+        # In a folder of its member: a.b/c and a/b.c would have one file name.
+        path = key_path(self._folder / "members" / identity.member, identity.name)
+        with self._lock:
+            if not path.exists():
+                identity.save(path)
+        return path
+
+    @checked
+    def profile_file(self, name: str | None = None) -> Path:
+        """Returns a profile for `connect` or the command line, which names an identity's key."""
+        key, node = self.key_file(name), f"{self.identity(name).member}-1"
+        path = key.with_suffix(".toml")
+        with self._lock:
+            if not path.exists():
+                replace(self._profile, key=key, first_node=node).save(path)
+        return path
+
+    # Time.
+
+    @property
+    def now(self) -> datetime:
+        """The ledger's time, in UTC. It runs like a real clock, and `advance` adds to it."""
+        self._running()
+        return _EPOCH + timedelta(microseconds=self._nodes.now_us)
+
+    @checked
+    def advance(
+        self, *, days: float = 0, hours: float = 0, minutes: float = 0, seconds: float = 0
+    ) -> None:
+        """Moves the clock forward, and triggers each rule at the time at which it is due.
+
+        Commands, approvals, proposals and identities expire as usual. Without arguments it only
+        does what is due now, such as the rest of a rule's action on each related twin.
+
+        Raises:
+            Rejected: the ledger refuses a trigger, as it would refuse a mirror's.
+            LedgerError: BAD_REQUEST for a negative span, one beyond 100 years in all, or one with
+                more than 10,000 moments at which a rule may be due.
+        """
+        span_s = ((days * 24 + hours) * 60 + minutes) * 60 + seconds
+        if not 0 <= span_s * 1e6 < math.inf:
+            raise LedgerError(Code.BAD_REQUEST, f"the clock cannot advance by {span_s:g} s")
+        with self._lock:
+            self._advance(microseconds(self.now) + round(span_s * 1e6))
+
+    @checked
+    def advance_to(self, time: Time) -> None:
+        """As `advance`, up to a time. A time that has passed is BAD_REQUEST."""
+        with self._lock:
+            if microseconds(time) < microseconds(now := self.now):
+                detail = f"the clock cannot go back: it is {now.isoformat()} already"
+                raise LedgerError(Code.BAD_REQUEST, detail)
+            self._advance(microseconds(time))
+
+    def _advance(self, end_us: int) -> None:
+        nodes = self._nodes
+        if nodes.skipped_us + end_us - nodes.now_us > folder.DAYS_MAX * DAY_US:
+            detail = f"the clock advances by at most {folder.DAYS_MAX:,} days in all"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        Advance(nodes, end_us, lambda to: self._thread.run(nodes.skip_to(to)), self._submit).run()
+        # Proofs and other processes know only block time. There is no proposal 0, so this makes a
+        # block and changes nothing.
+        with suppress(Rejected):
+            self._submit([withdraw(0)])
+
+    def _submit(self, operations: Sequence[Operation]) -> None:
+        """Sends a transaction as the first admin whose key the test has left in force."""
+        with self._nodes.snapshot() as state:
+            consortium = load_consortium(state)
+            for each in self._identities.values():
+                record = find_identity(state, IdentityName(each.name))
+                if (
+                    record is not None
+                    and (record.role, record.public_key) == (Role.ADMIN, each.public_key)
+                    and not record.revoked
+                    and consortium.member(MemberName(each.member))
+                ):
+                    break
+            else:
+                detail = "the test ledger needs the key of an admin to advance; `admit` one first"
+                raise LedgerError(Code.BAD_REQUEST, detail)
+        self._thread.run(self._sender(each).submit(*operations))
+
+    def _sender(self, admin: Identity) -> Ledger:
+        """Returns a client for the ledger's own transactions, which gives no warnings."""
+        if admin.name not in self._senders:
+            opening = self._thread.enter(self.connect(admin.name))
+            self._senders[admin.name] = self._running().enter_context(opening)
+            relay_only(self._senders[admin.name])
+        return self._senders[admin.name]
+
+    def _running(self) -> ExitStack:
+        if self._opened is None:
+            detail = "the test ledger is not running; write `with TestLedger(...) as test_ledger:`"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        return self._opened

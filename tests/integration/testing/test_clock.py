@@ -1,0 +1,193 @@
+"""Advancing a test ledger: all that is due happens, at its time, and the SDK follows."""
+
+import logging
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
+
+import pytest
+
+from twinledger.client import (
+    ApprovalStatus,
+    Code,
+    CommandStatus,
+    Identity,
+    LedgerError,
+    LedgerWarning,
+    Rejected,
+    Role,
+    SyncLedger,
+    connect_sync,
+    operations,
+)
+from twinledger.client.wire import microseconds
+from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
+from twinledger.testing import TestLedger, triggers
+
+SLACK_US = MINUTE_US
+"""The clock also runs by itself, for as long as a busy machine takes."""
+
+
+@pytest.fixture(scope="module")
+def alone() -> Iterator[TestLedger]:
+    """Shared to save time; each test has its own twins."""
+    with TestLedger(["maker"]) as ledger:
+        yield ledger
+
+
+def add_rule(client: SyncLedger, twin_id: str, text: str) -> None:
+    client.rules.add(f'rule {twin_id}-{len(text)} for twin "{twin_id}" {text}', accept=True)
+
+
+def effect_times_us(client: SyncLedger, twin_id: str) -> list[int]:
+    return [each.origin.block_time_us for each in client.twins.history(twin_id) if each.effect_id]
+
+
+def test_rules_that_wait_for_each_other_fire_each_at_its_time_within_one_year(alone):
+    maker, due_us = alone.client(), microseconds(alone.now) + 100 * DAY_US
+    maker.twins.create("order", set={"state": "open", "due": alone.now + timedelta(days=100)})
+    add_rule(maker, "order", 'when state == "open" && now > due then set state = "late"')
+    add_rule(maker, "order", 'when state == "late" for 2h then set state = "void"')
+    alone.advance(days=99)
+    assert effect_times_us(maker, "order") == []
+    alone.advance(days=365)
+    expected_us = [due_us, due_us + 2 * HOUR_US]
+    assert effect_times_us(maker, "order") == pytest.approx(expected_us, abs=SLACK_US)
+    assert maker.twins.get("order").reported["state"] == "void"
+
+
+def test_a_rule_follows_what_a_trigger_did_to_a_related_twin(alone):
+    maker, start_us = alone.client(), microseconds(alone.now)
+    maker.twins.create("tank", set={"empty": False})
+    maker.twins.create("pump", set={"on": True})
+    maker.twins.relate("pump", "feeds", "tank")
+    add_rule(maker, "tank", "when !empty for 1h then set empty = true")
+    add_rule(maker, "pump", "when related(feeds).empty for 3h then set on = false")
+    alone.advance(days=1)
+    assert effect_times_us(maker, "pump") == pytest.approx([start_us + 4 * HOUR_US], abs=SLACK_US)
+
+
+def test_a_sample_is_dated_by_the_ledgers_clock_and_silence_counts_from_it(alone):
+    maker = alone.client()
+    maker.twins.create("box", set={"lost": False})
+    add_rule(maker, "box", "when silent(telemetry.heat) for 1h then set lost = true")
+    alone.advance(minutes=40)
+    with maker.twins.batcher() as batcher:
+        batcher.add("box", "heat", 5.0)
+    sent_us = microseconds(alone.now)
+    assert maker.twins.get("box").series[0].latest_us == pytest.approx(sent_us, abs=SLACK_US)
+    alone.advance(days=1)
+    assert effect_times_us(maker, "box") == pytest.approx([sent_us + HOUR_US], abs=SLACK_US)
+
+
+@pytest.mark.full
+def test_advancing_by_nothing_finishes_an_action_on_each_related_twin(alone):
+    maker, parts = alone.client(), [f"part-{number:03}" for number in range(600)]
+    maker.twins.create("lot", set={"bad": False})
+    for start in range(0, len(parts), 100):
+        maker.submit(*(operations.create_twin(each) for each in parts[start : start + 100]))
+        maker.submit(*(operations.relate("lot", "holds", it) for it in parts[start : start + 100]))
+    add_rule(maker, "lot", "when bad then set bad = true on each holds")
+    with pytest.warns(LedgerWarning, match="is not finished"):
+        maker.twins.update("lot", set={"bad": True})
+    assert maker.twins.get(parts[-1]).reported == {}
+    alone.advance()
+    assert [each.reported for each in maker.twins.list(prefix="part-")] == [{"bad": True}] * 600
+
+
+def test_a_command_expires_for_a_caller_that_waits_in_another_thread(alone):
+    maker = alone.client()
+    maker.twins.create("valve")
+    sent = maker.twins.command("valve", "close", within_seconds=3600, wait=False)
+    with ThreadPoolExecutor(1) as thread:
+        outcome = thread.submit(maker.twins.outcome, "valve", sent.number)
+        alone.advance(hours=2)
+        assert outcome.result(120).status is CommandStatus.EXPIRED
+
+
+def test_an_identity_ends_at_its_time(alone):
+    guest, until = Identity.generate("maker/guest"), alone.now + timedelta(days=1)
+    alone.client().identities.admit(guest.name, guest.public_key, Role.OPERATOR, valid_until=until)
+    with connect_sync(profile=alone.profile_file(), identity=guest) as client:
+        client.twins.create("desk")
+        alone.advance_to(until)
+        with pytest.raises(LedgerError) as refusal:
+            client.twins.create("chair")
+    assert refusal.value.code is Code.IDENTITY_NOT_VALID
+
+
+def test_a_year_later_old_and_new_clients_work_and_nothing_is_logged(caplog):
+    caplog.set_level(logging.WARNING)
+    with TestLedger(["maker", "carrier"]) as ledger:
+        maker, carrier, before = ledger.client("maker"), ledger.client("carrier"), ledger.now
+        maker.twins.create("pack")
+        asked = maker.approvals.ask_for(
+            lambda: maker.access.transfer("pack", "carrier"), reason="sold"
+        )
+        assert carrier.approvals.get(asked.number).status is ApprovalStatus.OPEN
+        ledger.advance(days=365)
+        assert (ledger.now - before).days == 365
+        assert carrier.approvals.get(asked.number).status is ApprovalStatus.EXPIRED
+        receipt = maker.twins.update("pack", set={"age": 1}, observed_at=ledger.now)
+        assert receipt.block_time_us == pytest.approx(microseconds(ledger.now), abs=SLACK_US)
+        identity = Identity.load(ledger.key_file("carrier"))
+        with connect_sync(profile=ledger.profile_file("carrier"), identity=identity) as own:
+            assert own.now_us == pytest.approx(microseconds(ledger.now), abs=SLACK_US)
+            assert own.twins.create("truck").height == receipt.height + 1
+        assert [maker.status().warnings, carrier.status().warnings] == [(), ()]
+    assert caplog.messages == []
+
+
+def test_the_clock_advances_after_the_first_admin_has_changed_its_key():
+    with TestLedger(["maker"], protocol=1) as ledger:
+        new = Identity.generate("maker/admin")
+        ledger.admit("maker/second", Role.ADMIN)
+        ledger.client().identities.rotate(new.name, new.public_key, key_proof=new.key_proof)
+        ledger.advance(days=1)
+        time_us = ledger.client("maker/second").head().header.time_us
+        assert time_us == pytest.approx(microseconds(ledger.now), abs=SLACK_US)
+
+
+def test_a_rule_that_is_due_too_often_ends_the_advance_with_its_name(monkeypatch):
+    monkeypatch.setattr(triggers, "STOPS_MAX", 5)
+    with TestLedger(["maker"]) as ledger:
+        ledger.client().twins.create("lamp", set={"on": True})
+        add_rule(ledger.client(), "lamp", "when on for 1h then set on = false")
+        add_rule(ledger.client(), "lamp", "when !on for 1h then set on = true ")
+        with pytest.raises(LedgerError, match=r"more than 5 moments, lately maker/lamp-\d+ for"):
+            ledger.advance(days=1)
+
+
+def test_a_refused_batch_is_halved_and_a_refused_trigger_is_raised(alone, monkeypatch):
+    maker, submit = alone.client(), alone._submit
+    for twin_id in ("door", "gate"):
+        maker.twins.create(twin_id, set={"open": True, "due": alone.now + timedelta(days=1)})
+        maker.twins.update(twin_id, set={"due": maker.twins.get("door").reported["due"]})
+        add_rule(maker, twin_id, "when open && now > due then set open = false")
+
+    def spoiling_the_gate(sent):
+        spoilt = any(each.trigger_rule.twin_id == "gate" for each in sent)
+        submit([*sent, operations.create_twin("gate")] if spoilt else sent)
+
+    monkeypatch.setattr(alone, "_submit", spoiling_the_gate)
+    with pytest.raises(Rejected, match=r"The test ledger triggered maker/gate-\d+ for gate"):
+        alone.advance(days=2)
+    assert maker.twins.get("door").reported["open"] is False
+
+
+@pytest.mark.parametrize(
+    ("call", "text"),
+    [
+        (lambda ledger: ledger.advance(seconds=-1), "cannot advance by -1 s"),
+        (lambda ledger: ledger.advance(days=float("inf")), "cannot advance by inf s"),
+        (lambda ledger: ledger.advance(days=40_000), "at most 36,500 days"),
+        (lambda ledger: ledger.advance(days="1"), "days"),
+        (lambda ledger: ledger.advance_to(ledger.now - timedelta(hours=1)), "cannot go back"),
+        (lambda ledger: ledger.advance_to(ledger.now.replace(tzinfo=None)), "time zone"),
+    ],
+)
+def test_a_bad_time_is_refused_and_moves_nothing(alone, call, text):
+    before = alone.now
+    with pytest.raises(LedgerError, match=text):
+        call(alone)
+    assert alone.now - before < timedelta(minutes=1)
