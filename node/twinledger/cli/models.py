@@ -8,8 +8,15 @@ from typing import Any, NoReturn
 
 import click
 
-from twinledger.cli.shell.connection import Connection, connection_options, writing_options
+from twinledger.cli.shell.connection import (
+    Connection,
+    connection_options,
+    find_target,
+    ledger_options,
+    writing_options,
+)
 from twinledger.cli.shell.examples import ExampledGroup
+from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import (
     print_answer,
     print_fields,
@@ -20,16 +27,28 @@ from twinledger.cli.shell.output import (
     warnings_json,
 )
 from twinledger.cli.shell.proving import proof_options, write_proof
-from twinledger.client import InvalidDocuments, proofs
+from twinledger.client import InvalidDocuments, Ledger, proofs
 from twinledger.client.connection.warning import warn
 from twinledger.client.models import read_documents
 from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, parse
 from twinledger.dtdl.problems import PROBLEMS_MAX, Problem
-from twinledger.files.user_files import errors_naming, is_model_file, write_new_file
+from twinledger.dtdl.python_source import FIRST_LINE, python_source
+from twinledger.files.text import plain_text
+from twinledger.files.user_files import (
+    errors_naming,
+    is_model_file,
+    read_file,
+    replace_file,
+    write_new_file,
+)
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.models.describing import Part, label, parts_by_path
+from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.v1.model_pb2 import Model
+
+_READ_SECONDS = 30.0
 
 
 @click.group(cls=ExampledGroup, example="twinledger model check pump.json")
@@ -260,6 +279,78 @@ def _write_folder(folder: Path, documents: list[dict[str, Any]]) -> None:
         path = folder / f"{name}.json"
         with errors_naming(path), path.open("x", encoding="utf-8") as file:
             file.write(json.dumps(document, indent=2, ensure_ascii=False) + "\n")
+
+
+@model.command(
+    example="""
+twinledger model generate ontology/ --out plant.py
+twinledger model generate ontology/ --out plant.py --check
+twinledger model generate 'dtmi:maker:Pump;1' --out plant.py --devnet D
+""",
+)
+@click.argument("sources", metavar="FILE|ID...", nargs=-1, required=True)
+@click.option("--out", type=FILE, required=True, help="The .py file to write.")
+@click.option("--check", is_flag=True, help="Write nothing; exit 1 if that file is out of date.")
+@ledger_options
+def generate(sources: tuple[str, ...], out: Path, check: bool, **ledger: Any) -> None:
+    """Writes Python classes for models, with which mypy and pyright check a program's values.
+
+    Give DTDL files or folders, which needs no network, or the ids of registered models, or both.
+    The classes are for the calls of `ledger.typed`. It replaces only a file that it generated.
+    """
+    previous = _generated_text(out)
+    models = _models_of(sources, ledger)
+    text = python_source(models)
+    answer = {"models": sorted(each.id for each in models), "out": out, "changed": text != previous}
+    name = printable(str(out))
+    if text == previous:
+        print_answer(answer, f"{name} is up to date.")
+    elif check:
+        state = "is missing" if previous is None else "is out of date"
+        print_answer(answer, f"{name} {state}. Run this command without --check.")
+        click.get_current_context().exit(1)
+    else:
+        replace_file(out.resolve(), text.encode())
+        print_answer(answer, f"Wrote the classes of {plural(len(models), 'model')} to {name}.")
+
+
+def _generated_text(out: Path) -> str | None:
+    """Returns the text of a generated file, whatever its line ends; None if there is no file."""
+    if out.suffix != ".py" or not out.stem.isidentifier():
+        raise click.UsageError("--out must be a file that Python can import, like plant.py")
+    with errors_naming(out, Code.BAD_REQUEST):
+        if not out.exists():
+            return None
+        content = plain_text(read_file(out, Code.BAD_REQUEST)) if out.is_file() else b""
+    text = content.decode(errors="replace").replace("\r\n", "\n")
+    if not text.startswith(FIRST_LINE):
+        raise LedgerError(Code.BAD_REQUEST, f"{out} was not generated; give --out another name")
+    return text
+
+
+def _models_of(sources: Sequence[str], ledger_choice: Mapping[str, Any]) -> list[Model]:
+    """Returns the models of files and of ids, with all that the registered ones build on."""
+    ids = [each for each in sources if each.startswith(CHECKED_PREFIX)]
+    registered: dict[str, Model] = {}
+
+    async def resolve(ledger: Ledger) -> None:
+        for model_id in ids:
+            records = await ledger.models.resolve(model_id)
+            registered.update((key, each.model) for key, each in records.items())
+
+    if ids:
+        Connection(find_target(**ledger_choice), _READ_SECONDS).run(resolve)
+    texts, skipped = read_documents([Path(each) for each in sources if each not in ids])
+    warn(skipped)
+    parsed = parse(texts, registered.values())
+    if parsed.problems:
+        _exit_with_problems(parsed.problems)
+    for each in parsed.models:
+        if registered.setdefault(each.id, each) != each:
+            raise LedgerError(Code.MODEL_EXISTS, f"{each.id}, whose file has other content")
+    if not registered:
+        raise LedgerError(Code.BAD_REQUEST, "the files have no models")
+    return [*registered.values()]
 
 
 @model.command(example="twinledger model tree --devnet D")

@@ -18,6 +18,7 @@ Read in this order:
 * ``sending/`` and ``reading/``, which build on those two and do not import each other.
 * ``content/``: private properties and files, which go to and come from their holders only.
 * ``writing/``: warnings of late and repeated values; objects and enums in the ledger's form.
+* ``typed/``: twins as the classes that were generated from their models.
 * ``correcting/``: replaces and withdraws samples.
 * ``governing/``: the checks before a proposal or a vote.
 * ``rule_warnings/``: what a transaction would do to the rules in force.

@@ -2,6 +2,7 @@
 
 from twinledger.client import operations as operations
 from twinledger.client import proofs as proofs
+from twinledger.client import typed as typed
 from twinledger.client.blocking.generated import SyncBatcher as SyncBatcher
 from twinledger.client.blocking.generated import SyncLedger as SyncLedger
 from twinledger.client.blocking.generated import SyncOperatedNode as SyncOperatedNode

@@ -56,6 +56,7 @@ from twinledger.client.sending.transactions import (
 )
 from twinledger.client.sending.window import TransactionResult
 from twinledger.client.twins import Twins
+from twinledger.client.typed.calls import TypedTwins
 from twinledger.client.writing.writer import Writer
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.proposals import Proposal
@@ -78,6 +79,7 @@ class Ledger:
         twins: Changes and reads twins.
         content: Writes, reads, shares and erases private properties and files.
         models: Registers and reads the models of twins.
+        typed: Changes and reads twins as the classes that were generated from their models.
         rules: Adds, accepts and reads the rules that act by themselves.
         predictions: Records forecasts and anomaly scores.
         identities: Admits, revokes and lists identities.
@@ -98,6 +100,7 @@ class Ledger:
         self.twins: Twins = Twins(session, sender, reads, self._past, self._opener)
         self.content: Contents = Contents(session, sender, reads, self._opener)
         self.models: Models = Models(sender, reads)
+        self.typed: TypedTwins = TypedTwins(self.twins, self.models, reads)
         sender.writer = self._writer = Writer(session, reads, self.models)
         self.rules: RuleRegistry = RuleRegistry(session, sender, reads, self.models)
         self.predictions: Predictions = Predictions(session, sender, reads)

@@ -7,5 +7,6 @@ last step calls.
 Read in this order: ``parser`` (the entry point, `parse`), ``problems``, ``language``, ``units`` and
 ``extensions`` (the tables), ``elements`` and ``literals`` (from JSON to elements), ``structure``
 (the rules between elements), ``messages`` (from elements to a `Model`), ``omissions`` (what is left
-out on the way) and ``writing`` (from a `Model` back to DTDL).
+out on the way), ``writing`` (from a `Model` back to DTDL) and ``python_source`` (to Python
+classes).
 """

@@ -277,8 +277,8 @@ async def _without_leader(ledger: Ledger) -> str:
     return ""
 
 
-def target_options(command: Command) -> Callable[..., Any]:
-    """Adds `--devnet`, `--as` and `--profile`; the command gets `target`."""
+def ledger_options(command: Command) -> Callable[..., Any]:
+    """Adds `--devnet`, `--as` and `--profile`; the command gets the arguments of `find_target`."""
 
     @click.option(
         "--devnet",
@@ -298,6 +298,17 @@ def target_options(command: Command) -> Callable[..., Any]:
         help="Use the ledger, nodes and key that this file names. [environment:"
         " TWINLEDGER_PROFILE]",
     )
+    @functools.wraps(command)
+    def with_options(*args: Any, **kwargs: Any) -> Any:
+        return command(*args, **kwargs)
+
+    return with_options
+
+
+def target_options(command: Command) -> Callable[..., Any]:
+    """Adds `--devnet`, `--as` and `--profile`; the command gets `target`."""
+
+    @ledger_options
     @functools.wraps(command)
     def with_target(
         *args: Any, devnet: Path | None, identity: str | None, profile: Path | None, **kwargs: Any

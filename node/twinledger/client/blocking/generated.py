@@ -14,13 +14,21 @@ from collections.abc import (
     Sequence,
 )
 from contextlib import AbstractContextManager
-from datetime import date
+from datetime import date, datetime
 from decimal import Decimal
 from pathlib import Path
 from typing import Annotated, Any, Self
 
 from twinledger.arguments.checking import checked
-from twinledger.arguments.forms import Between, Count, FiniteSeconds, Microseconds, Seconds, Time
+from twinledger.arguments.forms import (
+    UNCHECKED,
+    Between,
+    Count,
+    FiniteSeconds,
+    Microseconds,
+    Seconds,
+    Time,
+)
 from twinledger.arguments.names import KeyName, LinkName, PathName, TwinName, TwinPrefix
 from twinledger.client.access import AccessControl
 from twinledger.client.approvals.approvals import Approvals
@@ -66,6 +74,16 @@ from twinledger.client.sending.pipeline import Source
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
 from twinledger.client.sending.window import TransactionResult
 from twinledger.client.twins import Twins
+from twinledger.client.typed.calls import Payload, Shape, TypedTwins
+from twinledger.client.typed.parts import (
+    Properties,
+    TelemetryType,
+    TypedLink,
+    TypedOutcome,
+    TypedRequest,
+    TypedSamples,
+    TypedTwin,
+)
 from twinledger.client.wire import PropertyValue, Value
 from twinledger.client.writing.alarms import ClosedAlarms
 from twinledger.consortium.governance.proposals import Proposal
@@ -1143,6 +1161,184 @@ class SyncModels:
         return self._thread.iterate(self._async.list(prefix=prefix))
 
 
+class SyncTypedTwins:
+    """`TypedTwins`, blocking."""
+
+    def __init__(self, wrapped: TypedTwins, thread: LoopThread) -> None:
+        self._async = wrapped
+        self._thread = thread
+
+    def create(
+        self,
+        twin_id: TwinName,
+        reported: Properties,
+        *,
+        desired: Properties | None = None,
+        observed_at: Time | None = None,
+        readers: Iterable[str] | None = None,
+        copies: Count = 0,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Creates a twin of the model of `reported`, such as `Pump(flow=12.5)`.
+
+        See `TypedTwins.create`.
+        """
+        return self._thread.run(
+            self._async.create(
+                twin_id,
+                reported,
+                desired=desired,
+                observed_at=observed_at,
+                readers=readers,
+                copies=copies,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def update(
+        self,
+        twin_id: TwinName,
+        reported: Properties | None = None,
+        *,
+        desired: Properties | None = None,
+        expected_version: int | None = None,
+        observed_at: Time | None = None,
+        unless_late: bool = False,
+        readers: Iterable[str] | None = None,
+        copies: Count = 0,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Sets the properties that are not None. An object is replaced, and a component is not.
+
+        See `TypedTwins.update`.
+        """
+        return self._thread.run(
+            self._async.update(
+                twin_id,
+                reported,
+                desired=desired,
+                expected_version=expected_version,
+                observed_at=observed_at,
+                unless_late=unless_late,
+                readers=readers,
+                copies=copies,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def record(
+        self,
+        twin_id: TwinName,
+        *series: TypedSamples,
+        one_by_one: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> Sequence[TransactionReceipt]:
+        """Records the samples of some series, each like `Pump.temperature([(now, 20.5)])`.
+
+        See `TypedTwins.record`.
+        """
+        return self._thread.run(
+            self._async.record(
+                twin_id, *series, one_by_one=one_by_one, timeout_seconds=timeout_seconds
+            )
+        )
+
+    def relate(
+        self,
+        source_id: TwinName,
+        link: TypedLink,
+        *,
+        expected_version: int | None = None,
+        observed_at: Time | None = None,
+        replace: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Adds a relationship, such as `Pump.feeds("tank-1")`.
+
+        See `TypedTwins.relate`.
+        """
+        return self._thread.run(
+            self._async.relate(
+                source_id,
+                link,
+                expected_version=expected_version,
+                observed_at=observed_at,
+                replace=replace,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def command(
+        self,
+        twin_id: TwinName,
+        request: Annotated[TypedRequest[Payload], UNCHECKED],
+        *,
+        within_seconds: FiniteSeconds = 30,
+        device: str = "",
+        authors: Sequence[Identity] = (),
+        timeout_seconds: Seconds | None = None,
+    ) -> TypedOutcome[Payload]:
+        """Checks the twin's model, sends a request such as `Pump.stop()`, and waits for it.
+
+        See `TypedTwins.command`.
+        """
+        return self._thread.run(
+            self._async.command(
+                twin_id,
+                request,
+                within_seconds=within_seconds,
+                device=device,
+                authors=authors,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def get(
+        self,
+        twin_id: TwinName,
+        kind: Annotated[type[Shape], UNCHECKED],
+        *,
+        at: Moment | None = None,
+        device_time: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> TypedTwin[Shape]:
+        """Returns a twin as a generated class, such as `Pump`.
+
+        See `TypedTwins.get`.
+        """
+        return self._thread.run(
+            self._async.get(
+                twin_id, kind, at=at, device_time=device_time, timeout_seconds=timeout_seconds
+            )
+        )
+
+    def convert(
+        self,
+        twin: Twin,
+        kind: Annotated[type[Shape], UNCHECKED],
+        *,
+        timeout_seconds: Seconds | None = None,
+    ) -> TypedTwin[Shape]:
+        """Returns a twin of `twins.list` or another read as a generated class.
+
+        See `TypedTwins.convert`.
+        """
+        return self._thread.run(self._async.convert(twin, kind, timeout_seconds=timeout_seconds))
+
+    def samples(
+        self,
+        twin_id: TwinName,
+        series: Annotated[TelemetryType[Payload], UNCHECKED],
+        start: Time | None = None,
+        end: Time | None = None,
+    ) -> list[tuple[datetime, Payload]]:
+        """Returns the samples of a series such as `Pump.temperature`, with their times in UTC.
+
+        See `TypedTwins.samples`.
+        """
+        return self._thread.run(self._async.samples(twin_id, series, start, end))
+
+
 class SyncRuleRegistry:
     """`RuleRegistry`, blocking."""
 
@@ -1970,6 +2166,7 @@ class SyncLedger:
         self.twins: SyncTwins = SyncTwins(wrapped.twins, thread)
         self.content: SyncContents = SyncContents(wrapped.content, thread)
         self.models: SyncModels = SyncModels(wrapped.models, thread)
+        self.typed: SyncTypedTwins = SyncTypedTwins(wrapped.typed, thread)
         self.rules: SyncRuleRegistry = SyncRuleRegistry(wrapped.rules, thread)
         self.predictions: SyncPredictions = SyncPredictions(wrapped.predictions, thread)
         self.identities: SyncIdentities = SyncIdentities(wrapped.identities, thread)

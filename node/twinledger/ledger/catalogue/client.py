@@ -137,6 +137,11 @@ EXCHANGE: dict[Code, Entry] = {
         " an export, or a mirror's CSV. It is checked against the ledger. Nothing was changed.",
         STATE,
     ),
+    Code.WRONG_CLASS: Entry(
+        "The generated class cannot hold this",
+        "Use the class of the twin's model, generate it again, or read through ledger.twins.",
+        STATE,
+    ),
     Code.IMPORT_INCOMPLETE: Entry(
         "The import recorded only a part of the data",
         "Remove the cause, and run the same import again. It skips what is already recorded.",

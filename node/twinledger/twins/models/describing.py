@@ -150,15 +150,16 @@ def part_at(parts: Mapping[str, Part], path: str) -> tuple[Part | None, tuple[st
 
 def label(texts: Sequence[model_pb2.LocalText]) -> str:
     """Returns a display name or description in English, or else in its first language, quoted."""
-    return legible_quote(shortened(_preferred(texts), 5 * _TEXT_LENGTH_MAX)) if texts else ""
+    return legible_quote(shortened(preferred_text(texts), 5 * _TEXT_LENGTH_MAX)) if texts else ""
 
 
 def plain_label(texts: Sequence[model_pb2.LocalText]) -> str:
     """Returns a display name as `label` does, but short and unquoted, for a heading of its own."""
-    return legible(printable(_preferred(texts), _TEXT_LENGTH_MAX)) if texts else ""
+    return legible(printable(preferred_text(texts), _TEXT_LENGTH_MAX)) if texts else ""
 
 
-def _preferred(texts: Sequence[model_pb2.LocalText]) -> str:
+def preferred_text(texts: Sequence[model_pb2.LocalText]) -> str:
+    """Returns the English one of some texts, or else the first, as its author wrote it."""
     english = (each for each in texts if each.language.partition("-")[0] == "en")
     return next(english, texts[0]).text
 

@@ -1,0 +1,242 @@
+"""`ledger.typed`: the calls of `ledger.twins`, for the classes that `model generate` writes."""
+
+from collections.abc import Iterable, Sequence
+from datetime import datetime
+from typing import Annotated, Final, TypeVar
+
+from twinledger.arguments.checking import checked_methods
+from twinledger.arguments.forms import UNCHECKED, Count, FiniteSeconds, Seconds, Time
+from twinledger.arguments.names import TwinName
+from twinledger.client.models import Models
+from twinledger.client.reading.past import Moment
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.twins import Twin
+from twinledger.client.twins import Twins
+from twinledger.client.typed.parts import (
+    Properties,
+    TelemetryType,
+    TypedLink,
+    TypedOutcome,
+    TypedRequest,
+    TypedSamples,
+    TypedTwin,
+    by_path,
+    from_paths,
+)
+from twinledger.credentials.identity import Identity
+from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.twins.models.records import CHECKED_PREFIX
+
+Shape = TypeVar("Shape", bound=Properties)
+Payload = TypeVar("Payload")
+
+_LINEAGES_MAX: Final = 1024
+
+
+@checked_methods
+class TypedTwins:
+    """Twins as generated classes, available as `ledger.typed`.
+
+    Each call does what the call of the same name in `ledger.twins` does, and has its options.
+    A read raises WRONG_CLASS unless the twin's model is that of the class, or extends it; another
+    version is another model. A write reads nothing, so the ledger checks it against the model that
+    the twin has.
+    """
+
+    def __init__(self, twins: Twins, models: Models, reads: Reads) -> None:
+        self._twins = twins
+        self._models = models
+        self._reads = reads
+        self._lineages: dict[str, set[str]] = {}
+
+    async def create(
+        self,
+        twin_id: TwinName,
+        reported: Properties,
+        *,
+        desired: Properties | None = None,
+        observed_at: Time | None = None,
+        readers: Iterable[str] | None = None,
+        copies: Count = 0,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Creates a twin of the model of `reported`, such as `Pump(flow=12.5)`."""
+        return await self._twins.create(
+            twin_id,
+            model=reported.MODEL,
+            set=by_path(reported),
+            desired=by_path(desired) if desired else None,
+            observed_at=observed_at,
+            readers=readers,
+            copies=copies,
+            timeout_seconds=timeout_seconds,
+        )
+
+    async def update(
+        self,
+        twin_id: TwinName,
+        reported: Properties | None = None,
+        *,
+        desired: Properties | None = None,
+        expected_version: int | None = None,
+        observed_at: Time | None = None,
+        unless_late: bool = False,
+        readers: Iterable[str] | None = None,
+        copies: Count = 0,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Sets the properties that are not None. An object is replaced, and a component is not.
+
+        To delete or increment a property, use `twins.update`.
+        """
+        return await self._twins.update(
+            twin_id,
+            set=by_path(reported) if reported else None,
+            desired=by_path(desired) if desired else None,
+            expected_version=expected_version,
+            observed_at=observed_at,
+            unless_late=unless_late,
+            readers=readers,
+            copies=copies,
+            timeout_seconds=timeout_seconds,
+        )
+
+    async def record(
+        self,
+        twin_id: TwinName,
+        *series: TypedSamples,
+        one_by_one: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> Sequence[TransactionReceipt]:
+        """Records the samples of some series, each like `Pump.temperature([(now, 20.5)])`."""
+        samples = {each.name: each.samples for each in series}
+        if len(samples) < len(series):
+            raise LedgerError(Code.BAD_REQUEST, "give all samples of a series in one list")
+        return await self._twins.record(
+            twin_id, samples, one_by_one=one_by_one, timeout_seconds=timeout_seconds
+        )
+
+    async def relate(
+        self,
+        source_id: TwinName,
+        link: TypedLink,
+        *,
+        expected_version: int | None = None,
+        observed_at: Time | None = None,
+        replace: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> TransactionReceipt:
+        """Adds a relationship, such as `Pump.feeds("tank-1")`."""
+        return await self._twins.relate(
+            source_id,
+            link.name,
+            link.target_id,
+            expected_version=expected_version,
+            observed_at=observed_at,
+            properties=link.properties,
+            replace=replace,
+            timeout_seconds=timeout_seconds,
+        )
+
+    async def command(
+        self,
+        twin_id: TwinName,
+        request: Annotated[TypedRequest[Payload], UNCHECKED],
+        *,
+        within_seconds: FiniteSeconds = 30,
+        device: str = "",
+        authors: Sequence[Identity] = (),
+        timeout_seconds: Seconds | None = None,
+    ) -> TypedOutcome[Payload]:
+        """Checks the twin's model, sends a request such as `Pump.stop()`, and waits for it."""
+        _require(isinstance(request, TypedRequest), "request must be like Pump.stop()")
+        twin = await self._reads.twin(twin_id, timeout_seconds)
+        await self._require_model(twin, request.command.owner, timeout_seconds)
+        outcome = await self._twins.command(
+            twin_id,
+            request.command.name,
+            request.value,
+            within_seconds=within_seconds,
+            device=device,
+            authors=authors,
+            timeout_seconds=timeout_seconds,
+        )
+        return TypedOutcome(request, outcome)
+
+    async def get(
+        self,
+        twin_id: TwinName,
+        kind: Annotated[type[Shape], UNCHECKED],
+        *,
+        at: Moment | None = None,
+        device_time: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> TypedTwin[Shape]:
+        """Returns a twin as a generated class, such as `Pump`."""
+        twin = await self._twins.get(
+            twin_id, at=at, device_time=device_time, timeout_seconds=timeout_seconds
+        )
+        return await self.convert(twin, kind, timeout_seconds=timeout_seconds)
+
+    async def convert(
+        self,
+        twin: Twin,
+        kind: Annotated[type[Shape], UNCHECKED],
+        *,
+        timeout_seconds: Seconds | None = None,
+    ) -> TypedTwin[Shape]:
+        """Returns a twin of `twins.list` or another read as a generated class.
+
+        Raises:
+            LedgerError: WRONG_CLASS, also for a value that Python's type cannot hold, such as a
+                duration of months or a leap second. Times are cut to microseconds.
+        """
+        is_class = isinstance(kind, type) and issubclass(kind, Properties)
+        _require(is_class, "kind must be a model's generated class, like Pump")
+        await self._require_model(twin, kind, timeout_seconds)
+        reported = from_paths(kind, twin.reported, f"{twin.id}'s reported")
+        return TypedTwin(twin, reported, from_paths(kind, twin.desired, f"{twin.id}'s desired"))
+
+    async def samples(
+        self,
+        twin_id: TwinName,
+        series: Annotated[TelemetryType[Payload], UNCHECKED],
+        start: Time | None = None,
+        end: Time | None = None,
+    ) -> list[tuple[datetime, Payload]]:
+        """Returns the samples of a series such as `Pump.temperature`, with their times in UTC."""
+        _require(isinstance(series, TelemetryType), "series must be like Pump.temperature")
+        await self._require_model(await self._reads.twin(twin_id, None), series.owner, None)
+        samples = await self._twins.samples(twin_id, series.name, start, end)
+        return [(Timestamp(us).to_datetime(), series.read(value)) for us, value in samples]
+
+    async def _require_model(
+        self, twin: Twin, kind: type[Properties], timeout_seconds: float | None
+    ) -> None:
+        if twin.model == kind.MODEL or kind.MODEL in await self._lineage(twin, timeout_seconds):
+            return
+        actual = f"the model {twin.model}" if twin.model else "no model"
+        detail = f"{twin.id} has {actual}, and {kind.__name__} is for {kind.MODEL}"
+        raise LedgerError(Code.WRONG_CLASS, detail)
+
+    async def _lineage(self, twin: Twin, timeout_seconds: float | None) -> set[str]:
+        """Returns the ids of all models that a twin's model is or extends. They never change."""
+        if not twin.model.startswith(CHECKED_PREFIX):
+            return set()
+        if twin.model not in self._lineages:
+            records = await self._models.resolve(twin.model, timeout_seconds=timeout_seconds)
+            lineage = {twin.model}
+            for model_id, record in reversed(records.items()):  # each comes before its parents
+                if model_id in lineage:
+                    lineage.update(record.model.extends)
+            if len(self._lineages) >= _LINEAGES_MAX:
+                self._lineages.clear()
+            self._lineages[twin.model] = lineage
+        return self._lineages[twin.model]
+
+
+def _require(condition: bool, detail: str) -> None:
+    if not condition:
+        raise LedgerError(Code.BAD_REQUEST, detail)

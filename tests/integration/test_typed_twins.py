@@ -1,0 +1,198 @@
+"""Generated classes write what a ledger accepts, and read values of the declared types."""
+
+import asyncio
+from collections.abc import Iterator
+from dataclasses import replace
+from datetime import UTC, date, datetime, time, timedelta, timezone
+from typing import Any
+
+import pytest
+
+from tests.support.ledger.refusals import refused
+from tests.support.nodes.previewing import Site
+from tests.support.nodes.single_node import SingleNode
+from tests.support.twins.dtdl import content, interface, prop
+from tests.support.twins.typed_models import BOOSTER, MODELS, PUMP, VALVE, imported
+from twinledger.client import Code, LedgerError, SyncLedger, connect, operations, typed
+
+NOON = datetime(2026, 3, 1, 12, tzinfo=UTC)
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    with SingleNode(tmp_path_factory.mktemp("typed")) as node:
+        site = Site(node)
+        site.upgrade()
+        site.type("model", "add", site.file("typed.json", MODELS))
+        yield site
+
+
+@pytest.fixture(scope="module")
+def plant(site: Site) -> Any:
+    """The classes of the pump and the valve, from the ledger. It lacks the booster's."""
+    out = site.node.folder / "plant.py"
+    site.type("model", "generate", PUMP, VALVE, "--out", out)
+    return imported(out)
+
+
+@pytest.fixture
+def ledger(site: Site) -> Iterator[SyncLedger]:
+    with site.sync() as ledger:
+        yield ledger
+
+
+def test_files_and_the_ledger_give_the_same_text(site: Site) -> None:
+    out = site.node.folder / "same.py"
+    site.type("model", "generate", site.file("typed.json", MODELS), "--out", out)
+    assert "up to date" in site.type("model", "generate", VALVE, BOOSTER, "--out", out, "--check")
+    booster = site.file("booster.json", MODELS[3])
+    assert "up to date" in site.type("model", "generate", booster, PUMP, VALVE, "--out", out)
+    other = site.file("other.json", interface(model_id=VALVE))
+    site.fail("MODEL_EXISTS", "model", "generate", other, VALVE, "--out", out)
+
+
+def test_every_kind_of_value_comes_back_as_it_was_written(ledger: SyncLedger, plant: Any) -> None:
+    values = plant.Pump(
+        serial="4711",
+        address=plant.AssetAddress(city="Ulm", since=date(2020, 2, 29)),
+        flow=12,
+        mode=plant.PumpMode.off,
+        class_=plant.PumpClass.B,
+        date=date(2026, 1, 2),
+        time=time(8, 30, 0, 250, tzinfo=timezone(timedelta(hours=1))),
+        installed=NOON,
+        interval=-timedelta(days=1, minutes=30, seconds=10, microseconds=500),
+        services=[date(2026, 1, 1)],
+        limits={"a/b c": 1.5},
+        location=plant.GeoPoint(coordinates=[13.4, 52.5]),
+        motor=plant.Motor(starts=0),
+    )
+    ledger.typed.create("all", values, desired=plant.Pump(motor=plant.Motor(speed=2.5)))
+    pump = ledger.typed.get("all", plant.Pump)
+    assert pump.reported == values
+    assert (type(pump.reported.flow), pump.reported.price) == (float, None)
+    assert pump.desired == plant.Pump(motor=plant.Motor(speed=2.5))
+    stored = pump.twin.reported
+    assert (stored["interval"], stored["class"]) == ("-P1DT30M10.0005S", '"b"\n')
+    assert (stored["motor/starts"], stored["mode"], pump.twin.model) == (0, 0, PUMP)
+
+
+def test_what_others_wrote_in_other_forms_gets_the_declared_types(
+    ledger: SyncLedger, plant: Any
+) -> None:
+    forms = {"address/floor": 2, "limits/max flow": 3, "interval": "P0Y1W2DT1.5H"}
+    ledger.twins.create("forms", model=PUMP, set=forms)
+    ledger.twins.update("forms", set={"installed": "2026-03-01t13:00:00.0000001+01:00"})
+    assert ledger.typed.get("forms", plant.Pump).reported == plant.Pump(
+        address=plant.AssetAddress(floor=2),
+        limits={"max flow": 3.0},
+        interval=timedelta(days=9, minutes=90),
+        installed=NOON,
+    )
+
+
+@pytest.mark.parametrize(
+    ("path", "text"), [("interval", "P1M"), ("time", "23:59:60"), ("date", "0000-01-01")]
+)
+def test_a_value_that_python_cannot_hold_is_an_error_that_names_its_path(
+    ledger: SyncLedger, plant: Any, path: str, text: str
+) -> None:
+    ledger.twins.create(f"odd-{path}", model=PUMP, set={path: text})
+    with pytest.raises(LedgerError, match=f"WRONG_CLASS.*reported/{path} ") as raised:
+        ledger.typed.get(f"odd-{path}", plant.Pump)
+    assert text not in str(raised.value)
+
+
+def test_an_update_keeps_what_it_does_not_name(ledger: SyncLedger, plant: Any) -> None:
+    ledger.typed.create("kept", plant.Pump(flow=1.0, motor=plant.Motor(starts=1)))
+    ledger.typed.update("kept", plant.Pump(motor=plant.Motor(speed=2.0)), expected_version=1)
+    ledger.submit(operations.update_twin("kept", set=typed.by_path(plant.Asset(serial="7"))))
+    expected = plant.Pump(flow=1.0, serial="7", motor=plant.Motor(starts=1, speed=2.0))
+    assert ledger.typed.get("kept", plant.Pump).reported == expected
+
+
+def test_a_subtype_is_read_as_its_parent_and_any_other_twin_is_an_error(
+    ledger: SyncLedger, plant: Any
+) -> None:
+    second = PUMP.replace(";1", ";2")
+    ledger.models.add(interface(prop(), content("Command", "stop"), model_id=second))
+    ledger.twins.create("booster", model=BOOSTER, set={"flow": 1.0, "stages": 3})
+    assert ledger.typed.get("booster", plant.Pump).reported == plant.Pump(flow=1.0)
+    with refused(Code.WRONG_CLASS):
+        ledger.typed.get("booster", plant.Motor)  # it has one, but is none
+    with refused(Code.WRONG_CLASS):
+        ledger.typed.get("booster", plant.Pump).latest(plant.Motor.rpm)
+    for number, model in enumerate((VALVE, second, "Label", "")):
+        ledger.twins.create(other := f"other-{number}", model=model, set={"flow": 1.0})
+        with refused(Code.WRONG_CLASS):
+            ledger.typed.get(other, plant.Pump)
+        with refused(Code.WRONG_CLASS):
+            ledger.typed.samples(other, plant.Pump.temperature)
+        with refused(Code.WRONG_CLASS):
+            ledger.typed.command(other, plant.Pump.stop())
+        assert ledger.twins.get(other).version == 1
+
+
+def test_a_private_value_is_typed_but_neither_printed_nor_published(
+    ledger: SyncLedger, plant: Any
+) -> None:
+    ledger.typed.create("private", plant.Pump(price=4200), readers=[])
+    pump = ledger.typed.get("private", plant.Pump)
+    assert (repr(pump.reported.price), pump.twin.properties) == ("4200.0", ())
+    assert "4200" not in repr(pump)
+    with refused(Code.PROPERTY_IS_PRIVATE):
+        ledger.typed.update("private", replace(pump.reported, flow=2.0))
+
+
+def test_samples_and_relationships_also_of_a_component(ledger: SyncLedger, plant: Any) -> None:
+    pump, eco = plant.Pump, plant.PumpMode.eco
+    ledger.typed.create("busy", pump())
+    ledger.typed.create("tank", plant.Asset())
+    ledger.typed.record("busy", pump.state([(NOON, eco)]), pump.motor.rpm([(NOON, 900)]))
+    ledger.typed.relate("busy", pump.feeds("tank", plant.PumpFeeds(length=3)))
+    ledger.typed.relate("busy", pump.motor.drives("tank"))
+    assert ledger.typed.samples("busy", pump.state) == [(NOON, eco)]
+    assert repr(ledger.typed.samples("busy", pump.motor.rpm)[0][1]) == "900.0"
+    busy = ledger.typed.get("busy", pump)
+    assert [each.name for each in busy.twin.series] == ["motor/rpm", "state"]
+    assert (busy.latest(pump.state), busy.latest(pump.temperature)) == (eco, None)
+    assert repr(busy.related(pump.feeds)) == "{'tank': PumpFeeds(length=3.0)}"
+    assert busy.related(pump.motor.drives) == {"tank": None}
+    with refused(Code.BAD_REQUEST):
+        ledger.typed.record("busy", pump.state([(NOON, eco)]), pump.state([]))
+
+
+def test_a_command_and_its_answer_are_typed_at_both_ends(site: Site, plant: Any) -> None:
+    run = plant.Pump.run
+    plan = plant.PumpRunRequest(mode=plant.PumpMode.eco, lasting=timedelta(hours=2))
+
+    async def story() -> None:
+        async with (
+            site.connect() as ledger,
+            connect(profile=site.profile, identity=site.device) as device,
+        ):
+            await ledger.typed.create("running", plant.Pump())
+            await device.catch_up()
+            sending = asyncio.create_task(ledger.typed.command("running", run(plan)))
+            requests = device.twins.commands("running")
+            request = await anext(requests)
+            await requests.aclose()
+            assert run.read(request) == plan
+            await device.twins.answer(request, run.answer(NOON))
+            assert (await sending).result == NOON
+
+    asyncio.run(story())
+
+
+def test_untyped_arguments_are_refused(ledger: SyncLedger, plant: Any) -> None:
+    ledger.typed.create("wrong", plant.Pump())
+    for call in (
+        lambda: ledger.typed.create("new", plant.Pump),
+        lambda: ledger.typed.update("wrong", {"flow": 1.0}),
+        lambda: ledger.typed.record("wrong", {"temperature": []}),
+        lambda: ledger.typed.get("wrong", plant.Pump()),
+        lambda: ledger.typed.samples("wrong", "temperature"),
+        lambda: ledger.typed.command("wrong", plant.Pump.stop),
+    ):
+        with refused(Code.BAD_REQUEST):
+            call()
