@@ -38,6 +38,7 @@ from twinledger.client.reading.plain_reads import get_transaction
 from twinledger.client.reading.single_node import read_evidence, read_status
 from twinledger.client.reading.truncated_head import detecting_truncation
 from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records import notebook
 from twinledger.client.records.chain import Block, Head, NodeStatus
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.evidence import ListedEvidence
@@ -69,6 +70,8 @@ from twinledger.ledger.heads.endorsement import KeyEndorsement
 
 WINDOW: Final = 1024
 """The default number of transactions that `submit_many` keeps in flight."""
+
+notebook.install()
 
 
 @checked_methods
