@@ -700,6 +700,8 @@ const (
 	ErrSampleAmbiguous Code = "SAMPLE_AMBIGUOUS"
 	// ErrSamplesNeeded: A correction needs all samples of its hour, and their blocks are pruned.
 	ErrSamplesNeeded Code = "SAMPLES_NEEDED"
+	// ErrWrongClass: The generated class cannot hold this.
+	ErrWrongClass Code = "WRONG_CLASS"
 	// ErrImportIncomplete: The import recorded only a part of the data.
 	ErrImportIncomplete Code = "IMPORT_INCOMPLETE"
 	// ErrExportFailed: The export could not be written.
@@ -1088,6 +1090,7 @@ var catalogue = []catalogueEntry{
 	{ErrImportConflict, "The import has other values for the same times or properties", "Add --correct --reason TEXT if the recorded samples are wrong, or --on-conflict skip to leave the new values out. --on-conflict write replaces properties, and adds samples beside the recorded ones. Only that brings back a withdrawn sample; --correct does not. Nothing was recorded.", false},
 	{ErrSampleAmbiguous, "The series has several values for this time", "Say which one is wrong, with --old VALUE (old= in Python). Nothing was changed.", false},
 	{ErrSamplesNeeded, "A correction needs all samples of its hour, and their blocks are pruned", "Give a copy of them with --samples FILE (samples= in Python): the file that was imported, an export, or a mirror's CSV. It is checked against the ledger. Nothing was changed.", false},
+	{ErrWrongClass, "The generated class cannot hold this", "Use the class of the twin's model, generate it again, or read through ledger.twins.", false},
 	{ErrImportIncomplete, "The import recorded only a part of the data", "Remove the cause, and run the same import again. It skips what is already recorded.", false},
 	{ErrExportFailed, "The export could not be written", "Remove the cause, and export again. No partial file was left.", false},
 	{ErrApprovalNotNeeded, "No approval was asked for, because none is needed", "Nothing was sent. Do it without --ask, or name who is to approve it with --approver.", false},

@@ -349,6 +349,7 @@ export type Code =
   | "IMPORT_CONFLICT"
   | "SAMPLE_AMBIGUOUS"
   | "SAMPLES_NEEDED"
+  | "WRONG_CLASS"
   | "IMPORT_INCOMPLETE"
   | "EXPORT_FAILED"
   | "APPROVAL_NOT_NEEDED"
@@ -723,6 +724,7 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   IMPORT_CONFLICT: {"sentence": "The import has other values for the same times or properties", "nextStep": "Add --correct --reason TEXT if the recorded samples are wrong, or --on-conflict skip to leave the new values out. --on-conflict write replaces properties, and adds samples beside the recorded ones. Only that brings back a withdrawn sample; --correct does not. Nothing was recorded."},
   SAMPLE_AMBIGUOUS: {"sentence": "The series has several values for this time", "nextStep": "Say which one is wrong, with --old VALUE (old= in Python). Nothing was changed."},
   SAMPLES_NEEDED: {"sentence": "A correction needs all samples of its hour, and their blocks are pruned", "nextStep": "Give a copy of them with --samples FILE (samples= in Python): the file that was imported, an export, or a mirror's CSV. It is checked against the ledger. Nothing was changed."},
+  WRONG_CLASS: {"sentence": "The generated class cannot hold this", "nextStep": "Use the class of the twin's model, generate it again, or read through ledger.twins."},
   IMPORT_INCOMPLETE: {"sentence": "The import recorded only a part of the data", "nextStep": "Remove the cause, and run the same import again. It skips what is already recorded."},
   EXPORT_FAILED: {"sentence": "The export could not be written", "nextStep": "Remove the cause, and export again. No partial file was left."},
   APPROVAL_NOT_NEEDED: {"sentence": "No approval was asked for, because none is needed", "nextStep": "Nothing was sent. Do it without --ask, or name who is to approve it with --approver."},
