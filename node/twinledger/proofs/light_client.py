@@ -47,6 +47,19 @@ def follow(raw: bytes, chain_id: bytes, trust: TrustState | None) -> TrustState:
     return updated
 
 
+def is_certified(certificate: bytes, trust: TrustState) -> bool:
+    """Returns whether a quorum signed this certificate of the trusted head, and so its times.
+
+    `follow` needs no certificate for a head that it knows. An honest one fails here only if the
+    head changed the witnesses and was loaded from a file, which lacks those who certified it.
+    """
+    try:
+        _check_certified(certificate, trust)
+    except LedgerError:
+        return False
+    return True
+
+
 def check_bare_claim(raw: bytes, trust: TrustState) -> tuple[Claim, BlockHeader]:
     """Decodes a claim that was sent without a bundle and checks it under the trusted head.
 

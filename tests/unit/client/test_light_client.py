@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Callable, Iterator
 from copy import deepcopy
+from dataclasses import replace
 from pathlib import Path
 from threading import Thread
 
@@ -27,9 +28,9 @@ from twinledger.client.reading.head_file import HeadFile
 from twinledger.files.user_files import replace_file
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.heads.checkpoint import head_of
-from twinledger.ledger.heads.note import NoteLine, SignedNote
+from twinledger.ledger.heads.note import NoteLine, SignedNote, encode_note
 from twinledger.ledger.names import TwinId
-from twinledger.proofs.bundle import encode_claim
+from twinledger.proofs.bundle import Bundle, encode_claim
 from twinledger.v1 import consortium_service_pb2 as pbc
 from twinledger.v1 import ledger_service_pb2 as pb
 from twinledger.v1 import twin_service_pb2
@@ -160,6 +161,34 @@ async def test_a_node_that_stays_at_an_old_head_is_left_for_one_that_does_not(
     # Where nobody has a newer one, too few members sign, and the old one serves.
     async with connect([frozen.address], insecure=True, discover=False) as ledger:
         assert (await ledger.twins.get("tank-1")).height == SIZE - 1
+
+
+@looped
+async def test_a_node_cannot_hold_a_client_at_its_head_by_changing_the_times_of_signatures(
+    serve, monkeypatch
+) -> None:
+    frozen, honest = serve(), serve()
+    an_hour_later_s = honest.world.now_us // 1_000_000 + 3_600
+    honest.world = deepcopy(honest.world)
+    honest.world.append(time_us=an_hour_later_s * 1_000_000)
+
+    def redated(request: pb.ProveRequest) -> pb.ProveResponse:
+        answer: pb.ProveResponse = frozen.truth(request)
+        if answer.bundle:
+            bundle = Bundle.decode(answer.bundle)
+            note, time_s = SignedNote.parse(bundle.head.certificate), an_hour_later_s.to_bytes(8)
+            lines = [replace(each, signature=time_s + each.signature[8:]) for each in note.lines]
+            forged = replace(bundle.head, certificate=encode_note(note.text, lines))
+            answer.bundle = replace(bundle, head=forged).encode()
+        return answer
+
+    now = clock.put_into(light_client, monkeypatch)
+    now.put_forward(an_hour_later_s - now.time())
+    async with connect([frozen.address, honest.address], insecure=True) as ledger:
+        assert (await ledger.twins.get("tank-1")).height == SIZE - 1
+        monkeypatch.setattr(light_client, "OLD_SECONDS", 60.0)
+        frozen.lie = redated
+        assert (await ledger.twins.get("tank-1")).height == SIZE
 
 
 @looped

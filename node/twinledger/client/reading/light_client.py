@@ -89,7 +89,7 @@ class _ProvenHead:
         certificate: Its certificate.
         time_us: The time of its newest block.
         uncertified_height: The uncertified height that the node reported.
-        is_old: Whether it was signed too long ago, or is dated too far ahead.
+        is_old: Whether it was signed too long ago, is dated too far ahead, or has no proven age.
         verified_claim: The claim that arrived in the same call; None if it needs a call of its own.
     """
 
@@ -365,19 +365,18 @@ class LightClient:
                 raise LedgerError(Code.HEIGHT_NOT_REACHED, detail)
             bundle = Bundle.decode(raw)
             certificate, claim = bundle.head.certificate, cast("HeadClaim", bundle.claim)
-            age = time.time() - signed_at_s(certificate)
+            staleness = await _staleness(certificate, trust, is_checked=trust is not previous)
             proven_head = _ProvenHead(
                 bundle=raw,
                 trust=trust,
                 certificate=certificate,
                 time_us=BlockHeader.decode(claim.block.header).time_us,
                 uncertified_height=answer.uncertified_height,
-                is_old=abs(age) > OLD_SECONDS,
+                is_old=bool(staleness),
             )
             heads.append(proven_head)
-            if proven_head.is_old:
-                when = f"{age:.0f} s ago" if age > 0 else f"{-age:.0f} s in the future"
-                detail = f"{node.address}: its newest state was signed {when}"
+            if staleness:
+                detail = f"{node.address}: its newest state {staleness}"
                 raise LedgerError(Code.HEAD_ROLLED_BACK, detail)
             if question is None or not answer.claim:
                 return proven_head
@@ -452,6 +451,16 @@ async def _verified(
         return verify()
     except LedgerError as error:
         raise _blaming(node, error) from error
+
+
+async def _staleness(certificate: bytes, trust: TrustState, *, is_checked: bool) -> str:
+    """Returns the reason for which a head may be old, or nothing if it was signed just now."""
+    if not (is_checked or await asyncio.to_thread(light_client.is_certified, certificate, trust)):
+        return "has no valid signatures that show its age"
+    age = time.time() - signed_at_s(certificate)
+    if abs(age) <= OLD_SECONDS:
+        return ""
+    return f"was signed {age:.0f} s ago" if age > 0 else f"was signed {-age:.0f} s in the future"
 
 
 def signed_at_s(certificate: bytes) -> int:
