@@ -1,6 +1,7 @@
 """Altered copies of proof files of every kind, and random operations, each from a seed."""
 
 import random
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from math import inf, nan
@@ -42,12 +43,23 @@ _UNKNOWN_FIELD = b"\xf8\x07\x01"
 
 def altered(files: Sequence[ProofFile], seed: int) -> Iterator[ProofFile]:
     """Yields altered copies without end. Most are well-formed, so that they reach the checks."""
-    chance = random.Random(seed)
+    chance, by_kind = random.Random(seed), defaultdict[object, list[ProofFile]](list)
+    for file in files:
+        by_kind[_kind(file)].append(file)
     while True:
-        file = chance.choice(files)
+        file = chance.choice(chance.choice(list(by_kind.values())))
         label, raw = _altered(file.raw, chance)
         if raw is not None and raw != file.raw:
             yield replace(file, name=f"{file.name}, {label}", raw=raw)
+
+
+def _kind(file: ProofFile) -> object:
+    """Returns the group of a file. Each group is altered equally often, however small it is."""
+    if not file.raw.startswith(bundle.FIRST_LINE):
+        return file.raw.partition(b"\n")[0]
+    decoded = bundle.Bundle.decode(file.raw)
+    changes = frozenset(map(type, decoded.changes))
+    return changes or decoded.claim.kind
 
 
 def _altered(raw: bytes, chance: random.Random) -> tuple[str, bytes | None]:
@@ -76,12 +88,29 @@ def _claim_changed(case: Case, chance: random.Random) -> bytes | None:
     corrupt = chance.choice(
         (
             *(corruptions.value_changed, corruptions.list_changed) * 3,
+            _fields_swapped,
             corruptions.nodes_swapped,
             corruptions.path_shortened_or_extended,
         )
     )
     raw = corrupt(alone, chance)
     return raw and corruptions.written(content | corruptions.taken(raw))
+
+
+def _fields_swapped(case: Case, chance: random.Random) -> bytes | None:
+    """Exchanges two fields of one record that have the same type."""
+    content = corruptions.taken(case.raw)
+    pairs = [
+        (box, key, other)
+        for box, key, _ in corruptions.slots(content)
+        for other in (box if isinstance(box, dict) else ())
+        if other < key and type(box[other]) is type(box[key])
+    ]
+    if not pairs:
+        return None
+    box, key, other = chance.choice(pairs)
+    box[key], box[other] = box[other], box[key]
+    return corruptions.written(content)
 
 
 def random_operations(seed: int, each_kind: int) -> Iterator[Operation]:

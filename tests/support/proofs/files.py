@@ -25,6 +25,7 @@ from twinledger.proofs.traces import encode_trace
 from twinledger.twins.approvals import approval_key, find_approval
 from twinledger.twins.series.range_totals import covering_keys
 from twinledger.twins.series.totals import TotalsKey
+from twinledger.twins.state_keys import twin_key
 
 FORMATS = Path(__file__).resolve().parents[3] / "docs" / "formats"
 _ABSENT_KEYS = (
@@ -146,6 +147,9 @@ def _of_blocks(
 def _of_twin(ledger: Ledger, builder: Builder, twin_id: TwinId) -> Iterator[tuple[str, Claim]]:
     keys = [leaf.key for leaf in ledger.twin(twin_id, ledger.size - 1).leaves]
     yield f"twin {twin_id}", builder.twin_claim(twin_id)
+    if ledger.twin(twin_id, ledger.size - 2).twin.value == ledger.state.get(twin_key(twin_id)):
+        heights = ledger.size - 2, ledger.size - 1
+        yield f"silence of {twin_id}", builder.silence_claim(twin_id, *heights)
     yield f"parts of {twin_id}", parts_claim(builder, {twin_id: keys[::2]})
     yield f"history of {twin_id}", history_claim(builder, twin_id, None, everything, _any_effect)
     yield f"pruned {twin_id}", history_claim(builder, twin_id, None, lambda at, _: at % 2 == 0)

@@ -10,7 +10,12 @@ from math import isfinite
 from tests.support.consortium.governed import join_with
 from tests.support.execution.chain import MAKER, SECOND_US, UTILITY, member, two_members
 from tests.support.execution.protocol_2 import admitted, approving, asked, correcting, upgraded
-from tests.support.execution.protocol_2_traffic import ROOMY, Protocol2Traffic, about_to_upgrade
+from tests.support.execution.protocol_2_traffic import (
+    MODELS,
+    ROOMY,
+    Protocol2Traffic,
+    about_to_upgrade,
+)
 from tests.support.execution.ruling import MODEL, adopt
 from tests.support.execution.transactions import passing, proposing
 from tests.support.ledger.wire import batch, create, increment, record, relate, retire, set_, update
@@ -124,10 +129,11 @@ def _names(ledger: Ledger) -> None:
 
 
 def _models(ledger: Ledger) -> None:
-    part = build.model("dtmi:utility:Part;1", build.telemetry("heat", "double"))
+    part = build.model("dtmi:utility:Motor;1", build.telemetry("heat", "double"))
     part.contents[0].telemetry.semantic_type = "Temperature"
     part.contents[0].telemetry.unit = "degreeCelsius"
-    base = build.model("dtmi:utility:Base;1", build.prop("on", "boolean", writable=True))
+    base = build.model("dtmi:utility:Base;1", build.prop("on", "long", writable=True))
+    base.contents[0].property.quantity.unit = 'per "day"'
     whole = build.model(
         "dtmi:utility:Whole;1",
         *(build.prop(f"p{n}", each) for n, each in enumerate(_SCHEMAS)),
@@ -224,6 +230,11 @@ def _approvals(ledger: Ledger) -> None:
     ledger.submit(operations.revoke_identity(aide.identity), by=[MAKER])
     for by in (lead, MAKER):
         approving(ledger, approval, by)
+    undecided = asked(ledger, change, parties=parties[1:])
+    ledger.submit(operations.decline(undecided.number, undecided.hash), by=[lead])
+    approving(ledger, asked(ledger, operations.register_model(MODELS[0])), MAKER)
+    deferred = asked(ledger, create("taken"))
+    _commit(ledger, create("taken"))
+    approving(ledger, deferred, MAKER)
     _commit(ledger, operations.ask_approval([change], parties[1:], "soon", lifetime_us=HOUR_US))
-    asked(ledger, change)
     ledger.append(time_us=ledger.now_us + DAY_US + SECOND_US)

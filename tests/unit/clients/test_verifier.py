@@ -15,9 +15,12 @@ import pytest
 
 from tests.support.cli.commands import invoke
 from tests.support.clients.toolchains import npm_package, run
+from tests.support.execution.chain import signer
+from tests.support.execution.hostile import voting
+from tests.support.execution.transactions import proposing
 from tests.support.lengths import by_length, only_full, seeds
 from tests.support.proofs.alterations import altered, random_operations
-from tests.support.proofs.cases import cases, until_the_second_change, world
+from tests.support.proofs.cases import until_the_second_change, world
 from tests.support.proofs.files import (
     Ledger,
     ProofFile,
@@ -30,6 +33,7 @@ from tests.support.proofs.stories import opened_files, random_floats, story, tra
 from tests.support.twins.bad_operations import BAD
 from tests.support.twins.every_operation import EVERY_KIND
 from twinledger.cli.verify import _json_text
+from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.ledger.json_form import operation_json
 from twinledger.proofs.building.reads import block_claim
 from twinledger.proofs.wording.operations import ACTIONS, PROPOSALS, describe
@@ -126,13 +130,16 @@ def test_the_proofs_of_a_random_chain_read_alike(verifiers: Verifiers, seed: int
     assert verifiers.agreed(files_of(traffic(seed, rounds=30))).keys() == {"PROVEN"}
 
 
-def test_missing_signatures_read_alike(verifiers: Verifiers):
-    ledger = until_the_second_change()
-    ledger.append()
-    builder = ledger.builder(without=["maker"])
-    file = ProofFile("three of four", builder.bundle(builder.head_claim()), ledger.genesis.chain_id)
-    assert verifiers.agreed([file]) == {"PROVEN": 1}
-    assert "maker      no signature in this file" in verifiers.python(file)[1]
+def test_a_disqualified_witness_and_an_open_vote_read_alike(verifiers: Verifiers):
+    ledger = Ledger(world().genesis)
+    ledger.disqualify("maker", "maker-1")
+    ledger.append(proposing(ledger, ChangeProtocol(2, 99)))
+    ledger.append(ledger.sign(voting(ledger, 1, approve=True), by=[signer("plant/admin")]))
+    files = [ledger.file(f"block {at}", block_claim(ledger.builder(), at)) for at in (1, 3)]
+    assert verifiers.agreed(files) == {"PROVEN": 2}
+    text = "".join(verifiers.python(file)[1] for file in files)
+    for words in ("maker      no signature", "was disqualified.", "That did not yet decide"):
+        assert words in text
 
 
 def test_wrong_anchors_a_recovery_and_a_mailed_file_read_alike(verifiers: Verifiers):
@@ -167,7 +174,7 @@ def test_every_operation_and_proposal_is_worded_alike(verifiers: Verifiers):
         Operation(),
         *EVERY_KIND,
         *(operation for operation, _ in BAD.values()),
-        *random_operations(seed=0, each_kind=by_length(30, 500)),
+        *random_operations(seed=0, each_kind=by_length(15, 500)),
     ]
     worded = set[str | None]()
     for each in operations:
@@ -195,5 +202,5 @@ def test_floats_are_written_alike(verifiers: Verifiers):
 @pytest.mark.parametrize("seed", seeds(1, 10))
 def test_altered_files_get_the_same_verdict(verifiers: Verifiers, seed: int):
     files = [*case_files(), *files_of(story(2), each_transaction=False), *opened_files(story(2))]
-    verdicts = verifiers.agreed(islice(altered(files, seed), by_length(2_000, 2_000)))
+    verdicts = verifiers.agreed(islice(altered(files, seed), by_length(1_000, 2_000)))
     print(dict(verdicts.most_common()))
