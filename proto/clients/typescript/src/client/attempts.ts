@@ -6,7 +6,6 @@
  * it or no other node can be asked. When a node is slow, the next one is asked in parallel.
  */
 
-import { setMaxListeners } from "node:events";
 import { LedgerError } from "../core/errors.js";
 import {
   fromAnswer,
@@ -21,7 +20,7 @@ import {
   RETRYABLE,
   Unconfirmed,
 } from "./failures.js";
-import { type Limit, Wakeup } from "./limit.js";
+import { Cancellation, type Limit, Wakeup } from "./limit.js";
 import type { Nodes, RemoteNode } from "./nodes.js";
 
 /** The timeout for one node, which may be cut off from the others without knowing it yet. */
@@ -143,18 +142,18 @@ export function warn(text: string): void {
 /** The attempts of one request. */
 export class Attempts<T> {
   readonly refusals: Refusals;
-  readonly #running = new Map<RemoteNode, { abort: AbortController; ended: Promise<void> }>();
+  readonly #running = new Map<RemoteNode, { cancellation: Cancellation; ended: Promise<void> }>();
   readonly #results: ([RemoteNode, LedgerError] | [RemoteNode, undefined, T])[] = [];
   readonly #wakeup = new Wakeup();
   readonly #tlsErrors = new Map<RemoteNode, LedgerError>();
   #failures = 0;
   #failure: LedgerError | undefined;
 
-  /** `isLate` may excuse a node that is slow because it has much to do for this client. */
+  /** With `isLate`, that function and not the time decides when a node has had its chance. */
   constructor(
     readonly nodes: Nodes,
     readonly limit: Limit,
-    readonly isLate: (node: RemoteNode) => boolean = () => true,
+    readonly isLate?: (node: RemoteNode) => boolean,
   ) {
     this.refusals = new Refusals(nodes);
   }
@@ -178,7 +177,7 @@ export class Attempts<T> {
       }
     } finally {
       const running = [...this.#running.values()];
-      for (const { abort } of running) abort.abort();
+      for (const { cancellation } of running) cancellation.abort();
       for (const { ended } of running) await ended;
     }
   }
@@ -190,22 +189,22 @@ export class Attempts<T> {
   }
 
   #start(node: RemoteNode, attempt: Attempt<T>): void {
-    const abort = new AbortController();
-    setMaxListeners(0, abort.signal);
-    const ended = attempt(node, this.limit.atMost(ATTEMPT_MS, abort.signal))
+    const cancellation = new Cancellation();
+    const ms = this.isLate ? Number.POSITIVE_INFINITY : ATTEMPT_MS;
+    const ended = attempt(node, this.limit.atMost(ms, cancellation))
       .then(
         (answer) => this.#results.push([node, undefined, answer]),
         (error) => this.#results.push([node, fromAnswer(error, node.address)]),
       )
       .then(this.#wakeup.notify);
-    this.#running.set(node, { abort, ended });
+    this.#running.set(node, { cancellation, ended });
   }
 
   async #untilResultOrLate(): Promise<void> {
     while (this.#results.length === 0) {
       if (await this.#wakeup.wait(LATE_MS, this.limit.signal)) continue;
       const running = [...this.#running.keys()];
-      if (running.every(this.isLate)) {
+      if (!this.isLate || running.every(this.isLate)) {
         for (const node of running) this.nodes.demote(node);
         return;
       }

@@ -7,7 +7,7 @@
 
 import { fail, LedgerError } from "../core/errors.js";
 import { Rejected } from "./failures.js";
-import { type Limit, relayAbort } from "./limit.js";
+import { Cancellation, type Limit } from "./limit.js";
 import { answerCommand } from "./operations.js";
 import type { Reads } from "./reads.js";
 import { afterBlock, type Command, type Twin } from "./records.js";
@@ -149,18 +149,17 @@ async function causeBlock(
 
 /** Returns when a twin's requests may have changed, or after `ms`. */
 async function untilChanged(reads: Reads, twin: Twin, ms: number, limit: Limit): Promise<void> {
-  const abort = new AbortController();
-  const stopRelaying = relayAbort(abort, limit.signal);
-  const timer = setTimeout(() => abort.abort(), Math.ceil(ms));
+  const cancellation = new Cancellation(limit.signal);
+  const timer = setTimeout(() => cancellation.abort(), Math.ceil(ms));
   try {
     const watch = new Watch(reads, [twin.id], "", afterBlock(twin.height));
-    for await (const update of watch.run(limit.remainingMs, abort.signal)) {
+    for await (const update of watch.run(limit.remainingMs, cancellation)) {
       if (update.withheld || RELEVANT.includes(update.kind)) return;
     }
   } catch (error) {
-    if (!abort.signal.aborted || limit.signal?.aborted) throw error;
+    if (!cancellation.aborted || limit.signal?.aborted) throw error;
   } finally {
     clearTimeout(timer);
-    stopRelaying();
+    cancellation.abort();
   }
 }

@@ -1,6 +1,5 @@
 /** The bounds of a call, and waiting within them. */
 
-import { setMaxListeners } from "node:events";
 import { fail } from "../core/errors.js";
 import { excerpt } from "../core/untrusted.js";
 
@@ -13,6 +12,56 @@ export interface CallOptions {
 }
 
 const TIMER_MS_MAX = 2 ** 31 - 1;
+const CANCELLED = new Error("it was cancelled");
+
+/** The part of an AbortSignal that this client uses. */
+export interface Signal {
+  readonly aborted: boolean;
+  readonly reason: unknown;
+  throwIfAborted(): void;
+  addEventListener(type: "abort", listener: () => void): void;
+  removeEventListener(type: "abort", listener: () => void): void;
+}
+
+/**
+ * A signal that its owner aborts, or else one of its parents. An AbortController would cost more
+ * than all other work for a transaction, because it searches its list of listeners at each change.
+ */
+export class Cancellation implements Signal {
+  aborted = false;
+  reason: unknown;
+  readonly #listeners = new Set<() => void>();
+  readonly #parents: (Signal | undefined)[];
+  readonly #relay = () => {
+    for (const parent of this.#parents) if (parent?.aborted) this.abort(parent.reason);
+  };
+
+  /** One that has parents must be aborted in the end, so that they forget it. */
+  constructor(...parents: (Signal | undefined)[]) {
+    this.#parents = parents;
+    for (const parent of parents) parent?.addEventListener("abort", this.#relay);
+    this.#relay();
+  }
+
+  abort(reason: unknown = CANCELLED): void {
+    if (this.aborted) return;
+    [this.aborted, this.reason] = [true, reason];
+    for (const parent of this.#parents) parent?.removeEventListener("abort", this.#relay);
+    for (const listener of this.#listeners) listener();
+  }
+
+  throwIfAborted(): void {
+    if (this.aborted) throw this.reason;
+  }
+
+  addEventListener(_: "abort", listener: () => void): void {
+    this.#listeners.add(listener);
+  }
+
+  removeEventListener(_: "abort", listener: () => void): void {
+    this.#listeners.delete(listener);
+  }
+}
 
 /** A deadline, and a signal that ends the work before it. */
 export class Limit {
@@ -20,7 +69,7 @@ export class Limit {
 
   constructor(
     ms: number,
-    readonly signal?: AbortSignal,
+    readonly signal?: Signal,
   ) {
     this.#endsAt = performance.now() + Math.min(ms, TIMER_MS_MAX);
   }
@@ -52,7 +101,7 @@ export class Wakeup {
   readonly notify = (): void => this.#wake?.();
 
   /** Returns true when notified and false after `ms`, or throws the signal's reason. */
-  wait(ms = TIMER_MS_MAX, signal?: AbortSignal): Promise<boolean> {
+  wait(ms = TIMER_MS_MAX, signal?: Signal): Promise<boolean> {
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted();
       const end = (notified: boolean) => {
@@ -70,24 +119,8 @@ export class Wakeup {
 }
 
 /** Waits for `ms`, or throws the signal's reason. */
-export async function sleep(ms: number, signal?: AbortSignal): Promise<void> {
+export async function sleep(ms: number, signal?: Signal): Promise<void> {
   await new Wakeup().wait(ms, signal);
-}
-
-/** Aborts a controller when one of the signals aborts, until the returned function is called. */
-export function relayAbort(
-  to: AbortController,
-  ...signals: (AbortSignal | undefined)[]
-): () => void {
-  const relay = () => {
-    for (const signal of signals) if (signal?.aborted) to.abort(signal.reason);
-  };
-  setMaxListeners(0, to.signal);
-  for (const signal of signals) signal?.addEventListener("abort", relay);
-  relay();
-  return () => {
-    for (const signal of signals) signal?.removeEventListener("abort", relay);
-  };
 }
 
 /** Returns a number, or throws BAD_REQUEST unless it is above 0 and at most `greatest`. */

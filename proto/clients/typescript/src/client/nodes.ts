@@ -1,7 +1,6 @@
 /** The nodes that a client trusts: a pinned connection to each, and the order of trying them. */
 
 import { X509Certificate } from "node:crypto";
-import { setMaxListeners } from "node:events";
 import {
   create,
   type DescMessage,
@@ -24,7 +23,7 @@ import {
   type TrustedNode,
 } from "./credentials.js";
 import { fromRpc, NotReached } from "./failures.js";
-import type { Limit } from "./limit.js";
+import { Cancellation, type Limit, type Signal } from "./limit.js";
 
 type Method<In extends DescMessage, Out extends DescMessage> = DescMethod & {
   input: In;
@@ -206,7 +205,7 @@ export class RemoteNode {
     return new grpc.Client(target, credentials, options);
   }
 
-  #track(call: grpc.Call, signal?: AbortSignal): void {
+  #track(call: grpc.Call, signal?: Signal): void {
     const cancel = () => call.cancel();
     this.#calls.add(call);
     signal?.addEventListener("abort", cancel);
@@ -258,7 +257,8 @@ export class Nodes {
   #memberCount = 0;
   /** The ids of the only nodes that may be asked, if there is such a restriction. */
   readonly #only: string[] | undefined;
-  readonly #closing = new AbortController();
+  /** Aborts, with BAD_REQUEST as its reason, when the client is closed. */
+  readonly closed = new Cancellation();
 
   /** `names` are the ids or addresses of the nodes to ask first. */
   constructor(
@@ -279,16 +279,10 @@ export class Nodes {
     const own = this.#order.filter((node) => node.isOwn).map((node) => node.id);
     this.#sortBy([...named, ...(profile.firstNode ? [profile.firstNode] : []), ...own]);
     this.preferred = this.#order[0]?.id;
-    setMaxListeners(0, this.closed);
   }
 
   get all(): readonly RemoteNode[] {
     return this.#order;
-  }
-
-  /** Aborts, with BAD_REQUEST as its reason, when the client is closed. */
-  get closed(): AbortSignal {
-    return this.#closing.signal;
   }
 
   get isClosed(): boolean {
@@ -363,7 +357,7 @@ export class Nodes {
   }
 
   close(): void {
-    this.#closing.abort(new LedgerError("BAD_REQUEST", "this client has been closed"));
+    this.closed.abort(new LedgerError("BAD_REQUEST", "this client has been closed"));
     for (const node of this.#order) node.close();
   }
 }

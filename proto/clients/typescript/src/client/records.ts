@@ -1,6 +1,5 @@
 /** Receipts, twins and updates, as calls return them. Ids and hashes are in hex. */
 
-import { toHex } from "../core/bytes.js";
 import { Timestamp } from "../core/canonical.js";
 import { fail } from "../core/errors.js";
 import { pathName, twinName } from "../core/escapes.js";
@@ -160,6 +159,11 @@ type Part =
   | Pick<verified.ContentLeaf, "kind" | "path" | "readers">;
 
 type Summary = Omit<verified.TwinRecord, "propertyRoot" | "historyHead">;
+
+/** As in core/bytes, but several times as fast. */
+export function toHex(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString("hex");
+}
 
 export function receiptOf(message: ReceiptMessage): Receipt {
   const { outcome, height, index } = message;

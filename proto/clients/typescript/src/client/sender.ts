@@ -1,9 +1,8 @@
 /** Signs transactions, and sends each to node after node until one reports its outcome. */
 
-import { toHex } from "../core/bytes.js";
 import { fail, LedgerError } from "../core/errors.js";
 import { LedgerService, Stage, type TransactionStatus } from "../v1/ledger_service_pb.js";
-import { Attempts, LATE_MS } from "./attempts.js";
+import { Attempts } from "./attempts.js";
 import { type Identity, signerTimedOut } from "./credentials.js";
 import { Disclosure } from "./disclosure.js";
 import {
@@ -16,10 +15,10 @@ import {
   Unconfirmed,
   unproven,
 } from "./failures.js";
-import { type CallOptions, Limit, relayAbort, sleep, Wakeup } from "./limit.js";
+import { type CallOptions, Cancellation, Limit, sleep, Wakeup } from "./limit.js";
 import type { RemoteNode } from "./nodes.js";
 import type { Reads } from "./reads.js";
-import { type Receipt, receiptOf } from "./records.js";
+import { type Receipt, receiptOf, toHex } from "./records.js";
 import type { Session } from "./session.js";
 import {
   Draft,
@@ -60,6 +59,8 @@ const BUSY_CALLS = 4;
 /** How long no stream is opened after a node had no room for one. */
 const SINGLE_CALLS_MS = 5_000;
 const SEND_AGAIN_MS_MIN = 50;
+/** How long the stream of `submitMany` may give no result before another node is asked too. */
+const SILENT_MS = 5_000;
 
 export class Sender {
   readonly #signing = new SigningQueue();
@@ -102,9 +103,14 @@ export class Sender {
       fail("TOO_LARGE", `${bytes.length} of ${TRANSACTION_BYTES_MAX} bytes, the protocol's limit`);
     }
     // While a node works through a stream, sending all of it to another would only add load.
+    const halfMs = limit.remainingMs / 2;
     const isLate = (node: RemoteNode) =>
-      !oneOfMany || (this.#streams.get(node)?.silentMs ?? LATE_MS) >= LATE_MS;
-    const attempts = new Attempts<Receipt>(this.session.nodes, limit, isLate);
+      limit.remainingMs < halfMs || (this.#streams.get(node)?.silentMs ?? SILENT_MS) >= SILENT_MS;
+    const attempts = new Attempts<Receipt>(
+      this.session.nodes,
+      limit,
+      oneOfMany ? isLate : undefined,
+    );
     this.#calls++;
     deliveries.open++; // for a concurrent call with the same transaction, this one may yet send it
     try {
@@ -220,7 +226,6 @@ export class Pipeline {
   readonly #results: TransactionResult[] = [];
   readonly #changed = new Wakeup();
   readonly #room = new Wakeup();
-  readonly #abort = new AbortController();
   #unsettled = 0;
   #isFeeding = true;
   /** The errors that ended the feeding; the first is thrown. */
@@ -235,9 +240,9 @@ export class Pipeline {
   /** Yields each result when it is known. Any error comes after the results of all that was sent. */
   async *run(items: Items, signal?: AbortSignal): AsyncGenerator<TransactionResult, void> {
     signal?.throwIfAborted();
-    const stopRelaying = relayAbort(this.#abort, signal, this.sender.session.nodes.closed);
-    this.#abort.signal.addEventListener("abort", () => this.#stop(this.#abort.signal.reason));
-    this.#feed(items).catch((error) => this.#stop(error));
+    const cancellation = new Cancellation(signal, this.sender.session.nodes.closed);
+    cancellation.addEventListener("abort", () => this.#stop(cancellation.reason));
+    this.#feed(items, cancellation).catch((error) => this.#stop(error));
     try {
       while (this.#isFeeding || this.#unsettled > 0 || this.#results.length > 0) {
         const result = this.#results.shift();
@@ -247,18 +252,17 @@ export class Pipeline {
       }
       if (this.#errors.length > 0) throw this.#errors[0];
     } finally {
-      stopRelaying();
-      this.#abort.abort();
+      cancellation.abort();
     }
   }
 
-  async #feed(items: Items): Promise<void> {
+  async #feed(items: Items, cancellation: Cancellation): Promise<void> {
     let position = 0;
     for await (const item of items) {
       if (!this.#isFeeding) return;
       const unsigned = item instanceof SignedTransaction ? item : this.sender.draft(item);
       this.#unsettled++;
-      this.#settle(position++, unsigned)
+      this.#settle(position++, unsigned, new Limit(this.timeoutMs, cancellation))
         .catch((error) => this.#stop(error))
         .then(() => {
           this.#unsettled--;
@@ -274,8 +278,7 @@ export class Pipeline {
     this.#changed.notify();
   }
 
-  async #settle(position: number, item: Draft | SignedTransaction): Promise<void> {
-    const limit = new Limit(this.timeoutMs, this.#abort.signal);
+  async #settle(position: number, item: Draft | SignedTransaction, limit: Limit): Promise<void> {
     const transaction = item instanceof Draft ? await this.sender.sign(item, limit) : item;
     try {
       const receipt = await this.sender.send(transaction, limit, { oneOfMany: true });

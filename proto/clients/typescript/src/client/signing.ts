@@ -3,7 +3,7 @@
  * one signature (docs/formats, "Transaction"), which spares every node all checks but one.
  */
 
-import { createHash, randomBytes } from "node:crypto";
+import { hash, randomBytes } from "node:crypto";
 import {
   create,
   type DescField,
@@ -11,7 +11,8 @@ import {
   type MessageInitShape,
   ScalarType,
 } from "@bufbuild/protobuf";
-import { compare, concat, isBytes, toHex } from "../core/bytes.js";
+import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
+import { isBytes } from "../core/bytes.js";
 import { fail, LedgerError } from "../core/errors.js";
 import { inDomain } from "../core/hashes.js";
 import { readMessage, writeMessage } from "../core/messages.js";
@@ -25,7 +26,11 @@ import { checkText } from "./values.js";
 /** An operation: a message from `operations` or from the stubs, or a plain object of its form. */
 export type OperationInput = MessageInitShape<typeof OperationSchema>;
 
+const SALT_BYTES = 16;
 const GROUP_MAX = 64;
+/** The first byte of a group's signature. */
+const GROUP_SUITE = Uint8Array.of(2);
+const ID_DOMAIN = inDomain("transaction");
 /** A larger transaction is signed alone: a group's path might take it over a consortium's limit. */
 const GROUPED_BYTES_MAX = 32_768;
 const GROUP_SIGNATURE_BYTES_MAX = 265;
@@ -33,6 +38,9 @@ const GROUP_SIGNATURE_BYTES_MAX = 265;
 const LEAD_US_MAX = 366n * 86_400_000_000n;
 /** The operations after which nodes may refuse their sender. */
 const ENDING_KEYS = ["revokeIdentity", "rotateKey", "propose", "vote", "approve"];
+
+/** Writes each SignedTransaction. Unlike `toBinary`, it keeps its buffer. */
+const writer = new BinaryWriter();
 
 /** A signed transaction. Sending it twice, to any nodes, has one effect and gives one receipt. */
 export class SignedTransaction {
@@ -52,7 +60,7 @@ export class SignedTransaction {
     const { operations } = readMessage(TransactionBodySchema, body, { newer: true });
     if (operations.length === 0) fail("NO_OPERATIONS");
     const deliveries = new Deliveries(operations, 1);
-    return new SignedTransaction(toHex(idOf(body)), new Uint8Array(bytes), deliveries);
+    return new SignedTransaction(sha256(ID_DOMAIN, body), new Uint8Array(bytes), deliveries);
   }
 }
 
@@ -103,7 +111,7 @@ export class OutcomeUnknown extends LedgerError {
 /** A transaction that is complete but for its signatures. */
 export class Draft {
   readonly body: Uint8Array;
-  readonly id: Uint8Array;
+  readonly id: string;
   readonly #deliveries: Deliveries;
 
   constructor(
@@ -122,7 +130,7 @@ export class Draft {
         .map(checkIdentity)
         .map(({ name, publicKey }) => ({ identity: name, publicKey, suite: 1 })),
       expiresAtUs: nowUs + BigInt(Math.round(lifetimeMs * 1000)),
-      salt: randomBytes(16),
+      salt: nextSalt(),
       operations,
     });
     try {
@@ -130,7 +138,7 @@ export class Draft {
     } catch (error) {
       throw new LedgerError("BAD_REQUEST", error instanceof Error ? error.message : "");
     }
-    this.id = idOf(this.body);
+    this.id = sha256(ID_DOMAIN, this.body);
     this.#deliveries = new Deliveries(operations);
   }
 
@@ -139,10 +147,20 @@ export class Draft {
   }
 
   withSignatures(signatures: Uint8Array[]): SignedTransaction {
-    const signed = create(SignedTransactionSchema, { body: this.body, signatures });
-    const bytes = writeMessage(SignedTransactionSchema, signed);
-    return new SignedTransaction(toHex(this.id), bytes, this.#deliveries);
+    writer.tag(1, WireType.LengthDelimited).bytes(this.body);
+    for (const signature of signatures) writer.tag(2, WireType.LengthDelimited).bytes(signature);
+    return new SignedTransaction(this.id, writer.finish(), this.#deliveries);
   }
+}
+
+let salts = Buffer.alloc(0);
+
+/** Random bytes are drawn in bulk, because each call costs as much as encoding a transaction. */
+function nextSalt(): Uint8Array {
+  if (salts.length === 0) salts = randomBytes(256 * SALT_BYTES);
+  const salt = salts.subarray(0, SALT_BYTES);
+  salts = salts.subarray(SALT_BYTES);
+  return salt;
 }
 
 function checkOperation(input: OperationInput, nowUs: bigint): Operation {
@@ -167,7 +185,8 @@ function checkFields(schema: DescMessage, message: unknown, depth: number): void
   ) {
     fail("BAD_REQUEST", `expected a message ${schema.name}`);
   }
-  for (const [key, content] of Object.entries(message)) {
+  for (const key of Object.keys(message)) {
+    const content = Reflect.get(message, key);
     if (key === "$unknown" || content === undefined) continue; // a node judges fields from a parser
     if (key === "$typeName" && content === schema.typeName) continue;
     const member = schema.members.find((each) => each.localName === key);
@@ -176,7 +195,10 @@ function checkFields(schema: DescMessage, message: unknown, depth: number): void
       const isList = member.fieldKind === "list";
       if (isList !== Array.isArray(content)) fail("BAD_REQUEST", `${member} has the wrong type`);
       for (const item of isList ? content : [content]) checkField(member, item, depth);
-    } else if (Object.values(content ?? [null]).some((each) => each !== undefined)) {
+    } else if (
+      content?.case ||
+      Object.values(content ?? [null]).some((each) => each !== undefined)
+    ) {
       const field = member.fields.find((each) => each.localName === content?.case);
       if (!field)
         fail("UNKNOWN_FIELD", `${schema.name}.${key} is {case, value}, with a known case`);
@@ -204,39 +226,40 @@ function fitsScalar(type: ScalarType | undefined, content: unknown): boolean {
   return typeof content === "bigint" || Number.isSafeInteger(content);
 }
 
-/** The same as in core/hashes, but several times as fast. */
-function sha256(...parts: Uint8Array[]): Uint8Array {
-  return createHash("sha256")
-    .update(concat(...parts))
-    .digest();
+// Hashes stay in hex here. Node.js allocates a text much faster than an array of bytes.
+
+function sha256(...parts: Uint8Array[]): string {
+  return hash("sha256", Buffer.concat(parts));
 }
 
-function idOf(body: Uint8Array): Uint8Array {
-  return sha256(inDomain("transaction", body));
+function bytesOf(hex: string): Buffer {
+  return Buffer.from(hex, "hex");
 }
 
 /** Returns the root over some ids, and each one's path of siblings from its leaf upwards. */
-function groupTree(ids: Uint8Array[]): { root: Uint8Array; paths: Uint8Array[][] } {
-  if (ids.length === 1) return { root: sha256(Uint8Array.of(0), ...ids), paths: [[]] };
+function groupTree(ids: string[]): { root: string; paths: string[] } {
+  if (ids.length === 1) return { root: sha256(bytesOf(`00${ids[0]}`)), paths: [""] };
   const half = ids.length >> 1;
   const [left, right] = [groupTree(ids.slice(0, half)), groupTree(ids.slice(half))];
-  for (const path of left.paths) path.push(right.root);
-  for (const path of right.paths) path.push(left.root);
-  const root = sha256(Uint8Array.of(1), ...[left.root, right.root].sort(compare));
-  return { root, paths: [...left.paths, ...right.paths] };
+  const root = sha256(bytesOf(`01${[left.root, right.root].sort().join("")}`));
+  const paths = [
+    ...left.paths.map((it) => it + right.root),
+    ...right.paths.map((it) => it + left.root),
+  ];
+  return { root, paths };
 }
 
 /** Signs drafts of the same authors, and returns the signatures of each. */
 async function signGroup(first: Draft, drafts: Draft[]): Promise<Uint8Array[][]> {
   const tree = drafts.length > 1 ? groupTree(drafts.map((draft) => draft.id)) : undefined;
   const message = tree
-    ? inDomain("sign-group", tree.root)
+    ? inDomain("sign-group", bytesOf(tree.root))
     : inDomain("sign-transaction", first.body);
   const signatures: Uint8Array[] = [];
   for (const author of first.authors) signatures.push(await signAs(author, message));
   if (!tree) return [signatures];
   return tree.paths.map((path) =>
-    signatures.map((each) => concat(Uint8Array.of(2), each, ...path)),
+    signatures.map((each) => Buffer.concat([GROUP_SUITE, each, bytesOf(path)])),
   );
 }
 

@@ -18,7 +18,7 @@ import type { BlockHeader, Outcome } from "../verify/result.js";
 import { ATTEMPT_MS, pauseMs, Refusals } from "./attempts.js";
 import { fromAnswer, unproven } from "./failures.js";
 import { isAtIndex, provesOther, type Question } from "./light-client.js";
-import { Limit, relayAbort, sleep } from "./limit.js";
+import { Cancellation, Limit, type Signal, sleep } from "./limit.js";
 import type { RemoteNode } from "./nodes.js";
 import { PAGE_SIZE, type Reads } from "./reads.js";
 import {
@@ -191,7 +191,7 @@ export class Watch {
   }
 
   /** Ends when the client is closed. Throws if no node serves it for `timeoutMs`. */
-  async *run(timeoutMs: number, signal?: AbortSignal): AsyncGenerator<TwinUpdate, void> {
+  async *run(timeoutMs: number, signal?: Signal): AsyncGenerator<TwinUpdate, void> {
     const { nodes } = this.reads.session;
     let [outage, failures] = [undefined as Limit | undefined, 0];
     while (!nodes.isClosed) {
@@ -221,11 +221,10 @@ export class Watch {
   async *#from(
     node: RemoteNode,
     timeoutMs: number,
-    signal?: AbortSignal,
+    signal?: Signal,
   ): AsyncGenerator<TwinUpdate, void> {
-    const abort = new AbortController();
-    const stopRelaying = relayAbort(abort, signal, this.reads.session.nodes.closed);
-    const leaveIfSilent = () => setTimeout(() => abort.abort(), SILENT_MS);
+    const cancellation = new Cancellation(signal, this.reads.session.nodes.closed);
+    const leaveIfSilent = () => setTimeout(() => cancellation.abort(), SILENT_MS);
     const request = { twinIds: this.twinIds, prefix: this.prefix, after: this.after };
     let timer = leaveIfSilent();
     [this.#quietSince, this.#hasDelivered] = [performance.now(), false];
@@ -233,24 +232,24 @@ export class Watch {
       for await (const response of node.read(
         TwinService.method.watch,
         request,
-        new Limit(ATTEMPT_MS, abort.signal),
+        new Limit(ATTEMPT_MS, cancellation),
       )) {
         clearTimeout(timer);
         this.#quietSince = undefined;
-        const updates = await this.#checked(node, response, new Limit(timeoutMs, abort.signal));
+        const updates = await this.#checked(node, response, new Limit(timeoutMs, cancellation));
         if (updates.length > 0) {
           this.#refusals.overrule(node);
           this.#hasDelivered = true;
         }
         for (const update of updates) {
-          abort.signal.throwIfAborted();
+          cancellation.throwIfAborted();
           yield update;
         }
         [this.#quietSince, timer] = [performance.now(), leaveIfSilent()];
       }
     } finally {
       clearTimeout(timer);
-      stopRelaying();
+      cancellation.abort();
     }
   }
 
