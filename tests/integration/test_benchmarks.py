@@ -120,3 +120,9 @@ def test_imports_are_measured_beside_the_batcher_and_plain_transactions():
         "| 200 twins with relationships",
         "| 175 hourly samples",
     ]
+
+
+@pytest.mark.full
+def test_the_first_and_later_test_ledgers_are_timed():
+    outcome = CliRunner().invoke(main, ["fixture", "-m1", "--ledgers=2"], catch_exceptions=False)
+    assert [line.split(" | ")[1] for line in outcome.stdout.splitlines()[2:]] == ["first", "later"]

@@ -1,6 +1,7 @@
 """`TestLedger`: starts a consortium, hands out its clients and keys, and advances its clock."""
 
 import math
+import platform
 import tempfile
 import threading
 from collections.abc import Sequence
@@ -58,6 +59,8 @@ class TestLedger:
     def __init__(
         self, members: Sequence[str] = ("utility", "maintenance"), *, protocol: int = 2
     ) -> None:
+        if platform.system() != "Linux":
+            raise LedgerError(Code.CONFIG_INVALID, "a test ledger runs nodes, which need Linux")
         if not members:
             raise LedgerError(Code.CONFIG_INVALID, "a test ledger needs at least one member")
         check_members(members)
