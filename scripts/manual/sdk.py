@@ -44,6 +44,7 @@ def calls() -> str:
     for module in (client.operations, client.proofs):
         functions = (name for name in _names(module) if inspect.isfunction(getattr(module, name)))
         sections[module.__name__] = "".join(_entry(module, name) for name in functions)
+    sections[client.typed.__name__] = "".join(_entry(client.typed, n) for n in client.typed.__all__)
     sections[connectors.__name__] = "".join(_entry(connectors, n) for n in connectors.__all__)
     sections[testing.__name__] = "".join(_entry(testing, name) for name in testing.__all__)
     return _markdown(sections)

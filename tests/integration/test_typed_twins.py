@@ -139,7 +139,7 @@ def test_a_private_value_is_typed_but_neither_printed_nor_published(
     ledger.typed.create("private", plant.Pump(price=4200), readers=[])
     pump = ledger.typed.get("private", plant.Pump)
     assert (repr(pump.reported.price), pump.twin.properties) == ("4200.0", ())
-    assert "4200" not in repr(pump)
+    assert "4200" not in repr(pump) + pump._repr_html_()
     with refused(Code.PROPERTY_IS_PRIVATE):
         ledger.typed.update("private", replace(pump.reported, flow=2.0))
 

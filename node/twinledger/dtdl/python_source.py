@@ -23,7 +23,7 @@ FIRST_LINE: Final = (
 
 _DIRECTIVES: Final = (
     "# fmt: off\n"
-    "# ruff: noqa: A001, A003, D301, D400, D415, E501, E741, N801, N815, N816, Q003\n"
+    "# ruff: noqa: A001, A003, D301, D400, D404, D415, E501, E741, N801, N815, N816, Q003\n"
     "# ruff: noqa: RUF001, RUF002, RUF009, RUF100, S105"
 )
 """The models choose the names and texts. A formatter's changes would make the file stale."""

@@ -118,6 +118,17 @@ def test_a_schema_that_several_models_use_is_one_type() -> None:
     assert [each.name for each in plant.PumpMode] == ["off", "eco", "name_"]
 
 
+def test_a_part_keeps_its_name_when_a_program_holds_it_in_a_class() -> None:
+    plant = imported(written("plant.py", MODELS))
+
+    class Settings:
+        watched = plant.Pump.temperature
+        usual = plant.Pump(flow=1.0)
+
+    assert (Settings.watched.name, Settings.usual.state.name) == ("temperature", "state")
+    assert plant.Booster.motor.drives.name == "motor.drives"
+
+
 def test_any_name_and_any_text_of_a_model_stay_what_they_are() -> None:
     odd = imported(written("odd.py", AWKWARD))
     assert (odd.Odd.__doc__, odd.Enum_2Text.name_.value) == (TEXT, TEXT)

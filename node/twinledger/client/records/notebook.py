@@ -31,7 +31,7 @@ _CELL_LENGTH_MAX: Final = 120
 _LINE_LENGTH_MAX: Final = 240
 _TITLE_LENGTH_MAX: Final = 1000
 _LEFT: Final = 'style="text-align:left"'
-_CELL: Final = 'style="text-align:left;padding:2px 8px;overflow-wrap:anywhere"'
+_CELL: Final = 'style="text-align:left;padding:2px 8px;overflow-wrap:break-word"'
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,7 +109,9 @@ def _time(time_us: int) -> str:
 
 
 def _value(value: object) -> str:
-    """Returns a value as Python writes it, but with readable times."""
+    """Returns a value as Python writes it, but with readable times and bytes."""
+    if isinstance(value, bytes):
+        return f"0x{value[:_CELL_LENGTH_MAX].hex()}"
     if isinstance(value, Timestamp):
         return _time(value.us)
     if isinstance(value, list):

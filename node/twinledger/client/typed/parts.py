@@ -12,6 +12,7 @@ from typing import Any, ClassVar, Generic, Self, TypeVar, get_args
 
 from twinledger.arguments.forms import Time
 from twinledger.client.commands import CommandOutcome, CommandStatus
+from twinledger.client.records.notebook import displays, twin_panel
 from twinledger.client.records.twins import Twin
 from twinledger.client.samples import Samples, samples_by_series
 from twinledger.client.typed.values import declared, from_ledger, to_ledger
@@ -32,7 +33,8 @@ class Properties:
     """The model's id."""
 
     def __set_name__(self, owner: type, name: str) -> None:
-        object.__setattr__(self, "_component", (owner, name.removesuffix("_")))
+        if issubclass(owner, Properties):  # a program's own class may hold a value too
+            object.__setattr__(self, "_component", (owner, name.removesuffix("_")))
 
 
 Shape_co = TypeVar("Shape_co", bound=Properties, covariant=True)
@@ -92,7 +94,8 @@ class _Part:
     owner: type[Properties]
 
     def __set_name__(self, owner: type[Properties], name: str) -> None:
-        self.owner, self.name = owner, name.removesuffix("_")
+        if not hasattr(self, "name"):  # a program's own class may hold a part too
+            self.owner, self.name = owner, name.removesuffix("_")
 
     def __get__(self, instance: object, owner: type | None = None) -> Self:
         if (component := getattr(instance, "_component", None)) is None:
@@ -256,3 +259,6 @@ class TypedTwin(Generic[Shape_co]):
         if not isinstance(self.reported, part.owner):
             detail = f"{self.reported.MODEL} lacks the {part.name} of {part.owner.MODEL}"
             raise LedgerError(Code.WRONG_CLASS, detail)
+
+
+displays(TypedTwin, lambda typed: twin_panel(typed.twin))
