@@ -25,6 +25,7 @@ COMMANDS: Final = {
     "connectors": "cluster.connectors",
     "content": "cluster.content",
     "fixture": "cluster.fixture",
+    "clients": "cluster.clients",
     "hostile": "hostile.main",
     "mirror": "mirror.main",
     "audit": "parts.audits",

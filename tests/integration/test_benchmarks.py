@@ -18,6 +18,7 @@ from scripts.benchmark.speed.results import Results
 from scripts.benchmark.speed.workloads import KINDS
 from scripts.benchmark.systems import cometbft, etcd
 from scripts.benchmark.targets.rows import ROWS
+from tests.support.clients.toolchains import go_module, npm_package
 from tests.support.lengths import endurance
 from twinledger.devnet.control import running_devnets, take_down
 
@@ -126,3 +127,13 @@ def test_imports_are_measured_beside_the_batcher_and_plain_transactions():
 def test_the_first_and_later_test_ledgers_are_timed():
     outcome = CliRunner().invoke(main, ["fixture", "-m1", "--ledgers=2"], catch_exceptions=False)
     assert [line.split(" | ")[1] for line in outcome.stdout.splitlines()[2:]] == ["first", "later"]
+
+
+@pytest.mark.full
+def test_the_stream_of_each_language_is_measured_beside_the_sdks():
+    go_module()
+    npm_package()
+    arguments = ["clients", "--transactions=200", "--rounds=1"]
+    outcome = CliRunner().invoke(main, arguments, catch_exceptions=False)
+    rows = [line.split(" | ")[0] for line in outcome.stdout.splitlines() if line.startswith("| ")]
+    assert rows == ["| client", "| python", "| go", "| typescript"]
