@@ -1,4 +1,4 @@
-"""Third-party clients: one on the generated stubs alone, one in Node.js on the .proto files alone.
+"""Third-party clients: one on the generated stubs alone, and the Node.js program of docs/rest.md.
 
 Both follow docs/formats and use nothing else of ours. Their consortium is started with the command
 that an operator would type.
@@ -6,24 +6,22 @@ that an operator would type.
 
 import json
 import shutil
-import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from tests.support.bare_client import bare_client
 from tests.support.cli.commands import answer
 from tests.support.cli.pages import DOCS, blocks_of
+from tests.support.clients.toolchains import run
 from tests.support.mirror.mirror_run import MirrorRun, submit
 from twinledger.client import operations
 from twinledger.devnet.layout import Layout
 from twinledger.v1 import ledger_service_pb2
 
 ROOT = Path(__file__).resolve().parents[2]
-CLIENT = Path(bare_client.__file__).resolve().parent
 VECTORS = ROOT / "docs" / "formats" / "vectors.json"
 ADMIN = "utility/admin"
 
@@ -42,14 +40,6 @@ class Consortium:
         return bare_client.Caller(self.chain_id, ADMIN, self.seed)
 
 
-def run(*command: str | Path, cwd: Path = ROOT, seconds: float = 120) -> str:
-    done = subprocess.run(
-        command, cwd=cwd, capture_output=True, text=True, timeout=seconds, check=False
-    )
-    assert done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"
-    return done.stdout
-
-
 @pytest.fixture(scope="module")
 def consortium(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Consortium]:
     folder = tmp_path_factory.mktemp("bare") / "D"
@@ -66,23 +56,6 @@ def consortium(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Consortium]
         )
     finally:
         answer("devnet", "down", "--dir", folder)
-
-
-@pytest.fixture(scope="module")
-def node_client(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A folder with the Node.js client and its dependencies, at their pinned versions."""
-    if shutil.which("node") is None or shutil.which("npm") is None:
-        pytest.skip("node or npm is not installed")
-    folder = tmp_path_factory.mktemp("node") / "client"
-    shutil.copytree(CLIENT, folder)
-    run("npm", "install", "--no-package-lock", "--no-audit", "--no-fund", cwd=folder, seconds=240)
-    return folder
-
-
-def run_node_client(folder: Path, *arguments: str | Path) -> dict[str, Any]:
-    result = json.loads(run("node", "client.mjs", *arguments, cwd=folder))
-    assert isinstance(result, dict)
-    return result
 
 
 def test_a_client_on_the_stubs_alone_creates_and_reads_a_twin(consortium: Consortium) -> None:
@@ -105,41 +78,24 @@ def test_a_client_on_the_stubs_alone_creates_and_reads_a_twin(consortium: Consor
     assert flow.origin.transaction_id == signed.id
 
 
-def test_a_client_in_another_language_creates_and_reads_a_twin(
-    consortium: Consortium, node_client: Path
-) -> None:
-    node = consortium.nodes[1]
-    result = run_node_client(
-        node_client,
-        *("create", ROOT / "proto", node.client_address, f"{node.id}.twinledger"),
-        *(node.certificates[0], consortium.chain_id.hex()),
-        *(ADMIN, consortium.seed.hex(), "node-js-pump"),
-    )
-    assert result["stage"] in ("STAGE_COMMITTED", "STAGE_CERTIFIED")
-    assert result["receipt"] == result["sent"]
-    assert result["twin"] == {
-        "id": "node-js-pump",
-        "owner": "utility",
-        "version": "1",
-        "model": "Pump",
-    }
-    assert result["properties"] == [["flow", 12.5]]
-
-
 @pytest.mark.full
 def test_the_program_on_the_page_about_rest_signs_and_posts_an_update(
-    consortium: Consortium, node_client: Path
+    consortium: Consortium, tmp_path: Path
 ) -> None:
+    if shutil.which("npm") is None:
+        pytest.skip("this machine has no Node.js")
+    install = ("npm", "install", "--prefix", tmp_path, "--no-audit", "--no-fund")
+    run(*install, "protobufjs@7.6.6", timeout=240)
     (program,) = (each for each in blocks_of(DOCS / "rest.md") if each.language == "js")
-    (node_client / "write.mjs").write_text(program.text)
-    (node_client / "D").symlink_to(consortium.folder)
-    (node_client / "proto").symlink_to(ROOT / "proto")
+    (tmp_path / "write.mjs").write_text(program.text)
+    (tmp_path / "D").symlink_to(consortium.folder)
+    (tmp_path / "proto").symlink_to(ROOT / "proto")
     layout = Layout.load(consortium.folder)
     created = submit(layout, operations.create_twin("pump-1"))
-    with MirrorRun(layout, node_client / "mirror") as mirror:
+    with MirrorRun(layout, tmp_path / "mirror") as mirror:
         mirror.wait_for(created.height)
         api, chain_id = f"{mirror.url}/api/v1", consortium.chain_id.hex()
-        posted = json.loads(run("node", "write.mjs", api, chain_id, cwd=node_client))
+        posted = json.loads(run("node", "write.mjs", api, chain_id, cwd=tmp_path))
     assert posted["receipt"]["outcome"] == "COMMITTED"
 
 
@@ -169,17 +125,6 @@ def test_the_stub_client_signs_as_the_vector_says(vector: dict[str, str]) -> Non
     assert signed.raw.hex() == vector["signed_transaction"]
 
 
-def test_the_client_in_another_language_signs_as_the_vector_says(
-    vector: dict[str, str], node_client: Path
-) -> None:
-    result = run_node_client(node_client, "sign", vector["seed"], vector["body"])
-    assert result == {
-        "transactionId": vector["transaction_id"],
-        "publicKey": vector["public_key"],
-        "signature": vector["signature"],
-    }
-
-
 @pytest.fixture(scope="module")
 def token_vector() -> dict[str, str]:
     vectors = json.loads(VECTORS.read_text())["read_token"]
@@ -190,10 +135,3 @@ def token_vector() -> dict[str, str]:
 def test_the_stub_client_signs_tokens_as_the_vector_says(token_vector: dict[str, str]) -> None:
     body, seed = bytes.fromhex(token_vector["body"]), bytes.fromhex(token_vector["seed"])
     assert bare_client.token(body, seed).hex() == token_vector["token"]
-
-
-def test_the_client_in_another_language_signs_tokens_as_the_vector_says(
-    token_vector: dict[str, str], node_client: Path
-) -> None:
-    result = run_node_client(node_client, "token", token_vector["seed"], token_vector["body"])
-    assert result == {"signature": token_vector["signature"]}

@@ -90,7 +90,7 @@ def test_a_value_that_the_ledger_cannot_hold_is_refused_wherever_it_stands(
 
 NAMES = [
     *("pump-7", "AHU 1/2", "Kühler-1", "Ku\u0308hler-1", "=A1+B2-M1", "x y", "a_.20 b", "a__b c"),
-    *("Насос 1", "水泵", "😀", "Flow [l/s]", "a (b/c)/d", "a / b", r"a\/b", "motor.drives"),
+    *("Жд 1", "水泵", "😀", "Flow [l/s]", "a (b/c)/d", "a / b", r"a\/b", "motor.drives"),
     *(
         "",
         " a",

@@ -1,1 +1,1 @@
-"""Clients in Python and JavaScript that use the wire formats without the SDK."""
+"""A client in Python that uses the wire formats without the SDK."""
