@@ -147,7 +147,8 @@ func (t Twins) Commands(ctx context.Context, name string) iter.Seq2[Request, err
 			c := twin.Message.Commands[i]
 			yielded[c.Number] = c.DeadlineUs
 			value, err := FromValue(c.Value)
-			if err != nil || !yield(Request{twin.Name, PathName(c.Name), c.Number, value, c.Sender, timeOf(c.DeadlineUs)}) {
+			request := Request{twin.Name, PathName(c.Name), c.Number, value, c.Sender, timeOf(c.DeadlineUs)}
+			if err != nil || !yield(request) {
 				return err
 			}
 		}
@@ -156,13 +157,14 @@ func (t Twins) Commands(ctx context.Context, name string) iter.Seq2[Request, err
 
 // untilChanged returns when a twin's requests may have changed, and at the latest after the wait or ten seconds.
 func (t Twins) untilChanged(ctx context.Context, twin *Twin, wait time.Duration) error {
+	kinds := []string{"send_command", "answer_command", "retire_twin", "transfer_twin", ""} // "" may be any
 	waiting, cancel := context.WithTimeout(ctx, min(wait, 10*time.Second))
 	defer cancel()
 	for update, err := range t.Watch(waiting, Watch{Twins: []string{twin.ID}, After: afterBlock(twin.Height)}) {
 		if err != nil && waiting.Err() == nil {
 			return err
 		}
-		if err != nil || slices.Contains([]string{"", "send_command", "answer_command", "retire_twin", "transfer_twin"}, update.Kind) {
+		if err != nil || slices.Contains(kinds, update.Kind) {
 			break
 		}
 	}

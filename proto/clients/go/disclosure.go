@@ -2,6 +2,7 @@ package twinledger
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"regexp"
 	"slices"
@@ -86,16 +87,21 @@ func (l *Ledger) recipient(ctx context.Context, n *node, t *Transaction) (*node,
 	if n.isOwn() {
 		return n, nil
 	}
-	isOrdered := func() bool { // then sending it discloses nothing
-		answer, _ := n.ledger.GetTransaction(ctx, &pb.GetTransactionRequest{TransactionId: t.id[:]})
-		return answer.GetStatus().GetReceipt() != nil
+	isOrdered := func() (bool, error) { // then sending it discloses nothing
+		answer, err := n.ledger.GetTransaction(ctx, &pb.GetTransactionRequest{TransactionId: t.id[:]})
+		return answer.GetStatus().GetReceipt() != nil, err
 	}
-	first := slices.IndexFunc(t.values.paths, func(p twinPath) bool { return slices.ContainsFunc(t.values.puts, p.meets) })
+	first := slices.IndexFunc(t.values.paths, func(p twinPath) bool {
+		return slices.ContainsFunc(t.values.puts, p.meets)
+	})
 	if unknown := l.public.unknown(t.values.paths); first < 0 && len(unknown) > 0 {
 		private, err := l.privateAmong(ctx, n, unknown)
-		if err != nil && asError(err).Code == ErrNoLeader && isOrdered() {
-			return n, nil
-		} else if err != nil {
+		if errors.Is(err, ErrNoLeader) {
+			if ordered, _ := isOrdered(); ordered {
+				return n, nil
+			}
+		}
+		if err != nil {
 			return nil, err
 		}
 		first = slices.IndexFunc(t.values.paths, func(p twinPath) bool { return private[p] })
@@ -105,16 +111,15 @@ func (l *Ledger) recipient(ctx context.Context, n *node, t *Transaction) (*node,
 	} else if own := l.ownNode(); own != nil {
 		return own, nil
 	}
-	if answer, err := n.ledger.GetTransaction(ctx, &pb.GetTransactionRequest{TransactionId: t.id[:]}); err != nil {
-		return nil, err
-	} else if answer.Status.GetReceipt() != nil { // it was ordered before its path turned private
-		return n, nil
+	if ordered, err := isOrdered(); ordered || err != nil { // before its path turned private
+		return n, err
 	} else if t.expiresAtUs < l.Now().UnixMicro() { // nodes forget such an id
 		return nil, errorf(ErrExpired, "it was not sent").with(refused)
 	}
 	path := t.values.paths[first]
 	const format = "%+.80q of %+.80q was not sent; it was kept out of the blocks (operation %d, counted from 0)"
-	return nil, asKeptOut(errorf(ErrPropertyIsPrivate, format, path.path, path.twin, t.values.operations[first]), t, false)
+	refusal := errorf(ErrPropertyIsPrivate, format, path.path, path.twin, t.values.operations[first])
+	return nil, asKeptOut(refusal, t, false)
 }
 
 var keptOutEnding = regexp.MustCompile(`it was kept out of the blocks \(operation (\d{1,9}), counted from 0\)$`)
@@ -126,13 +131,12 @@ func asKeptOut(failure *Error, t *Transaction, final bool) *Error {
 	if match == nil {
 		return failure
 	}
-	return &Error{Code: failure.Code, Detail: failure.Detail, verdict: noEffect, final: final, Receipt: &Receipt{&pb.Receipt{
-		TransactionId: bytes32(t.id), Outcome: "REJECTED", Code: string(failure.Code), Detail: failure.Detail,
+	receipt := &Receipt{&pb.Receipt{
+		TransactionId: slices.Clone(t.id[:]), Outcome: "REJECTED", Code: string(failure.Code), Detail: failure.Detail,
 		FailedOperation: proto.Uint32(uint32(Must(strconv.Atoi(match[1])))),
-	}}}
+	}}
+	return &Error{Code: failure.Code, Detail: failure.Detail, Receipt: receipt, verdict: noEffect, final: final}
 }
-
-func bytes32(id TransactionID) []byte { return id[:] }
 
 // ownNode returns a node of the own member, unless there is none or one has just failed to answer.
 func (l *Ledger) ownNode() *node {
@@ -188,16 +192,18 @@ func (l *Ledger) askNext(n *node) {
 	defer cancel()
 	paths := l.public.unknown(slices.Collect(maps.Keys(q.paths))) // the last question may have had some
 	if own := l.ownNode(); own != nil {
-		if q.private, q.err = l.askPrivate(ctx, own, paths, lateAfter); q.err == nil || asError(q.err).final {
+		if q.private, q.err = l.askPrivate(ctx, own, paths, lateAfter/2); q.err == nil || asError(q.err).final {
 			return
 		}
 		l.ownSparedUntil.Store(time.Now().Add(15 * time.Second).UnixMicro())
 	}
-	q.private, q.err = l.askPrivate(ctx, n, paths, 4*lateAfter)
+	q.private, q.err = l.askPrivate(ctx, n, paths, 2*lateAfter)
 }
 
 // askPrivate returns the paths that are private by a node's word, after all acknowledged writes.
-func (l *Ledger) askPrivate(ctx context.Context, n *node, paths []twinPath, patience time.Duration) (map[twinPath]bool, error) {
+func (l *Ledger) askPrivate(
+	ctx context.Context, n *node, paths []twinPath, patience time.Duration,
+) (map[twinPath]bool, error) {
 	limit := func(name string) int { return int(min(max(1, l.limits["/limits/max_"+name]), 1<<30)) }
 	var left []twinPath
 	var nulls [][]byte
@@ -224,7 +230,8 @@ func (l *Ledger) askPrivate(ctx context.Context, n *node, paths []twinPath, pati
 		// No twin has version 0. So no rules run, and no twins are in the answer.
 		last := &pb.Operation_RetireTwin{RetireTwin: &pb.RetireTwin{TwinId: left[0].twin, ExpectedVersion: new(uint64)}}
 		operations := append(slices.Clone(nulls[:count]), Must(Marshal(&pb.Operation{Kind: last})))
-		answer, err := n.ledger.Simulate(ctx, &pb.SimulateRequest{Operations: operations[:min(count+1, limit("operations"))]})
+		request := &pb.SimulateRequest{Operations: operations[:min(count+1, limit("operations"))]}
+		answer, err := n.ledger.Simulate(ctx, request)
 		if err != nil {
 			return nil, err
 		}
@@ -253,7 +260,8 @@ func nullFor(p twinPath, depthMax int) []byte {
 	if count == 0 || !twinGrammar.isLegal(p.twin) {
 		return nil
 	}
-	change := &pb.PropertyChange{Path: strings.Join(segments[:count], "/"), Change: &pb.PropertyChange_Set{Set: Must(ToValue(nil))}}
+	null := &pb.PropertyChange_Set{Set: Must(ToValue(nil))}
+	change := &pb.PropertyChange{Path: strings.Join(segments[:count], "/"), Change: null}
 	if section == "desired" {
 		change.Section = pb.Section_SECTION_DESIRED
 	}

@@ -22,7 +22,12 @@ const (
 type attempt[T any] = func(context.Context, *node) (T, error)
 
 // ask tries node after node until one answers or the time is up. No attempt outlives it.
-func ask[T any](ctx context.Context, l *Ledger, try attempt[T]) (none T, _ error) {
+func ask[T any](ctx context.Context, l *Ledger, try attempt[T]) (T, error) {
+	return askPatiently(ctx, l, func() bool { return false }, try)
+}
+
+// askPatiently is ask for attempts that may watch for a late node themselves, as those on a stream do.
+func askPatiently[T any](ctx context.Context, l *Ledger, isPatient func() bool, try attempt[T]) (none T, _ error) {
 	type result struct {
 		node   *node
 		answer T
@@ -37,57 +42,55 @@ func ask[T any](ctx context.Context, l *Ledger, try attempt[T]) (none T, _ error
 			<-results
 		}
 	}()
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	for isPause := true; ; {
+	start := func(n *node, timeout time.Duration) {
+		ctx, cancel := context.WithTimeout(tries, timeout)
+		defer cancel()
+		answer, err := try(ctx, n)
+		results <- result{n, answer, err}
+	}
+	for due, isLate := time.After(0), false; tries.Err() == nil; {
 		select {
 		case <-tries.Done():
-			return none, f.giveUp(ctx, running...)
 		case r := <-results:
 			running = slices.DeleteFunc(running, func(n *node) bool { return n == r.node })
 			if r.err == nil {
 				f.overrule("")
 				return r.answer, nil
 			} else if tries.Err() != nil {
-				return none, f.giveUp(ctx, append(running, r.node)...)
+				return none, f.giveUp(ctx, append(running, r.node))
 			}
 			pause, err := f.note(r.node, asError(r.err))
 			if err != nil {
 				return none, err
 			}
-			timer.Reset(pause)
-			isPause = true
-		case <-timer.C:
-			timer.Reset(lateAfter)
-			if !isPause && !l.demoteLate(running) {
-				continue
+			due, isLate = time.After(pause), false
+		case <-due:
+			for i := 0; isLate && i < len(running); i++ {
+				l.demote(running[i])
 			}
-			isPause = false
+			timeout := attemptTimeout
+			if due, isLate = time.After(lateAfter), true; isPatient() {
+				due, timeout = nil, l.timeout
+			}
 			if n := f.next(running); n == nil && len(running) == 0 {
 				return none, f.best()
-			} else if n != nil && len(running) < cap(results) && tries.Err() == nil {
+			} else if n != nil && len(running) < cap(results) {
 				running = append(running, n)
-				go func() {
-					ctx, cancel := context.WithTimeout(tries, attemptTimeout)
-					defer cancel()
-					answer, err := try(ctx, n)
-					results <- result{n, answer, err}
-				}()
+				go start(n, timeout)
 			}
 		}
 	}
+	return none, f.giveUp(ctx, running)
 }
 
-// demoteLate demotes the nodes that have not answered in time, and reports whether there are any. A
-// node that still answers on its stream is only busy, and sending it all to another would add load.
-func (l *Ledger) demoteLate(running []*node) (anyLate bool) {
-	for _, n := range running {
-		if s := n.stream.Load(); s == nil || !s.isAnswering() {
-			l.demote(n)
-			anyLate = true
-		}
+// sleep returns false if the context ends first.
+func sleep(ctx context.Context, duration time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(duration):
+		return true
 	}
-	return anyLate
 }
 
 // failures collects the failures of one request.
@@ -199,7 +202,8 @@ func (f *failures) best() *Error {
 		return cmp.Or(depth(a)-depth(b), countMembers(f.agreeing(a.Error))-countMembers(f.agreeing(b.Error)))
 	})
 	agreeing := f.agreeing(best.Error)
-	if best.verdict == noEffect && slices.ContainsFunc(f.undecided, func(n *node) bool { return !slices.Contains(agreeing, n) }) {
+	disagrees := func(n *node) bool { return !slices.Contains(agreeing, n) }
+	if best.verdict == noEffect && slices.ContainsFunc(f.undecided, disagrees) {
 		// A silent or busy node may have the transaction, or get it from a liar later.
 		return errorf(best.Code, "%s; no other node confirms the word of %v", best.Detail, agreeing)
 	} else if best.notAccepted() && slices.ContainsFunc(f.busy, func(n *node) bool { return !f.hasRefused(n) }) {
@@ -209,7 +213,7 @@ func (f *failures) best() *Error {
 }
 
 // giveUp returns the error for a request whose time is up, or whose caller has cancelled it.
-func (f *failures) giveUp(ctx context.Context, cutOff ...*node) *Error {
+func (f *failures) giveUp(ctx context.Context, cutOff []*node) *Error {
 	f.undecided = append(f.undecided, cutOff...)
 	failure := *cmp.Or(f.last, errorf(ErrConnectionLost, "no node answered in time"))
 	if errors.Is(ctx.Err(), context.Canceled) {

@@ -94,7 +94,7 @@ func LoadIdentity(path string, passphrase []byte) (*Identity, error) {
 	err = decoder.Decode(&file)
 	switch {
 	case file.Location != "":
-		return nil, errorf(ErrKeyUnsuitable, "%s refers to ssh-agent or a token; pass a crypto.Signer to NewIdentity", path)
+		return nil, errorf(ErrKeyUnsuitable, "%s refers to ssh-agent or a token; use NewIdentity instead", path)
 	case exposure != nil:
 		return nil, exposure
 	case err != nil || !json.Valid([]byte(text)) || (file.PrivateKey == nil) == (file.SealedKey == nil):

@@ -140,7 +140,7 @@ func (g grammar) escape(name string, isPrefix bool) (string, error) {
 		text = text[:len(text)-1] // the run may go on
 	}
 	if len(text) > g.lengthMax {
-		return "", errorf(g.code, "%+.40q has %d characters once it is escaped, at most %d", name, len(text), g.lengthMax)
+		return "", errorf(g.code, "%+.40q has %d characters escaped, at most %d", name, len(text), g.lengthMax)
 	}
 	return text, nil
 }

@@ -152,7 +152,8 @@ func (n *node) token(method string) (metadata.MD, error) {
 		if err != nil {
 			return nil, err
 		}
-		n.tokens[method] = token{nowUs, metadata.Pairs("twinledger-read-token-bin", string(raw), "twinledger-protocol", "2")}
+		headers := metadata.Pairs("twinledger-read-token-bin", string(raw), "twinledger-protocol", "2")
+		n.tokens[method] = token{nowUs, headers}
 	}
 	return n.tokens[method].metadata, nil
 }

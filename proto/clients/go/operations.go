@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/reflect/protoreflect"
+
 	pb "twinledger.example/twinledger/twinledgerv1"
 )
 
@@ -15,6 +17,12 @@ import (
 // A zero ObservedAt or a nil ExpectedVersion is not stated.
 type Operation interface {
 	Message() (*pb.Operation, error)
+}
+
+// kindOf returns the field that an operation has set, or nil.
+func kindOf(operation *pb.Operation) protoreflect.FieldDescriptor {
+	message := operation.ProtoReflect()
+	return message.WhichOneof(message.Descriptor().Oneofs().ByName("kind"))
 }
 
 // Raw returns any operation of the wire contract. It is sent as it is, so its names must be escaped.
@@ -76,7 +84,8 @@ func (r Relate) Message() (*pb.Operation, error) {
 	var b builder
 	relate := &pb.Relate{
 		SourceId: b.name(EscapeTwinID, r.Source), Name: b.name(EscapeRelationship, r.Name),
-		TargetId: b.name(EscapeTwinID, r.Target), ExpectedVersion: r.ExpectedVersion, ObservedAtUs: b.stated(r.ObservedAt),
+		TargetId: b.name(EscapeTwinID, r.Target), ExpectedVersion: r.ExpectedVersion,
+		ObservedAtUs: b.stated(r.ObservedAt),
 	}
 	if len(r.Properties) > 0 {
 		relate.Properties = b.value("Properties", r.Properties)
@@ -91,7 +100,7 @@ type Sample struct {
 }
 
 // Record adds samples to series of a twin, all or none. By default a transaction has room for about
-// 14,000 numbers. The ledger accepts a second sample for the same time.
+// 16,000 numbers. The ledger accepts a second sample for the same time.
 type Record struct {
 	Twin            string
 	Samples         map[string][]Sample // by series
@@ -143,7 +152,8 @@ type Answer struct {
 func (a Answer) Message() (*pb.Operation, error) {
 	var b builder
 	answer := &pb.AnswerCommand{
-		TwinId: b.name(EscapeTwinID, a.Request.Twin), Name: b.name(EscapePath, a.Request.Name), Number: a.Request.Number,
+		TwinId: b.name(EscapeTwinID, a.Request.Twin), Name: b.name(EscapePath, a.Request.Name),
+		Number: a.Request.Number,
 	}
 	switch {
 	case a.Result != nil && a.Error != "":
@@ -194,8 +204,8 @@ func (b *builder) stated(t time.Time) *int64 {
 func (b *builder) changes(u Update) (changes []*pb.PropertyChange) {
 	const reported, desired = pb.Section_SECTION_REPORTED, pb.Section_SECTION_DESIRED
 	for _, name := range u.Delete {
-		deletion := &pb.PropertyChange_Delete{Delete: true}
-		changes = append(changes, &pb.PropertyChange{Path: b.name(EscapePath, name), Section: reported, Change: deletion})
+		path, deletion := b.name(EscapePath, name), &pb.PropertyChange_Delete{Delete: true}
+		changes = append(changes, &pb.PropertyChange{Path: path, Section: reported, Change: deletion})
 	}
 	add := func(values Values, section pb.Section, isIncrement bool) {
 		names := map[string]string{}

@@ -3,6 +3,8 @@ package twinledger
 import (
 	"context"
 	"io"
+	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,15 +22,16 @@ const (
 )
 
 type stream struct {
-	wake chan struct{}
+	wake    chan struct{}
+	probing sync.Mutex
 
 	mu        sync.Mutex
 	unwritten []*streamed
 	written   map[uint64]*streamed // by sequence number
 	messages  uint64
 	sequence  uint64
-	openedAt  time.Time
-	heardAt   time.Time
+	answered  uint64    // the greatest sequence number with an answer
+	heardAt   time.Time // of the last answer, or else of the opening
 	hasEnded  bool
 }
 
@@ -36,35 +39,65 @@ type stream struct {
 type streamed struct {
 	raw               []byte // nil once it is written or withdrawn
 	sequence, message uint64
-	done              chan struct{}
 	status            *pb.TransactionStatus
 	err               error
+	done              func()
 }
 
-func (l *Ledger) submitOnStream(ctx context.Context, n *node, raw []byte) (*pb.TransactionStatus, error) {
-	item := &streamed{raw: raw, done: make(chan struct{})}
-	s := n.stream.Load()
-	for s == nil || !s.add(item) {
-		fresh := &stream{wake: make(chan struct{}, 1), written: map[uint64]*streamed{}, openedAt: time.Now()}
-		if n.stream.CompareAndSwap(s, fresh) {
-			go l.runStream(n, fresh)
+// submitOnStream waits for a node's answer for as long as the node works through its backlog.
+func (l *Ledger) submitOnStream(ctx context.Context, n *node, t *Transaction) (*pb.TransactionStatus, error) {
+	waiting, done := context.WithCancel(ctx)
+	defer done()
+	item := &streamed{raw: t.raw, done: done}
+	s := l.enqueue(n, item)
+	for waiting.Err() == nil {
+		// Only one transaction at a time looks whether another node does better. If it is pending there
+		// too, moving all of them would only add load.
+		if sleep(waiting, lateAfter) && s.isWithholding(item) && s.probing.TryLock() {
+			if l.isSettledElsewhere(waiting, n, t) && sleep(waiting, lateAfter/2) {
+				s.end(errorf(ErrConnectionLost, "%s withholds outcomes", n))
+			}
+			s.probing.Unlock()
 		}
-		s = n.stream.Load()
-	}
-	select {
-	case <-item.done:
-		return item.status, item.err
-	case <-ctx.Done():
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	failure := errorf(ErrConnectionLost, "%s did not answer in time", n)
+	if item.status != nil || item.err != nil {
+		return item.status, item.err
+	}
+	failure := errorf(ErrConnectionLost, "%s did not answer", n)
 	if item.raw != nil {
 		item.raw, failure.verdict = nil, unreached
 	} else {
 		delete(s.written, item.sequence)
 	}
 	return nil, failure
+}
+
+func (l *Ledger) isSettledElsewhere(ctx context.Context, late *node, t *Transaction) bool {
+	others := slices.DeleteFunc(slices.Clone(l.nodes), func(n *node) bool { return n == late })
+	if len(others) == 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*lateAfter)
+	defer cancel()
+	_, err := l.deliver(ctx, others[rand.N(len(others))], t, false)
+	return err == nil || asError(err).verdict == noEffect
+}
+
+// enqueue adds an item to the node's stream, and opens one if there is none.
+func (l *Ledger) enqueue(n *node, item *streamed) *stream {
+	for {
+		s := n.stream.Load()
+		if s != nil && s.add(item) {
+			return s
+		}
+		fresh := &stream{wake: make(chan struct{}, 1), written: map[uint64]*streamed{}, heardAt: time.Now()}
+		if fresh.add(item); n.stream.CompareAndSwap(s, fresh) {
+			go l.runStream(n, fresh)
+			return fresh
+		}
+	}
 }
 
 func (s *stream) add(item *streamed) bool {
@@ -81,10 +114,11 @@ func (s *stream) add(item *streamed) bool {
 	return true
 }
 
-func (s *stream) isAnswering() bool {
+// isWithholding reports whether the node is silent, or has passed over an item.
+func (s *stream) isWithholding(item *streamed) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !s.hasEnded && time.Since(s.heardAt) < lateAfter
+	return time.Since(s.heardAt) >= lateAfter || item.raw == nil && s.answered > item.sequence
 }
 
 // runStream opens the stream, and keeps it until it is idle or fails.
@@ -93,8 +127,7 @@ func (l *Ledger) runStream(n *node, s *stream) {
 	defer cancel()
 	go func() {
 		defer cancel()
-		for ctx.Err() == nil && s.isOfUse() {
-			time.Sleep(streamIdleAfter)
+		for sleep(ctx, streamIdleAfter) && s.isOfUse() {
 		}
 	}()
 	call, err := n.ledger.SubmitStream(ctx)
@@ -116,7 +149,7 @@ func (s *stream) isOfUse() bool {
 	if len(s.unwritten)+len(s.written) > 0 {
 		patience = attemptTimeout
 	}
-	s.hasEnded = s.hasEnded || min(time.Since(s.openedAt), time.Since(s.heardAt)) > patience
+	s.hasEnded = s.hasEnded || time.Since(s.heardAt) > patience
 	return !s.hasEnded
 }
 
@@ -127,7 +160,7 @@ func (s *stream) write(ctx context.Context, call pb.LedgerService_SubmitStreamCl
 			return
 		case <-s.wake:
 		}
-		time.Sleep(200 * time.Microsecond) // let the goroutines of one group arrive
+		sleep(ctx, 200*time.Microsecond) // let the goroutines of one group arrive
 		for raws := s.nextMessage(); len(raws) > 0; raws = s.nextMessage() {
 			if call.Send(&pb.SubmitStreamRequest{Transactions: raws, WaitFor: pb.WaitFor_WAIT_FOR_COMMITTED}) != nil {
 				return // the reader gets the reason
@@ -168,8 +201,8 @@ func (s *stream) read(call pb.LedgerService_SubmitStreamClient) error {
 				if e := result.GetError(); e != nil {
 					item.err = nodeError(Code(e.Code), e.Message, time.Duration(e.RetryAfterUs)*time.Microsecond)
 				}
-				item.status, s.heardAt = result.GetStatus(), time.Now()
-				close(item.done)
+				item.status, s.heardAt, s.answered = result.GetStatus(), time.Now(), max(s.answered, result.Sequence)
+				item.done()
 			}
 		}
 		s.mu.Unlock()
@@ -184,13 +217,13 @@ func (s *stream) end(failure *Error) {
 		if item.err = failure; failure.messagesRead == nil || *failure.messagesRead > item.message {
 			item.err = failure.with(undecided)
 		}
-		close(item.done)
+		item.done()
 	}
 	for _, item := range s.unwritten {
 		if item.err = failure; !failure.notAccepted() {
 			item.err = errorf(ErrConnectionLost, "%s", failure.Detail).with(unreached)
 		}
-		close(item.done)
+		item.done()
 	}
 	s.hasEnded, s.written, s.unwritten = true, nil, nil
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"iter"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	pb "twinledger.example/twinledger/twinledgerv1"
@@ -39,12 +40,14 @@ func (l *Ledger) Send(ctx context.Context, t *Transaction) (*Receipt, error) {
 	}
 	l.submissions.Add(1)
 	t.open.Add(1) // a concurrent Send must not report a refusal while this one may yet deliver it
-	receipt, err := ask(ctx, l, func(ctx context.Context, n *node) (*Receipt, error) {
-		n, err := l.recipient(ctx, n, t)
-		if err != nil {
-			return nil, err
-		}
-		return l.deliver(ctx, n, t)
+	// A stream ends with its caller's key, and may then lose its last answers.
+	var onStream atomic.Bool
+	chooseStream := func() bool {
+		onStream.Store(l.submissions.Load() >= busySubmissions && !t.mayEndKeys && hasPassed(&l.singleCallsUntil))
+		return onStream.Load()
+	}
+	receipt, err := askPatiently(ctx, l, chooseStream, func(ctx context.Context, n *node) (*Receipt, error) {
+		return l.deliver(ctx, n, t, onStream.Load())
 	})
 	l.submissions.Add(-1)
 	if err == nil {
@@ -64,17 +67,20 @@ func (l *Ledger) Send(ctx context.Context, t *Transaction) (*Receipt, error) {
 	return nil, &Error{Code: ErrOutcomeUnknown, Detail: detail, Transaction: t, cause: failure.cause}
 }
 
-// deliver hands a transaction to one node.
-func (l *Ledger) deliver(ctx context.Context, n *node, t *Transaction) (*Receipt, error) {
+// deliver hands a transaction to one node, or to the own member's if that one may not see it.
+func (l *Ledger) deliver(ctx context.Context, n *node, t *Transaction, onStream bool) (*Receipt, error) {
+	n, err := l.recipient(ctx, n, t)
+	if err != nil {
+		return nil, err
+	}
 	t.open.Add(1)
 	var status *pb.TransactionStatus
-	var err error
-	// A stream ends with its caller's key, and may then lose its last answers.
-	if l.submissions.Load() >= busySubmissions && !t.mayEndKeys && hasPassed(&l.singleCallsUntil) {
-		status, err = l.submitOnStream(ctx, n, t.raw)
+	if onStream {
+		status, err = l.submitOnStream(ctx, n, t)
 	} else {
 		var response *pb.SubmitResponse
-		response, err = n.ledger.Submit(ctx, &pb.SubmitRequest{Transaction: t.raw, WaitFor: pb.WaitFor_WAIT_FOR_COMMITTED})
+		request := &pb.SubmitRequest{Transaction: t.raw, WaitFor: pb.WaitFor_WAIT_FOR_COMMITTED}
+		response, err = n.ledger.Submit(ctx, request)
 		status = response.GetStatus()
 	}
 	if err == nil {
@@ -115,23 +121,34 @@ func (l *Ledger) receiptIn(status *pb.TransactionStatus, id TransactionID, n *no
 	return nil, rejection
 }
 
-// Transaction asks for the outcome of a transaction, of which only the id is left. It returns the
-// receipt, the error that rejected it, or ErrExpired. Any other error leaves the outcome open; the
-// usual one is ErrTransactionNotFound. Send settles more cases.
+// Transaction asks for the outcome of a transaction of which only the id is left. It returns the
+// receipt, an error with the Receipt of its rejection, or ErrExpired. Any other error leaves the
+// outcome open; the usual one is ErrTransactionNotFound. Send settles more cases.
 func (l *Ledger) Transaction(ctx context.Context, id TransactionID) (*Receipt, error) {
+	var mu sync.Mutex
+	var expiredAt []*node
 	seen := l.seen.Load()
-	return ask(ctx, l, func(ctx context.Context, n *node) (*Receipt, error) {
+	receipt, err := ask(ctx, l, func(ctx context.Context, n *node) (*Receipt, error) {
 		if err := catchUp(ctx, n, seen); err != nil {
 			return nil, err
 		}
 		answer, err := n.ledger.GetTransaction(ctx, &pb.GetTransactionRequest{TransactionId: id[:]})
 		if err != nil {
 			return nil, err
-		} else if stage := answer.Status.GetStage(); stage == pb.Stage_STAGE_UNKNOWN || stage == pb.Stage_STAGE_PENDING {
-			return nil, errorf(ErrTransactionNotFound, "%s has no receipt yet, and may still take effect", id)
+		} else if answer.Status.GetReceipt() != nil && answer.Status.Stage != pb.Stage_STAGE_EXPIRED {
+			return l.receiptIn(answer.Status, id, n)
+		} else if answer.Status.GetStage() == pb.Stage_STAGE_EXPIRED {
+			mu.Lock()
+			defer mu.Unlock()
+			expiredAt = append(expiredAt, n)
 		}
-		return l.receiptIn(answer.Status, id, n)
+		return nil, errorf(ErrTransactionNotFound, "%s has no receipt yet, and may still take effect", id)
 	})
+	// A caller that reads ErrExpired signs the operations again, so one liar must not suffice.
+	if err != nil && countMembers(expiredAt) >= l.needed {
+		return nil, errorf(ErrExpired, "transaction %s", id)
+	}
+	return receipt, err
 }
 
 // A Result is the outcome of one item of SubmitMany.
@@ -156,7 +173,9 @@ func (l *Ledger) SubmitMany(ctx context.Context, items iter.Seq[[]Operation], wi
 		return errorf(ErrBadRequest, "SubmitMany needs items, a window from 1 to 65536, and a handler")
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // also if handle panics
+	defer cancel()                     // also if handle panics
+	l.submissions.Add(busySubmissions) // so that even the first ones take the stream
+	defer l.submissions.Add(-busySubmissions)
 	room, drafts, results := make(chan struct{}, window), make(chan Result, window), make(chan Result, window)
 	go func() {
 		position, options := 0, SignOptions{Authors: []*Identity{l.identity}}
@@ -177,9 +196,15 @@ func (l *Ledger) SubmitMany(ctx context.Context, items iter.Seq[[]Operation], wi
 		defer close(results)
 		err = l.sendDrafts(ctx, drafts, min(window, groupSizeMax), results)
 	}()
+	handled := 0
 	for result := range results {
 		handle(result)
-		<-room
+		// Room is freed for a whole group at once, since each signature costs every node a check.
+		if handled++; handled >= min(window/4, groupSizeMax) {
+			for ; handled > 0; handled-- {
+				<-room
+			}
+		}
 	}
 	return err
 }

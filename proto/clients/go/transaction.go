@@ -93,7 +93,8 @@ func (l *Ledger) draft(options SignOptions, operations []Operation) (*Transactio
 	} else if slices.Contains(options.Authors, nil) || lifetime < time.Millisecond {
 		return nil, errorf(ErrBadRequest, "an author is nil, or the lifetime is less than a millisecond")
 	}
-	body := &pb.TransactionBody{ChainId: l.chainID, ExpiresAtUs: l.Now().Add(lifetime).UnixMicro(), Salt: make([]byte, 16)}
+	body := &pb.TransactionBody{ChainId: l.chainID, ExpiresAtUs: l.Now().Add(lifetime).UnixMicro()}
+	body.Salt = make([]byte, 16)
 	rand.Read(body.Salt)
 	for _, author := range options.Authors {
 		body.Authors = append(body.Authors, &pb.Author{Identity: author.name, PublicKey: author.publicKey, Suite: 1})
@@ -108,7 +109,27 @@ func (l *Ledger) draft(options SignOptions, operations []Operation) (*Transactio
 		}
 		body.Operations = append(body.Operations, message)
 	}
+	if err := checkObserved(body.Operations, l.Now()); err != nil {
+		return nil, err
+	}
 	return newTransaction(body)
+}
+
+// checkObserved refuses a time in the wrong unit or year. The ledger would keep it, and count every
+// later value as late.
+func checkObserved(operations []*pb.Operation, now time.Time) error {
+	for _, operation := range operations {
+		if kind := kindOf(operation); kind != nil {
+			m, ok := operation.ProtoReflect().Get(kind).Message().Interface().(interface{ GetObservedAtUs() int64 })
+			if ok && m.GetObservedAtUs() > now.Add(366*24*time.Hour).UnixMicro() {
+				return errorf(ErrBadSampleTime, "it was observed in the year %d", timeOf(m.GetObservedAtUs()).Year())
+			}
+		}
+		if err := checkObserved(operation.GetAskApproval().GetOperations(), now); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func newTransaction(body *pb.TransactionBody) (*Transaction, error) {

@@ -56,8 +56,7 @@ type TwinUpdate struct {
 
 func updateOf(m *pb.TwinUpdate, cursor Cursor) *TwinUpdate {
 	update := &TwinUpdate{m.TwinId, TwinName(m.TwinId), m.Version, "", m.Withheld, cursor, m}
-	operation := m.Operation.ProtoReflect()
-	if kind := operation.WhichOneof(operation.Descriptor().Oneofs().ByName("kind")); kind != nil {
+	if kind := kindOf(m.Operation); kind != nil {
 		update.Kind = string(kind.Name())
 	}
 	return update
@@ -234,10 +233,7 @@ func (w *watcher) run(ctx context.Context) error {
 		} else if time.Since(servedAt)+pause > w.ledger.timeout {
 			return failure
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		sleep(ctx, pause)
 	}
 }
 

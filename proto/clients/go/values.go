@@ -20,6 +20,7 @@ type Values = map[string]any
 // ToValue converts nil, a bool, an integer, a float, a string, a []byte, a time.Time, a json.Number,
 // or a slice, a map with string keys or a pointer of these. Integers and floats stay apart: 13 is an
 // int on the ledger, and 13.0 a double. A time is cut to the microsecond, and loses its zone.
+// A nil pointer is null, but a nil slice or map is an empty one.
 func ToValue(value any) (*pb.Value, error) { return toValue(value, 0) }
 
 func toValue(value any, depth int) (*pb.Value, error) {

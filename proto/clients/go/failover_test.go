@@ -1,0 +1,275 @@
+package twinledger
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
+
+	pb "twinledger.example/twinledger/twinledgerv1"
+)
+
+// A fakeNode answers every submission in one manner: "commit", "slow", "reject", "hang", "drop", "down", or
+// by refusing it with a code. It lives in memory, under synctest's clock.
+type fakeNode struct {
+	pb.UnimplementedLedgerServiceServer
+	pb.UnimplementedTwinServiceServer
+	mu       sync.Mutex
+	manner   string
+	received []*Transaction
+	updates  []*pb.TwinUpdate // a watch gets these, and is then cut off
+}
+
+func refusalOf(code string) error {
+	info := &errdetails.ErrorInfo{Domain: "twinledger", Reason: code}
+	return Must(status.New(codes.Aborted, "").WithDetails(info)).Err()
+}
+
+func (f *fakeNode) Submit(ctx context.Context, request *pb.SubmitRequest) (*pb.SubmitResponse, error) {
+	t := Must(ParseTransaction(request.Transaction))
+	f.mu.Lock()
+	f.received = append(f.received, t)
+	manner := f.manner
+	f.mu.Unlock()
+	receipt := &pb.Receipt{TransactionId: t.id[:], Height: 7, Outcome: "COMMITTED"}
+	switch manner {
+	case "slow":
+		time.Sleep(15 * time.Millisecond)
+	case "commit":
+	case "reject":
+		receipt.Outcome, receipt.Code = "REJECTED", "VERSION_MISMATCH"
+	case "hang":
+		<-ctx.Done()
+		fallthrough
+	case "drop":
+		return nil, status.Error(codes.Unavailable, "gone")
+	default:
+		return nil, refusalOf(manner)
+	}
+	return &pb.SubmitResponse{Status: &pb.TransactionStatus{TransactionId: t.id[:], Receipt: receipt}}, nil
+}
+
+func (f *fakeNode) SubmitStream(call pb.LedgerService_SubmitStreamServer) error {
+	for sequence := uint64(0); ; {
+		request, err := call.Recv()
+		if err != nil {
+			return err
+		}
+		for _, raw := range request.Transactions {
+			response, err := f.Submit(call.Context(), &pb.SubmitRequest{Transaction: raw})
+			if err != nil {
+				return err
+			}
+			result := &pb.SubmitResult{Sequence: sequence, Result: &pb.SubmitResult_Status{Status: response.Status}}
+			call.Send(&pb.SubmitStreamResponse{Results: []*pb.SubmitResult{result}})
+			sequence++
+		}
+	}
+}
+
+func (f *fakeNode) GetReadHeight(context.Context, *pb.GetReadHeightRequest) (*pb.GetReadHeightResponse, error) {
+	return &pb.GetReadHeightResponse{}, nil
+}
+
+func (f *fakeNode) GetHead(context.Context, *pb.GetHeadRequest) (*pb.GetHeadResponse, error) {
+	return &pb.GetHeadResponse{}, nil
+}
+
+func (f *fakeNode) GetTransaction(context.Context, *pb.GetTransactionRequest) (*pb.GetTransactionResponse, error) {
+	return &pb.GetTransactionResponse{Status: &pb.TransactionStatus{Stage: pb.Stage(pb.Stage_value[f.manner])}}, nil
+}
+
+func (f *fakeNode) Simulate(_ context.Context, request *pb.SimulateRequest) (*pb.SimulateResponse, error) {
+	i := slices.IndexFunc(request.Operations, func(raw []byte) bool { return strings.Contains(string(raw), "price") })
+	if i < 0 {
+		return &pb.SimulateResponse{Receipt: &pb.Receipt{Code: "VERSION_MISMATCH"}}, nil
+	}
+	return &pb.SimulateResponse{Receipt: &pb.Receipt{Code: "PROPERTY_IS_PRIVATE", FailedOperation: new(uint32(i))}}, nil
+}
+
+func (f *fakeNode) GetTwin(context.Context, *pb.GetTwinRequest) (*pb.GetTwinResponse, error) {
+	if f.manner == "commit" {
+		return &pb.GetTwinResponse{Twin: &pb.Twin{Version: 2}, Height: 7}, nil
+	}
+	return &pb.GetTwinResponse{Twin: &pb.Twin{Version: 1}, Height: 6}, nil
+}
+
+func (f *fakeNode) Watch(_ *pb.WatchRequest, call pb.TwinService_WatchServer) error {
+	return call.Send(&pb.WatchResponse{Updates: f.updates})
+}
+
+// withNodes runs a test with a client of member m0, and a node of m0, m1 and so on for each manner.
+func withNodes(t *testing.T, manners string, test func(*testing.T, *Ledger, []*fakeNode)) {
+	t.Run(manners, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			l := &Ledger{identity: Must(NewIdentity("m0/admin", testKey)), timeout: 30 * time.Second}
+			l.open, l.close = context.WithCancel(context.Background())
+			p := &profile{Insecure: true}
+			for i := range strings.Fields(manners) {
+				p.Nodes = append(p.Nodes, trustedNode{ID: fmt.Sprintf("m%d-1", i), ClientAddress: "memory"})
+			}
+			l.Twins = Twins{l}
+			equal(t, l.addNodes(p, ""), nil)
+			var fakes []*fakeNode
+			for i, manner := range strings.Fields(manners) {
+				fake, server, listener := &fakeNode{manner: manner}, grpc.NewServer(), bufconn.Listen(1<<20)
+				pb.RegisterLedgerServiceServer(server, fake)
+				pb.RegisterTwinServiceServer(server, fake)
+				if fakes = append(fakes, fake); manner == "down" {
+					listener.Close()
+				}
+				go server.Serve(listener)
+				defer server.Stop()
+				dial := func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
+				l.nodes[i].conn.Close()
+				l.nodes[i].conn = Must(grpc.NewClient("passthrough:///memory", grpc.WithContextDialer(dial),
+					grpc.WithTransportCredentials(insecure.NewCredentials())))
+			}
+			defer l.Close()
+			test(t, l, fakes)
+		})
+	})
+}
+
+var increment = Update{Twin: "pump-7", Increment: Values{"n": 1}}
+
+func TestARefusalIsTheOutcomeOnlyIfNoNodeMayHaveTheTransaction(t *testing.T) {
+	for manners, want := range map[string]Code{
+		"down drop commit":                   "",
+		"hang commit":                        "",
+		"BAD_SIGNATURE commit":               "",
+		"reject commit commit":               "",
+		"down down":                          ErrConnectionLost,
+		"POOL_FULL POOL_FULL":                ErrPoolFull,
+		"BAD_SIGNATURE down":                 ErrBadSignature,
+		"BAD_SIGNATURE BAD_SIGNATURE commit": ErrBadSignature,
+		"drop reject reject":                 ErrVersionMismatch,
+		"reject":                             ErrVersionMismatch,
+		"hang hang":                          ErrOutcomeUnknown,
+		"drop BAD_SIGNATURE BAD_SIGNATURE":   ErrOutcomeUnknown,
+		"BAD_SIGNATURE POOL_FULL":            ErrOutcomeUnknown,
+		"reject down":                        ErrOutcomeUnknown,
+		"NEWER_CODE NEWER_CODE":              ErrOutcomeUnknown,
+	} {
+		withNodes(t, manners, func(t *testing.T, l *Ledger, fakes []*fakeNode) {
+			receipt, err := l.Submit(t.Context(), increment)
+			if want == "" {
+				equal(t, Must(receipt, err).Height, 7)
+				return
+			}
+			failure := failsWith(t, err, want)
+			equal(t, failure.Transaction != nil, want == ErrOutcomeUnknown)
+			equal(t, failure.Receipt != nil, want == ErrVersionMismatch)
+		})
+	}
+}
+
+func TestACancelledWriteIsSettledBySendingTheSameBytes(t *testing.T) {
+	withNodes(t, "hang", func(t *testing.T, l *Ledger, fakes []*fakeNode) {
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Second, cancel)
+		unknown := failsWith(t, errorOf(l.Submit(ctx, increment)), ErrOutcomeUnknown)
+		equal(t, errors.Is(unknown, context.Canceled), true)
+		failsWith(t, errorOf(l.Submit(ctx, increment)), ErrConnectionLost) // this one is never sent
+		fakes[0].manner = "EXPIRED"
+		again := errorOf(l.Send(t.Context(), unknown.Transaction))
+		equal(t, errors.Is(again, ErrOutcomeUnknown) && !errors.Is(again, ErrExpired), true)
+		fakes[0].manner = "commit"
+		Must(l.Send(t.Context(), unknown.Transaction))
+		equal(t, len(fakes[0].received), 3)
+		equal(t, fakes[0].received[2].raw, fakes[0].received[0].raw)
+	})
+}
+
+func TestOneNodeCannotDeclareATransactionExpired(t *testing.T) {
+	for other, want := range map[string]Code{"STAGE_UNKNOWN": ErrTransactionNotFound, "STAGE_EXPIRED": ErrExpired} {
+		withNodes(t, "STAGE_EXPIRED "+other, func(t *testing.T, l *Ledger, _ []*fakeNode) {
+			failsWith(t, errorOf(l.Transaction(t.Context(), TransactionID{})), want)
+		})
+	}
+}
+
+func TestAPlainValueForAPrivatePathReachesNoOtherMember(t *testing.T) {
+	withNodes(t, "down commit commit", func(t *testing.T, l *Ledger, fakes []*fakeNode) {
+		err := errorOf(l.Submit(t.Context(), increment, Update{Twin: "pump-7", Set: Values{"price": 4200}}))
+		equal(t, failsWith(t, err, ErrPropertyIsPrivate).Receipt.GetFailedOperation(), 1)
+		put := &pb.Operation_PutContent{PutContent: &pb.PutContent{TwinId: "pump-7", Path: "reported/n/secret"}}
+		failsWith(t, errorOf(l.Submit(t.Context(), Raw(&pb.Operation{Kind: put}), increment)), ErrPropertyIsPrivate)
+		equal(t, len(fakes[1].received)+len(fakes[2].received), 0)
+	})
+}
+
+func endless(yield func([]Operation) bool) {
+	for yield([]Operation{increment}) {
+	}
+}
+
+func TestAStreamLeavesAFailedOrSilentNodeButNotOneWithABacklog(t *testing.T) {
+	for first, moved := range map[string]int{"drop": 1000, "hang": 1000, "slow": 0} {
+		withNodes(t, first+" commit", func(t *testing.T, l *Ledger, fakes []*fakeNode) {
+			items, ids := slices.Repeat([][]Operation{{increment}}, 1000), map[TransactionID]bool{}
+			start := time.Now()
+			equal(t, l.SubmitMany(t.Context(), slices.Values(items), 1024, func(result Result) {
+				ids[TransactionID(Must(result.Receipt, result.Err).TransactionId)] = true
+			}), nil)
+			equal(t, len(ids), 1000)
+			equal(t, min(len(fakes[1].received), 1000), moved)
+			equal(t, time.Since(start) < 2*lateAfter, first != "slow")
+		})
+	}
+}
+
+func TestACancelledStreamAccountsForItsWholeWindow(t *testing.T) {
+	withNodes(t, "hang", func(t *testing.T, l *Ledger, _ []*fakeNode) {
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Second, cancel)
+		unknown := 0
+		err := l.SubmitMany(ctx, endless, 100, func(result Result) {
+			if errors.Is(result.Err, ErrOutcomeUnknown) {
+				unknown++
+			}
+		})
+		equal(t, errors.Is(err, context.Canceled), true)
+		equal(t, unknown, 100)
+	})
+}
+
+func TestAReadSkipsANodeThatLacksTheClientsWrite(t *testing.T) {
+	withNodes(t, "commit behind", func(t *testing.T, l *Ledger, _ []*fakeNode) {
+		Must(l.Submit(t.Context(), increment))
+		l.demote(l.nodes[0])
+		equal(t, Must(l.Twins.Get(t.Context(), "pump-7")).Version, 2)
+	})
+}
+
+func TestAWatchResumesWithoutAGapOrARepetition(t *testing.T) {
+	withNodes(t, "first second", func(t *testing.T, l *Ledger, fakes []*fakeNode) {
+		for i, height := range []uint64{2, 2, 3} {
+			origin := &pb.Origin{Cursor: &pb.Cursor{Height: height}}
+			fakes[1].updates = append(fakes[1].updates, &pb.TwinUpdate{Version: uint64(i + 1), Origin: origin})
+		}
+		fakes[0].updates = fakes[1].updates[:2]
+		var events []string
+		for update, err := range l.Twins.Watch(t.Context(), Watch{After: &Cursor{1, 0}}) {
+			if err != nil {
+				events = append(events, string(asError(err).Code))
+			} else {
+				events = append(events, fmt.Sprint(update.Version, " at ", update.Cursor))
+			}
+		}
+		equal(t, events, []string{"1 at 1:0", "2 at 2:0", "3 at 3:0", "CONNECTION_LOST"})
+	})
+}
