@@ -13,7 +13,7 @@ import { catching, fail, LedgerError } from "../core/errors.js";
 import { LedgerService, type ProveRequestSchema } from "../v1/ledger_service_pb.js";
 import { type Claim, decodeBundle } from "../verify/bundle.js";
 import { checkBareClaim, checkClaim, follow, truncation, trustedHead } from "../verify/index.js";
-import type { CheckedClaim, Checkpoint, TrustState } from "../verify/result.js";
+import type { Certificate, CheckedClaim, Checkpoint, TrustState } from "../verify/result.js";
 import { fitsIndex } from "../verify/trees.js";
 import { warn } from "./attempts.js";
 import { hasCode } from "./failures.js";
@@ -49,6 +49,8 @@ export class LightClient {
   #head: Head | undefined;
   #fetchedAt = Number.NEGATIVE_INFINITY;
   #fetching: { height: number; ended: Promise<unknown> } | undefined;
+  /** The age of the signatures that a node last presented. */
+  #ageS = 0;
   #isOld = false;
   #saved: Head | undefined;
   #savedAt = Number.NEGATIVE_INFINITY;
@@ -101,10 +103,12 @@ export class LightClient {
     let old: LedgerError | undefined;
     const attempt = async (node: RemoteNode, each: Limit) => {
       const height = minHeight === undefined ? 0 : Math.max(minHeight, this.session.seenHeight);
-      const { head, ageS } = await this.#advance(node, height, each);
+      const head = await this.#advance(node, height, each);
+      const ageS = this.#ageS;
       if (Math.abs(ageS) <= OLD_SECONDS) return head;
       const when = ageS > 0 ? `${ageS} s ago` : `${-ageS} s in the future`;
-      old = new LedgerError("HEAD_ROLLED_BACK", `${node.id}: its newest state was signed ${when}`);
+      const fault = Number.isFinite(ageS) ? `was signed ${when}` : "has no valid signatures";
+      old = new LedgerError("HEAD_ROLLED_BACK", `${node.id}: its newest state ${fault}`);
       throw old;
     };
     let head: Head;
@@ -125,12 +129,8 @@ export class LightClient {
     return head;
   }
 
-  /** Adopts one node's newest head, and returns it with the age of its signatures. */
-  async #advance(
-    node: RemoteNode,
-    minHeight: number,
-    limit: Limit,
-  ): Promise<{ head: Head; ageS: number }> {
+  /** Adopts one node's newest head, and returns it. */
+  async #advance(node: RemoteNode, minHeight: number, limit: Limit): Promise<Head> {
     for (;;) {
       const previous = this.#head?.trust ?? null;
       const claim = { case: "head", value: {} } as const;
@@ -143,7 +143,10 @@ export class LightClient {
       try {
         const { bundle, uncertifiedHeight } = await node.call(prove, request, limit);
         // Each head must extend the one before it, also if another call adopted that meanwhile.
-        if (this.#head && this.#head.checkpoint.size !== previous?.head?.size) continue;
+        if (this.#head && this.#head.checkpoint.size !== previous?.head?.size) {
+          if (this.#head.height < minHeight || Math.abs(this.#ageS) > OLD_SECONDS) continue;
+          return this.#head;
+        }
         const { trust, certificate } = blaming(node, () =>
           follow(bundle, this.session.nodes.caller.chainId, previous),
         );
@@ -152,14 +155,8 @@ export class LightClient {
           fail("HEIGHT_NOT_REACHED", `${node.id} cannot yet prove block ${minHeight}`);
         this.#adopt(head);
         this.isLagging = uncertifiedHeight > 0;
-        // The median, which half of the signers cannot raise. Without valid signatures it is 1970.
-        const times = (certificate?.cosignatures ?? [])
-          .map((each) => Number(each.timestampS))
-          .sort((a, b) => a - b);
-        return {
-          head,
-          ageS: Math.round(Date.now() / 1000) - (times[(times.length - 1) >> 1] ?? 0),
-        };
+        this.#ageS = ageOf(certificate);
+        return head;
       } catch (error) {
         if (
           previous &&
@@ -263,6 +260,13 @@ export class LightClient {
     }
     return head;
   }
+}
+
+/** Returns the seconds since the median signature, which half of the signers cannot move. */
+function ageOf(certificate: Certificate | null): number {
+  const times = certificate?.cosignatures.map((each) => Number(each.timestampS)) ?? [];
+  const median = times.sort((a, b) => a - b)[(times.length - 1) >> 1];
+  return median === undefined ? Number.POSITIVE_INFINITY : Math.round(Date.now() / 1000) - median;
 }
 
 /** Reads a bundle that has been verified. */

@@ -255,8 +255,8 @@ export class Nodes {
   #order: RemoteNode[] = [];
   /** The size of the consortium, of which this client may know only a part. */
   #memberCount = 0;
-  /** The ids of the only nodes that may be asked, if there is such a restriction. */
-  readonly #only: string[] | undefined;
+  /** The only nodes that may be asked, if any. They keep their addresses, which may be tunnels. */
+  readonly #only: readonly TrustedNode[] | undefined;
   /** Aborts, with BAD_REQUEST as its reason, when the client is closed. */
   readonly closed = new Cancellation();
 
@@ -274,7 +274,9 @@ export class Nodes {
         profile.nodes.find((node) => name === node.id || name === node.address)?.id ??
         fail("NO_SUCH_NODE", `${name}; known are ${ids.join(", ")}`),
     );
-    this.#only = discover ? undefined : named.length > 0 ? named : ids;
+    this.#only = discover
+      ? undefined
+      : profile.nodes.filter(({ id }) => named.length === 0 || named.includes(id));
     this.#follow(profile.nodes);
     const own = this.#order.filter((node) => node.isOwn).map((node) => node.id);
     this.#sortBy([...named, ...(profile.firstNode ? [profile.firstNode] : []), ...own]);
@@ -324,7 +326,10 @@ export class Nodes {
   /** Replaces the nodes. One with a new certificate or address keeps its position. */
   #follow(trusted: readonly TrustedNode[]): void {
     const known = this.#order;
-    const allowed = trusted.filter(({ id }) => this.#only?.includes(id) ?? true);
+    const allowed =
+      this.#only?.flatMap(({ id, address }) =>
+        trusted.filter((node) => node.id === id).map((node) => ({ ...node, address })),
+      ) ?? trusted;
     const wanted = allowed.flatMap(({ id, address, certificates }) =>
       (this.profile.insecure ? [undefined] : certificates.toReversed()).map((der) => {
         const isSame = (node: RemoteNode) =>

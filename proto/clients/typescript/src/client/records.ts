@@ -1,6 +1,6 @@
 /** Receipts, twins and updates, as calls return them. Ids and hashes are in hex. */
 
-import { Timestamp } from "../core/canonical.js";
+import { type CanonicalValue, Timestamp } from "../core/canonical.js";
 import { fail } from "../core/errors.js";
 import { pathName, twinName } from "../core/escapes.js";
 import { fromWire } from "../core/values.js";
@@ -121,6 +121,8 @@ export interface Change {
   readonly action: "set" | "increment" | "delete";
   /** The value that was set, or the amount that was added; null for a deletion. */
   readonly value: Value;
+  /** As in `Property`. */
+  readonly exact: ValueInput;
 }
 
 /** One update of one twin. Check `withheld` first, so that no unknown change passes for none. */
@@ -202,6 +204,18 @@ function readOrigin({ origin }: { origin?: wire.Origin }): verified.Origin {
   return { ...origin, observedAtUs: origin.observedAtUs ?? null, height, index: BigInt(index) };
 }
 
+/** `exact` is not enumerable, because its bigints would make `JSON.stringify` throw. */
+function withValue<const T>(
+  record: T,
+  value: CanonicalValue,
+): T & Pick<Property, "value" | "exact"> {
+  const whole = { ...record, value: fromCanonical(value), exact: null };
+  return Object.defineProperty(whole, "exact", {
+    enumerable: false,
+    get: () => fromCanonical(value, true),
+  });
+}
+
 function sectionOf(section: Section): Property["section"] {
   return section === Section.DESIRED ? "desired" : "reported";
 }
@@ -214,13 +228,9 @@ export function twinOf(
 ): Twin {
   const ofKind = <Kind extends Part["kind"]>(kind: Kind) =>
     parts.filter((part): part is Extract<Part, { kind: Kind }> => part.kind === kind);
-  const properties = ofKind("property").map(({ section, path, value, origin }) => ({
-    section,
-    path,
-    value: fromCanonical(value),
-    exact: fromCanonical(value, true),
-    origin: originOf(origin),
-  }));
+  const properties = ofKind("property").map(({ section, path, value, origin }) =>
+    withValue({ section, path, origin: originOf(origin) }, value),
+  );
   const values = (section: string) =>
     Object.fromEntries(
       properties.filter((it) => it.section === section).map((it) => [pathName(it.path), it.value]),
@@ -337,8 +347,8 @@ function changesOf({ kind }: Operation): Change[] {
     return [];
   return kind.value.changes.map(({ section, path, change }) => {
     if (!change.case) throw unproven("a change of a property does nothing that this client knows");
-    const value = change.case === "delete" ? null : fromCanonical(fromWire(change.value));
-    return { section: sectionOf(section), path, action: change.case, value };
+    const value = change.case === "delete" ? null : fromWire(change.value);
+    return withValue({ section: sectionOf(section), path, action: change.case }, value);
   });
 }
 
