@@ -84,6 +84,21 @@ test("a file that is too large is refused by its size", () => {
   );
 });
 
+test("a flood of tiny values is refused before it fills the memory", () => {
+  const flood = concat(
+    utf8("twinledger-proof/v1\n"),
+    fromHex("08ffffffff"),
+    new Uint8Array(800_000),
+  );
+  assertRefused(() => verifyFile(flood), "PROOF_MALFORMED", "it has more values than any proof");
+  const recovery = utf8(`[${"0,".repeat(100_000)}0]`);
+  assertRefused(
+    () => verified("twin from genesis", { recovery }),
+    "PROOF_RECOVERY",
+    "the file has more than 100000 values",
+  );
+});
+
 test("a proof and a recovery that came by mail are read as they were written", () => {
   const mailed = (raw: Uint8Array) =>
     fromLatin1(`\xef\xbb\xbf${toLatin1(raw).replaceAll("\n", "\r\n")}\r\n`);

@@ -135,14 +135,18 @@ function double(number: number): Uint8Array {
 }
 
 /** Decodes a value, or throws MALFORMED unless `encode` could have written the bytes. */
-export function decode(raw: Uint8Array): CanonicalValue {
-  const [value, end] = decodeFirst(raw);
+export function decode(raw: Uint8Array, valuesMax = Infinity): CanonicalValue {
+  const [value, end] = decodeFirst(raw, valuesMax);
   return end === raw.length ? value : malformed("bytes follow a canonical value");
 }
 
-/** Returns the value that the bytes begin with and the offset of its end, or throws MALFORMED. */
-export function decodeFirst(raw: Uint8Array): [CanonicalValue, number] {
-  const reader = new Reader(raw);
+/**
+ * Returns the value that the bytes begin with and the offset of its end, or throws MALFORMED.
+ *
+ * `valuesMax` bounds the memory for hostile bytes: an empty map takes 5 of them, and 200 in memory.
+ */
+export function decodeFirst(raw: Uint8Array, valuesMax = Infinity): [CanonicalValue, number] {
+  const reader = new Reader(raw, valuesMax);
   return [reader.value(0), reader.offset];
 }
 
@@ -150,14 +154,17 @@ class Reader {
   offset = 0;
   private readonly raw: Uint8Array;
   private readonly view: DataView;
+  private valuesLeft: number;
 
-  constructor(raw: Uint8Array) {
+  constructor(raw: Uint8Array, valuesMax: number) {
+    this.valuesLeft = valuesMax;
     // A plain array, because the `slice` of a Buffer would not copy.
     this.raw = new Uint8Array(raw.buffer, raw.byteOffset, raw.length);
     this.view = dataView(raw);
   }
 
   value(depth: number): CanonicalValue {
+    if (--this.valuesLeft < 0) malformed("it has more values than any proof");
     const tag = this.view.getUint8(this.skip(1));
     switch (tag) {
       case NULL:

@@ -12,6 +12,8 @@ import { bytes, int, list, nullable, orElse, record, type Shape, str, time } fro
 
 /** The most bytes that any proof file has. */
 export const MAX_BYTES = 16 << 20;
+/** A valid bundle has fewer: at its densest, it has 4 values in the 86 bytes of an absent key. */
+export const VALUES_MAX = 800_000;
 const FIRST_LINE = "twinledger-proof/v1\n";
 
 const optionalBytes = orElse(list(bytes), () => []);
@@ -124,7 +126,7 @@ const readBundle: Shape<Bundle> = record("bundle", {
 });
 
 function readWhole<T>(raw: Uint8Array, shape: Shape<T>): T {
-  const [content, end] = errorsAs("PROOF_MALFORMED", () => decodeFirst(raw));
+  const [content, end] = errorsAs("PROOF_MALFORMED", () => decodeFirst(raw, VALUES_MAX));
   if (end !== raw.length) fail("PROOF_SURPLUS", `${raw.length - end} of them`);
   return errorsAs("PROOF_MALFORMED", () => shape(content));
 }

@@ -5,7 +5,7 @@ import { decode } from "../core/canonical.js";
 import { errorsAs, fail } from "../core/errors.js";
 import { excerpt } from "../core/untrusted.js";
 import { checkApproval } from "./approvals.js";
-import { decodeBundle, MAX_BYTES } from "./bundle.js";
+import { decodeBundle, MAX_BYTES, VALUES_MAX } from "./bundle.js";
 import { checkNotTruncated, parseRecovery } from "./chain/recovery.js";
 import { checkFile } from "./claims/openings.js";
 import { asSigned, asWritten } from "./mailed.js";
@@ -123,7 +123,7 @@ function decodeList(
 ): Uint8Array[] {
   const items =
     raw.length <= MAX_BYTES &&
-    errorsAs("PROOF_MALFORMED", () => decode(raw.subarray(firstLine.length)));
+    errorsAs("PROOF_MALFORMED", () => decode(raw.subarray(firstLine.length), VALUES_MAX));
   if (Array.isArray(items) && items.length >= least && items.length <= most && items.every(isBytes))
     return items;
   return fail("PROOF_MALFORMED", `${title} is a list of ${least} to ${most} proofs`);

@@ -3,7 +3,7 @@
  * and blanks at the end. Nothing is trusted for it: the result is verified like any other file.
  */
 
-import { fromLatin1, toLatin1, utf8 } from "../core/bytes.js";
+import { equal, fromLatin1, toLatin1, utf8 } from "../core/bytes.js";
 import { attempt } from "../core/errors.js";
 
 // Each character of these texts stands for one byte.
@@ -20,10 +20,13 @@ export function asWritten(raw: Uint8Array, parse: Parse): Uint8Array {
   const unmarked = toLatin1(raw).replace(UTF8_MARK, "");
   for (const text of new Set([unmarked, unmarked.replaceAll("\r\n", "\n")])) {
     const added = Math.min(text.length - lengthWithout(text, "\r\n"), ADDED_BYTES_MAX);
+    const longer = fromLatin1(`${text}\n`);
     const shortened = Array.from({ length: added + 1 }, (_, count) =>
-      text.slice(0, text.length - count),
+      longer.subarray(0, text.length - count),
     );
-    const original = firstValid([...shortened, `${text}\n`], parse);
+    const original = [...shortened, longer].find(
+      (each) => !equal(each, raw) && attempt(() => parse(each)),
+    );
     if (original) return original;
   }
   return raw;
@@ -49,12 +52,8 @@ export function asSigned(raw: Uint8Array, parse: Parse): Uint8Array {
     withCrlf,
     untouched,
   ]);
-  return (
-    firstValid(
-      [...bodies].map((each) => each + plain.slice(split)),
-      parse,
-    ) ?? fromLatin1(plain)
-  );
+  const candidates = [...bodies].map((each) => fromLatin1(each + plain.slice(split)));
+  return candidates.find((each) => attempt(() => parse(each))) ?? fromLatin1(plain);
 }
 
 function asUtf8(raw: Uint8Array): string {
@@ -67,11 +66,6 @@ function asUtf8(raw: Uint8Array): string {
   } catch {
     return text; // the caller refuses it, as it is not UTF-8 either
   }
-}
-
-function firstValid(texts: string[], parse: Parse): Uint8Array | undefined {
-  const valid = texts.find((text) => attempt(() => parse(fromLatin1(text))));
-  return valid === undefined ? undefined : fromLatin1(valid);
 }
 
 /** Returns a text's length without these characters at its end. A pattern would take square time. */

@@ -31,7 +31,7 @@ const DAMAGED = "the state's consortium record is not well-formed";
 /** For each name: the default, the least and the greatest value. */
 type Ranges<K extends string> = Record<K, readonly [number, number, number]>;
 
-const LIMITS = {
+export const LIMITS = {
   max_lifetime_us: [3_600_000_000, 600_000_000, 7 * DAY_US],
   max_transaction_bytes: [262_144, 32_768, 1_048_576],
   max_operations: [1_000, 1, 100_000],
@@ -48,7 +48,7 @@ const LIMITS = {
   max_clock_lead_us: [10_000_000, 1_000_000, 60_000_000],
 } as const;
 
-const RULES = {
+export const RULES = {
   certificate_quorum: [0, 0, MEMBERS_MAX],
   admit_member_percent: [50, 50, 99],
   remove_member_percent: [50, 50, 66],

@@ -16,6 +16,8 @@ export type Json = null | boolean | bigint | number | string | Json[] | Map<stri
 
 const DEPTH_MAX = 8;
 const DIGITS_MAX = 20;
+/** It bounds the memory for a hostile file. The largest genesis file has about 7,000. */
+const VALUES_MAX = 100_000;
 
 /** A value in a file, with its path for messages. Each method returns it as one type, or throws. */
 export class JsonField {
@@ -108,6 +110,7 @@ function nestsTooDeeply(text: string): boolean {
 
 class Parser {
   private at = 0;
+  private values = 0;
   private hasLoneSurrogate = false;
   private readonly code: Code;
   private readonly text: string;
@@ -127,6 +130,7 @@ class Parser {
   }
 
   private value(): Json {
+    if (++this.values > VALUES_MAX) fail(this.code, `the file has more than ${VALUES_MAX} values`);
     if (this.skips('"')) return this.string();
     if (this.skips("[")) return this.sequence("]", () => this.value());
     if (this.skips("{")) return this.object();

@@ -13,6 +13,7 @@ import { bytes, int, record, str } from "../shapes.js";
 
 const CHUNK_BYTES = 1 << 20;
 const FILE_BYTES_MAX = 16 * 2 ** 30;
+const HEADER_BYTES_MAX = (FILE_BYTES_MAX / CHUNK_BYTES) * HASH_SIZE + 1024;
 const VALUE_BYTES_MAX = 64 << 10;
 const SALT_BYTES = 32;
 const NAME_BYTES_MAX = 255;
@@ -61,6 +62,7 @@ function opened(
   ]);
   if (!equal(domainHash("content", encode(committed)), leaf.commitment)) return;
   // The ledger never saw the header, so its author may have committed to any bytes.
+  if (raw.length > HEADER_BYTES_MAX) return;
   const header = headerRecord(decode(raw));
   if (!isValid(header)) return;
   const { size, mediaType, name } = header;

@@ -24,7 +24,7 @@ import {
 } from "../shapes.js";
 
 /** The kinds of leaves, by the first segment of their keys. */
-const LEAF_KINDS = new Map<string, Leaf["kind"]>([
+export const LEAF_KINDS = new Map<string, Leaf["kind"]>([
   ["reported/", "property"],
   ["desired/", "property"],
   ["relationship/", "relationship"],
@@ -41,7 +41,13 @@ export const STATE_PREFIXES: readonly string[] = `
   fan-out/ relationship-types/ approvals open-approvals/ approval/`
   .trim()
   .split(/\s+/);
-const TWIN_TREE_PREFIXES = ["property/", "relationship/", "command/", "telemetry/", "content/"];
+export const TWIN_TREE_PREFIXES = [
+  "property/",
+  "relationship/",
+  "command/",
+  "telemetry/",
+  "content/",
+];
 
 const twinRecord = record("twin", {
   history: bytes,
