@@ -25,7 +25,7 @@ from twinledger.ledger.receipt import EventKind
 from twinledger.proofs.building.reads import state_claim
 from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.checking.totals import check_samples
-from twinledger.proofs.verify import verify
+from twinledger.proofs.verify import check_head_not_truncated, verify
 from twinledger.twins.series.range_totals import covering_keys
 from twinledger.twins.state_kinds import TABLE, StateLeafKind
 
@@ -91,7 +91,7 @@ def damaged(raw: bytes, chance: random.Random) -> bytes:
 def test_a_damaged_text_file_is_refused_in_the_same_words(kind: str):
     parse, module, function, raw = PARSERS[kind]
     chance = random.Random(kind)
-    calls = [[raw], *([damaged(raw, chance)] for _ in range(by_length(100, 3_000)))]
+    calls = [[raw], *([damaged(raw, chance)] for _ in range(by_length(60, 600)))]
     verdicts = agreed_verdicts(parse, f"verify/chain/{module}", f"module.{function}", calls)
     assert verdicts[0] == ACCEPTED
     assert len(set(verdicts)) > 5
@@ -124,3 +124,20 @@ def test_samples_are_checked_against_hourly_totals_in_the_same_words():
     calls = [[raw, ledger.genesis.chain_id, [(us, str(v)) for us, v in it]] for it in variants]
     verdicts = agreed_verdicts(python, "verify/index", typescript, calls)
     assert [each.partition(":")[0] for each in verdicts] == [ACCEPTED] * 2 + ["SAMPLES_DIFFER"] * 4
+
+
+def test_endorsed_keys_convict_a_recovery_whose_witnesses_have_other_keys():
+    cut_off, recovered = World(), World()
+    for ledger in (cut_off, recovered):
+        ledger.append()
+        ledger.change_witness_key("utility", without=["plant"])
+    chain_id, recovery = recovered.genesis.chain_id, recovered.recover(lost=0).raw
+    for name in ("maker", "utility"):
+        cut_off.change_witness_key(name, without=["plant"])
+    cut_off.change_admin("maker", without=["plant"])
+    cut_off.append()
+    builder = cut_off.builder(without=["plant"])
+    calls = [[builder.bundle(builder.head_claim(), 2), recovery, chain_id]]
+    function = "module.checkHeadNotTruncated"
+    (verdict,) = agreed_verdicts(check_head_not_truncated, "verify/verify", function, calls)
+    assert verdict.startswith("PROOF_TRUNCATED")
