@@ -162,6 +162,7 @@ def require_usable(name: str, models: Any) -> None:
 
 
 @pytest.mark.full
+@pytest.mark.timeout(900)
 @needs_ontologies
 @needs_vectors
 def test_public_ontologies_and_the_official_cases_are_imported_and_pass_the_checkers() -> None:
