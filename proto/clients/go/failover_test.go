@@ -33,6 +33,12 @@ type fakeNode struct {
 	updates  []*pb.TwinUpdate // a watch gets these, and is then cut off
 }
 
+func (f *fakeNode) turn(manner string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.manner = manner
+}
+
 func refusalOf(code string) error {
 	info := &errdetails.ErrorInfo{Domain: "twinledger", Reason: code}
 	return Must(status.New(codes.Aborted, "").WithDetails(info)).Err()
@@ -184,10 +190,10 @@ func TestACancelledWriteIsSettledBySendingTheSameBytes(t *testing.T) {
 		unknown := failsWith(t, errorOf(l.Submit(ctx, increment)), ErrOutcomeUnknown)
 		equal(t, errors.Is(unknown, context.Canceled), true)
 		failsWith(t, errorOf(l.Submit(ctx, increment)), ErrConnectionLost) // this one is never sent
-		fakes[0].manner = "EXPIRED"
+		fakes[0].turn("EXPIRED")
 		again := errorOf(l.Send(t.Context(), unknown.Transaction))
 		equal(t, errors.Is(again, ErrOutcomeUnknown) && !errors.Is(again, ErrExpired), true)
-		fakes[0].manner = "commit"
+		fakes[0].turn("commit")
 		Must(l.Send(t.Context(), unknown.Transaction))
 		equal(t, len(fakes[0].received), 3)
 		equal(t, fakes[0].received[2].raw, fakes[0].received[0].raw)
@@ -218,7 +224,7 @@ func endless(yield func([]Operation) bool) {
 }
 
 func TestAStreamLeavesAFailedOrSilentNodeButNotOneWithABacklog(t *testing.T) {
-	for first, moved := range map[string]int{"drop": 1000, "hang": 1000, "slow": 0} {
+	for first, moved := range map[string]bool{"drop": true, "hang": true, "slow": false} {
 		withNodes(t, first+" commit", func(t *testing.T, l *Ledger, fakes []*fakeNode) {
 			items, ids := slices.Repeat([][]Operation{{increment}}, 1000), map[TransactionID]bool{}
 			start := time.Now()
@@ -226,7 +232,8 @@ func TestAStreamLeavesAFailedOrSilentNodeButNotOneWithABacklog(t *testing.T) {
 				ids[TransactionID(Must(result.Receipt, result.Err).TransactionId)] = true
 			}), nil)
 			equal(t, len(ids), 1000)
-			equal(t, min(len(fakes[1].received), 1000), moved)
+			equal(t, len(fakes[1].received) >= 1000, moved)
+			equal(t, len(fakes[1].received) > 0, moved)
 			equal(t, time.Since(start) < 2*lateAfter, first != "slow")
 		})
 	}

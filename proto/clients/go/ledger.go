@@ -3,7 +3,7 @@
 // Start with [Connect]. Reads are not proven: they trust the node that answers.
 //
 // To read the source, start with ledger.go. A write goes through operations.go, transaction.go,
-// submit.go, failover.go, disclosure.go and node.go, or stream.go if the client is busy.
+// submit.go, failover.go, disclosure.go and node.go, and through stream.go if the client is busy.
 package twinledger
 
 import (
