@@ -79,6 +79,8 @@ function trustedNode(table: Table, insecure: boolean): TrustedNode {
     typeof id === "string" && typeof address === "string" && id && address && peer,
     "each node needs id, client_address and peer_address",
   );
+  const port = Number(/^(?:[\w.-]+|\[[\w:.%]+\]):(\d+)$/.exec(address)?.[1]);
+  check(isWithin(port, 1, 65_535), `the client_address of ${id} must be host:port`);
   check(
     Array.isArray(certificates) && (insecure || certificates.length > 0),
     `the certificates of ${id} must be a list of at least one`,

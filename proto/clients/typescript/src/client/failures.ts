@@ -44,7 +44,7 @@ const CONNECTION_STATUSES = [
   Status.UNKNOWN,
 ];
 /** If grpc-js changes these words, such a node counts as one that may have got the request. */
-const NEVER_SENT = /^(No connection established|Name resolution failed)/;
+const NEVER_SENT = /^No connection established/;
 const TEXT_LENGTH_MAX = 2000;
 /** The longest delay that an honest node asks for. */
 const RETRY_AFTER_US_MAX = 5_000_000;

@@ -51,12 +51,48 @@ const CHANNEL_OPTIONS: grpc.ChannelOptions = {
   "grpc.max_reconnect_backoff_ms": 1_000,
   // A hidden retry would make a request that a node has seen look as if it was never sent.
   "grpc.enable_retries": 0,
-  "grpc.service_config_disable_resolution": 1,
   "grpc.enable_http_proxy": 0,
   "grpc.enable_channelz": 0,
   "grpc.use_local_subchannel_pool": 1,
   "grpc.max_receive_message_length": 64 << 20,
 };
+
+/** The channel option that holds the signal which destroys the channel's sockets. */
+const SOCKET_SIGNAL = "twinledger.socket_signal";
+
+/**
+ * Passes an address to `net.connect` with a signal. Closing a channel leaves a socket that is still
+ * connecting, so a node that has lost power or hangs would keep the program from exiting.
+ */
+class AbortableResolver implements grpc.experimental.Resolver {
+  readonly #report: () => void;
+  #hasReported = false;
+
+  constructor(
+    target: grpc.experimental.GrpcUri,
+    listener: grpc.experimental.ResolverListener,
+    options: grpc.ChannelOptions,
+  ) {
+    const { host = "", port = 0 } = grpc.experimental.splitHostPort(target.path) ?? {};
+    const address = { host, port, signal: options[SOCKET_SIGNAL] };
+    this.#report = () => listener({ ok: true, value: [{ addresses: [address] }] }, {}, null, "");
+  }
+
+  /** Once is enough, because `net.connect` looks up the host each time. */
+  updateResolution(): void {
+    if (!this.#hasReported) process.nextTick(this.#report);
+    this.#hasReported = true;
+  }
+
+  /** An idle channel calls this, and asks again when it is used. */
+  destroy(): void {
+    this.#hasReported = false;
+  }
+
+  static getDefaultAuthority(target: grpc.experimental.GrpcUri): string {
+    return target.path;
+  }
+}
 
 /** One node under one of its certificates. It connects at its first call. */
 export class RemoteNode {
@@ -65,7 +101,7 @@ export class RemoteNode {
   /** The height that it is known to have executed. */
   reached = 0;
   #client: grpc.Client | undefined;
-  #isClosed = false;
+  readonly #closing = new AbortController();
   readonly #calls = new Set<grpc.Call>();
   readonly #tokens = new Map<DescMethod, { madeAt: number; metadata: Promise<grpc.Metadata> }>();
 
@@ -150,9 +186,9 @@ export class RemoteNode {
 
   /** Cancels its calls, and closes the connection for good. */
   close(): void {
-    this.#isClosed = true;
     for (const call of this.#calls) call.cancel();
     this.#client?.close();
+    this.#closing.abort();
   }
 
   async #token(method: DescMethod, limit: Limit): Promise<grpc.Metadata> {
@@ -186,14 +222,17 @@ export class RemoteNode {
   }
 
   #connected(): grpc.Client {
-    if (this.#isClosed) throw new NotReached(`${this.address}: the connection is closed`);
+    if (this.#closing.signal.aborted)
+      throw new NotReached(`${this.address}: the connection is closed`);
     this.#client ??= this.#connect();
     return this.#client;
   }
 
   #connect(): grpc.Client {
-    const [target, pinned] = [`dns:${this.address}`, this.certificate];
-    if (!pinned) return new grpc.Client(target, grpc.credentials.createInsecure(), CHANNEL_OPTIONS);
+    grpc.experimental.registerResolver("twinledger", AbortableResolver);
+    const [target, pinned] = [`twinledger:${this.address}`, this.certificate];
+    const options = { ...CHANNEL_OPTIONS, [SOCKET_SIGNAL]: this.#closing.signal };
+    if (!pinned) return new grpc.Client(target, grpc.credentials.createInsecure(), options);
     const { pem, hostName } = readCertificate(pinned, this.id);
     // Always pass a root: without one, every public authority would be trusted.
     const credentials = grpc.credentials.createSsl(Buffer.from(pem), null, null, {
@@ -201,8 +240,10 @@ export class RemoteNode {
       checkServerIdentity: (_, presented) =>
         pinned.equals(presented.raw) ? undefined : new Error("it has another certificate"),
     });
-    const options = { ...CHANNEL_OPTIONS, "grpc.ssl_target_name_override": hostName };
-    return new grpc.Client(target, credentials, options);
+    return new grpc.Client(target, credentials, {
+      ...options,
+      "grpc.ssl_target_name_override": hostName,
+    });
   }
 
   #track(call: grpc.Call, signal?: Signal): void {

@@ -1,0 +1,24 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
+import { test } from "node:test";
+import { connect, identityOf } from "../src/index.js";
+
+test("a connection that a node never answers is closed with the client", async () => {
+  const server = createServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const nodes = [{ id: "a-1", address, certificates: [] }];
+  const profile = { chainId: new Uint8Array(32), nodes, height: 0, insecure: true };
+  const abort = new AbortController();
+  const identity = identityOf("a/admin", new Uint8Array(32));
+  const connecting = connect({ profile, identity, signal: abort.signal });
+  const [socket] = await once(server, "connection");
+  server.close();
+  const closed = new Promise((resolve) =>
+    socket.on("error", resolve).on("close", resolve).resume(),
+  );
+  abort.abort();
+  await assert.rejects(connecting, { name: "AbortError" });
+  await closed;
+});
