@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.clients.verifiers import verifiers  # noqa: F401
 from tests.support.releases.programs import RELEASES, unpack
 from tests.support.servers.postgres import postgres  # noqa: F401
 

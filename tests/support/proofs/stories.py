@@ -183,7 +183,14 @@ def _openings() -> dict[str, tuple[bytes, ...]]:
 
 
 def _content(ledger: Ledger) -> None:
-    _commit(ledger, create("safe"))
+    """The twin also has a leaf of each other kind, so that its proof shows their order."""
+    _commit(
+        ledger,
+        create("safe", set_("locked", True)),
+        relate("safe", "beside", "valve"),
+        record("safe", batch("heat", [1], [20.5])),
+        operations.send_command("safe", "lock", deadline=ledger.now_us + HOUR_US),
+    )
     chain_id, twin_id = ledger.genesis.chain_id, TwinId("safe")
     for path, (header, *_) in _openings().items():
         sealed = commitment(chain_id, twin_id, path, UTILITY.identity, header)

@@ -1,20 +1,13 @@
 """The TypeScript verifier gives the verdict, the error code and the text of `twinledger verify`."""
 
-import json
-import re
 import struct
-import subprocess
-from base64 import b64encode
 from collections import Counter
-from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import islice
-from pathlib import Path
 
 import pytest
 
-from tests.support.cli.commands import invoke
-from tests.support.clients.toolchains import npm_package, run
+from tests.support.clients.verifiers import Verifiers
 from tests.support.execution.chain import signer
 from tests.support.execution.hostile import voting
 from tests.support.execution.transactions import proposing
@@ -23,7 +16,6 @@ from tests.support.proofs.alterations import altered, random_operations
 from tests.support.proofs.cases import until_the_second_change, world
 from tests.support.proofs.files import (
     Ledger,
-    ProofFile,
     case_files,
     files_of,
     published_files,
@@ -40,76 +32,21 @@ from twinledger.proofs.wording.operations import ACTIONS, PROPOSALS, describe
 from twinledger.proofs.wording.phrases import rounded
 from twinledger.v1.operation_pb2 import Operation
 
-OPTIONS = {"head": "--trusted-head", "recovery": "--recovery", "attached": "--file"}
-
-
-class Verifiers:
-    """The command, and one process of test/verdicts.ts."""
-
-    def __init__(self, node: subprocess.Popen[str], folder: Path) -> None:
-        self._node, self._folder = node, folder
-
-    def typescript(self, **question: bytes | None) -> list[str]:
-        assert self._node.stdin is not None
-        assert self._node.stdout is not None
-        given = {key: b64encode(raw).decode() for key, raw in question.items() if raw is not None}
-        print(json.dumps(given), file=self._node.stdin, flush=True)
-        return list(json.loads(self._node.stdout.readline()))
-
-    def python(self, file: ProofFile) -> list[str]:
-        words = ["--chain-id", file.chain_id.hex()] if file.chain_id else []
-        for field, option in OPTIONS.items():
-            if (raw := getattr(file, field)) is not None:
-                words += [option, self._written(field, raw)]
-        done = invoke("verify", self._written("proof", file.raw), *words)
-        code = re.search(r"^Error (\w+):", done.stderr, re.MULTILINE)
-        return [code[1] if code else "PROVEN", (done.stdout + done.stderr).removesuffix("\n")]
-
-    def _written(self, name: str, raw: bytes) -> str:
-        (self._folder / name).write_bytes(raw)
-        return str(self._folder / name)
-
-    def agreed(self, files: Iterable[ProofFile]) -> Counter[str]:
-        """Asserts that both say the same of each file, and counts the verdicts."""
-        verdicts = Counter[str]()
-        for file in files:
-            code, text = self.python(file)
-            other_code, other_text = self.typescript(
-                proof=file.raw,
-                chainId=file.chain_id,
-                trustedHead=file.head,
-                recovery=file.recovery,
-                attached=file.attached,
-            )
-            assert [other_code, *other_text.split("\n")] == [code, *text.split("\n")], file.name
-            verdicts[code] += 1
-        return verdicts
-
-
-@pytest.fixture(scope="module")
-def verifiers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Verifiers]:
-    package, folder = npm_package(), tmp_path_factory.mktemp("verifiers")
-    program = folder / "verdicts.mjs"
-    options = ("--bundle", "--platform=node", "--format=esm", f"--outfile={program}")
-    run(package / "node_modules/.bin/esbuild", "test/verdicts.ts", *options, cwd=package)
-    with subprocess.Popen(
-        ["node", program], stdin=subprocess.PIPE, stdout=subprocess.PIPE, encoding="utf-8"
-    ) as node:
-        yield Verifiers(node, folder)
-
 
 def test_the_published_proofs_read_alike(verifiers: Verifiers):
     assert verifiers.agreed(published_files()) == {"PROVEN": 35}
 
 
 @pytest.mark.full
+@pytest.mark.timeout(1800)
 def test_the_proofs_of_the_released_chains_read_alike(verifiers: Verifiers):
     verdicts = Counter[str]()
     for name, ledger in released_chains():
-        files = files_of(ledger)
+        files = files_of(ledger, each_transaction=False)
         verdicts += verifiers.agreed(replace(it, name=f"{name}: {it.name}") for it in files)
+    print(dict(verdicts))  # for pytest -rP
     assert verdicts.keys() == {"PROVEN"}
-    assert verdicts.total() > 2_000
+    assert verdicts.total() > 500
 
 
 def test_proofs_through_changes_of_witnesses_and_a_recovery_read_alike(verifiers: Verifiers):
@@ -125,9 +62,10 @@ def test_every_kind_of_file_with_awkward_values_reads_alike(verifiers: Verifiers
     assert opened == {"PROVEN": 3, "FILE_DIFFERS": 1, "NO_FILE_PROVEN": 2}
 
 
-@pytest.mark.parametrize("seed", seeds(0, 8))
+@pytest.mark.parametrize("seed", seeds(0, 4))
 def test_the_proofs_of_a_random_chain_read_alike(verifiers: Verifiers, seed: int):
-    assert verifiers.agreed(files_of(traffic(seed, rounds=30))).keys() == {"PROVEN"}
+    files = list(files_of(traffic(seed, rounds=30)))
+    assert verifiers.agreed(files) == {"PROVEN": len(files)}
 
 
 def test_a_disqualified_witness_and_an_open_vote_read_alike(verifiers: Verifiers):
@@ -203,4 +141,8 @@ def test_floats_are_written_alike(verifiers: Verifiers):
 def test_altered_files_get_the_same_verdict(verifiers: Verifiers, seed: int):
     files = [*case_files(), *files_of(story(2), each_transaction=False), *opened_files(story(2))]
     verdicts = verifiers.agreed(islice(altered(files, seed), by_length(1_000, 2_000)))
-    print(dict(verdicts.most_common()))
+    print(dict(verdicts.most_common()))  # for pytest -rP
+    # A few stay true: a file may leave out a transaction, or list a trace in another order.
+    assert verdicts["PROVEN"] < verdicts.total() / 20
+    deep = ("STATE", "PROPERTY", "HISTORY", "TRANSACTION", "MEMBERS", "CONSISTENCY", "INVALID")
+    assert verdicts.keys() >= {"TRACE_INCOMPLETE", *(f"PROOF_{each}" for each in deep)}

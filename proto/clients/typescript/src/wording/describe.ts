@@ -70,7 +70,7 @@ const FAILURES: Partial<Record<Code, readonly string[]>> = {
 /**
  * Returns what a verified file proves, who signed, and what it does not prove.
  *
- * @throws LedgerError DATA_DAMAGED if the witnesses signed a record that no ledger can hold.
+ * @throws LedgerError if the witnesses signed a record that no ledger can hold. Nothing is proven then.
  */
 export function describe(file: VerifiedFile): Description {
   const summary = Array.from(summarySentences(file), legible);

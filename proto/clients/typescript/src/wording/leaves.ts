@@ -34,11 +34,11 @@ interface Kind {
 const KINDS: Record<Leaf["kind"], Kind> = {
   property: { nouns: ["property", "properties"], countsZero: true },
   relationship: { nouns: ["relationship", "relationships"], countsZero: true },
+  command: { nouns: ["command", "commands"] },
   series: {
     nouns: ["series", "series"],
     written: "This does not show who recorded which sample. The last to add or correct any was",
   },
-  command: { nouns: ["command", "commands"] },
   content: {
     nouns: ["private property or file", "private properties or files"],
     written: "The record alone does not show what it says. It was last written by",

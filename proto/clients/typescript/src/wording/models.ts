@@ -4,6 +4,7 @@ import { fromJson, type JsonValue } from "@bufbuild/protobuf";
 import { startsWith } from "../core/bytes.js";
 import type { CanonicalValue } from "../core/canonical.js";
 import { fail } from "../core/errors.js";
+import { excerpt } from "../core/untrusted.js";
 import {
   type Content,
   type EnumValue,
@@ -61,12 +62,12 @@ export function* modelSentences(records: ModelRecord[], header: BlockHeader): Ge
   const rank = ({ definition }: ModelRecord) => Number(needed.has(definition.id));
   for (const { definition: model, origin } of records.toSorted((a, b) => rank(a) - rank(b))) {
     const registered = `${names(origin.authors)} registered on ${day(origin.blockTimeUs)}`;
-    yield `On ${when(header)} the ledger held the model ${model.id}, which ${registered}.`;
-    if (model.extends.length > 0) yield `It extends ${listing(model.extends)}.`;
+    yield `On ${when(header)} the ledger held the model ${word(model.id)}, which ${registered}.`;
+    if (model.extends.length > 0) yield `It extends ${listing(model.extends.map(word))}.`;
     yield* model.contents.map((content) => contentSentence(model, content));
   }
   for (const { definition } of records) needed.delete(definition.id);
-  if (needed.size > 0) yield `This file does not show ${listing([...needed].sort())}.`;
+  if (needed.size > 0) yield `This file does not show ${listing([...needed].sort().map(word))}.`;
 }
 
 function needs(model: Model): string[] {
@@ -79,7 +80,7 @@ function needs(model: Model): string[] {
 function contentSentence(model: Model, { name, kind }: Content): string {
   const writable = kind.case === "property" && kind.value.writable ? "writable " : "";
   const type = typeText(model, kind);
-  return `It has the ${writable}${kind.case} ${name}${type && ` (${type})`}.`;
+  return `It has the ${writable}${kind.case} ${word(name)}${type && ` (${type})`}.`;
 }
 
 function typeText(model: Model, kind: Content["kind"]): string {
@@ -89,10 +90,10 @@ function typeText(model: Model, kind: Content["kind"]): string {
     case "telemetry":
       return quantityText(model, kind.value, false);
     case "component":
-      return kind.value;
+      return word(kind.value);
     case "relationship": {
       const { target, maxMultiplicity: most, properties } = kind.value;
-      const text = `to ${shortened(target, 128) || "any twin"}${most ? `, at most ${most}` : ""}`;
+      const text = `to ${target ? shortened(word(target), 128) : "any twin"}${most ? `, at most ${most}` : ""}`;
       const list = listed(properties.map((each) => fieldText(model, each, false)));
       return list ? `${text}, with {${list}}` : text;
     }
@@ -106,7 +107,7 @@ function typeText(model: Model, kind: Content["kind"]): string {
 }
 
 function fieldText(model: Model, field: Field, isNested: boolean): string {
-  return `${field.name}: ${quantityText(model, field.quantity, isNested)}`;
+  return `${word(field.name)}: ${quantityText(model, field.quantity, isNested)}`;
 }
 
 function quantityText(model: Model, quantity: Quantity | undefined, isNested: boolean): string {
@@ -121,7 +122,7 @@ function schemaText(
   isNested: boolean,
   depth = 0,
 ): string {
-  if (schema?.kind.case !== "complex") return schema?.kind.value ?? "";
+  if (schema?.kind.case !== "complex") return word(schema?.kind.value ?? "");
   const kind = model.schemas[schema.kind.value]?.kind;
   if (!kind?.case || depth > NESTING_MAX) fail("DATA_DAMAGED", DAMAGED);
   if (kind.case === "array" || kind.case === "map") {
@@ -134,8 +135,13 @@ function schemaText(
 }
 
 function enumText({ name, value }: EnumValue): string {
-  if (value?.kind.case === "intValue") return `${value.kind.value} (${name})`;
+  if (value?.kind.case === "intValue") return `${value.kind.value} (${word(name)})`;
   return quote(value?.kind.case === "stringValue" ? value.kind.value : "");
+}
+
+/** Returns an id or a name, which stands unquoted because the ledger allows no spaces in one. */
+function word(text: string): string {
+  return /^[\w:;.-]+$/.test(text) ? text : fail("MODEL_INVALID", excerpt(text));
 }
 
 function quote(text: string): string {

@@ -1,0 +1,3 @@
+"""The fixtures of the tests of clients."""
+
+from tests.support.clients.verifiers import verifiers  # noqa: F401 - a fixture
