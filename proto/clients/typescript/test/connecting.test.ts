@@ -4,7 +4,9 @@ import { type AddressInfo, createServer } from "node:net";
 import { test } from "node:test";
 import { connect, identityOf } from "../src/index.js";
 
-test("a connection that a node never answers is closed with the client", async () => {
+test("a connection that a node never answers is closed with the client", {
+  timeout: 60_000,
+}, async (t) => {
   const server = createServer().listen(0, "127.0.0.1");
   await once(server, "listening");
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -14,6 +16,7 @@ test("a connection that a node never answers is closed with the client", async (
   const identity = identityOf("a/admin", new Uint8Array(32));
   const connecting = connect({ profile, identity, signal: abort.signal });
   const [socket] = await once(server, "connection");
+  t.after(() => socket.destroy());
   server.close();
   const closed = new Promise((resolve) =>
     socket.on("error", resolve).on("close", resolve).resume(),

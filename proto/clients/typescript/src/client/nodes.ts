@@ -74,7 +74,21 @@ class AbortableResolver implements grpc.experimental.Resolver {
     options: grpc.ChannelOptions,
   ) {
     const { host = "", port = 0 } = grpc.experimental.splitHostPort(target.path) ?? {};
-    const address = { host, port, signal: options[SOCKET_SIGNAL] };
+    const closed: Signal = options[SOCKET_SIGNAL];
+    let [newest, isInUse] = [new AbortController(), false];
+    closed.addEventListener("abort", () => newest.abort());
+    const address = {
+      host,
+      port,
+      // Each socket gets its own, because Node.js never removes a socket's listener from it.
+      get signal() {
+        if (!isInUse && !closed.aborted) [newest, isInUse] = [new AbortController(), true];
+        queueMicrotask(() => {
+          isInUse = false;
+        });
+        return newest.signal;
+      },
+    };
     this.#report = () => listener({ ok: true, value: [{ addresses: [address] }] }, {}, null, "");
   }
 
@@ -101,7 +115,7 @@ export class RemoteNode {
   /** The height that it is known to have executed. */
   reached = 0;
   #client: grpc.Client | undefined;
-  readonly #closing = new AbortController();
+  readonly #closed = new Cancellation();
   readonly #calls = new Set<grpc.Call>();
   readonly #tokens = new Map<DescMethod, { madeAt: number; metadata: Promise<grpc.Metadata> }>();
 
@@ -188,7 +202,7 @@ export class RemoteNode {
   close(): void {
     for (const call of this.#calls) call.cancel();
     this.#client?.close();
-    this.#closing.abort();
+    this.#closed.abort();
   }
 
   async #token(method: DescMethod, limit: Limit): Promise<grpc.Metadata> {
@@ -222,8 +236,7 @@ export class RemoteNode {
   }
 
   #connected(): grpc.Client {
-    if (this.#closing.signal.aborted)
-      throw new NotReached(`${this.address}: the connection is closed`);
+    if (this.#closed.aborted) throw new NotReached(`${this.address}: the connection is closed`);
     this.#client ??= this.#connect();
     return this.#client;
   }
@@ -231,7 +244,7 @@ export class RemoteNode {
   #connect(): grpc.Client {
     grpc.experimental.registerResolver("twinledger", AbortableResolver);
     const [target, pinned] = [`twinledger:${this.address}`, this.certificate];
-    const options = { ...CHANNEL_OPTIONS, [SOCKET_SIGNAL]: this.#closing.signal };
+    const options = { ...CHANNEL_OPTIONS, [SOCKET_SIGNAL]: this.#closed };
     if (!pinned) return new grpc.Client(target, grpc.credentials.createInsecure(), options);
     const { pem, hostName } = readCertificate(pinned, this.id);
     // Always pass a root: without one, every public authority would be trusted.
