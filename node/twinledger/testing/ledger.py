@@ -67,7 +67,7 @@ class TestLedger:
         if protocol not in KNOWN_VERSIONS:
             known = " or ".join(map(str, sorted(KNOWN_VERSIONS)))
             raise LedgerError(Code.CONFIG_INVALID, f"protocol is {known}, not {protocol}")
-        self.members = tuple(members)
+        self.members: tuple[str, ...] = tuple(members)
         self._protocol = protocol
         self._opened: ExitStack | None = None
         self._lock = threading.RLock()

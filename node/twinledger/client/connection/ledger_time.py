@@ -29,8 +29,8 @@ class LedgerTime:
     __slots__ = ("_block_time_us", "_max_lifetime_us", "_proven", "may_jump", "skipped_us")
 
     def __init__(self, skipped_us: Callable[[], int] | None = None) -> None:
-        self.skipped_us = skipped_us or (lambda: 0)
-        self.may_jump = skipped_us is not None
+        self.skipped_us: Callable[[], int] = skipped_us or (lambda: 0)
+        self.may_jump: bool = skipped_us is not None
         self._block_time_us = 0
         self._max_lifetime_us = DEFAULT_LIMITS.max_lifetime_us
         self._proven = False
