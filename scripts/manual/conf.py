@@ -51,9 +51,9 @@ html_theme_options = {
 
 
 def _page_of_client(language: str) -> str:
-    """Returns the README that a client's package ships, without its title."""
+    """Returns the README that a client's package ships, with links from `docs/reference`."""
     readme = Path(__file__).resolve().parents[2] / "proto" / "clients" / language / "README.md"
-    return readme.read_text().partition("\n")[2]
+    return readme.read_text().partition("\n")[2].replace("](../../../docs/", "](../")
 
 
 _REFERENCES: Final[dict[str, Callable[[], str]]] = {

@@ -74,8 +74,8 @@ const (
 	ErrTwinRetired Code = "TWIN_RETIRED"
 	// ErrVersionMismatch: The twin is not at the version that you expected.
 	ErrVersionMismatch Code = "VERSION_MISMATCH"
-	// ErrBadTwinId: The twin id is not allowed.
-	ErrBadTwinId Code = "BAD_TWIN_ID"
+	// ErrBadTwinID: The twin id is not allowed.
+	ErrBadTwinID Code = "BAD_TWIN_ID"
 	// ErrBadModel: The model is not allowed.
 	ErrBadModel Code = "BAD_MODEL"
 	// ErrBadChange: The change of a property is not one that can be made here.
@@ -326,8 +326,8 @@ const (
 	ErrSeatTaken Code = "SEAT_TAKEN"
 	// ErrMemberNameUsed: A member of this name was removed, and the name can never be used again.
 	ErrMemberNameUsed Code = "MEMBER_NAME_USED"
-	// ErrNodeIdUsed: The node id was used before, and can never be used again.
-	ErrNodeIdUsed Code = "NODE_ID_USED"
+	// ErrNodeIDUsed: The node id was used before, and can never be used again.
+	ErrNodeIDUsed Code = "NODE_ID_USED"
 	// ErrBadNode: The node's id, addresses or certificate would not be valid.
 	ErrBadNode Code = "BAD_NODE"
 	// ErrKeyUsed: The key was used by a node or an admin before, and can never be used again.
@@ -580,8 +580,8 @@ const (
 	ErrNotLocal Code = "NOT_LOCAL"
 	// ErrMirrorExposed: A mirror that others can reach needs TLS and logins.
 	ErrMirrorExposed Code = "MIRROR_EXPOSED"
-	// ErrTlsUnusable: The mirror cannot use its TLS certificate.
-	ErrTlsUnusable Code = "TLS_UNUSABLE"
+	// ErrTLSUnusable: The mirror cannot use its TLS certificate.
+	ErrTLSUnusable Code = "TLS_UNUSABLE"
 	// ErrLoginRequired: This mirror answers only after a login.
 	ErrLoginRequired Code = "LOGIN_REQUIRED"
 	// ErrLoginRefused: The name or the password is wrong.
@@ -616,14 +616,14 @@ const (
 	ErrIdempotencyKeyReused Code = "IDEMPOTENCY_KEY_REUSED"
 	// ErrIdempotencyUnavailable: The mirror cannot keep track of this request.
 	ErrIdempotencyUnavailable Code = "IDEMPOTENCY_UNAVAILABLE"
-	// ErrSsoFailed: The single sign-on did not succeed.
-	ErrSsoFailed Code = "SSO_FAILED"
-	// ErrSsoNotMapped: This mirror has no identity for you.
-	ErrSsoNotMapped Code = "SSO_NOT_MAPPED"
-	// ErrSsoUnavailable: The mirror cannot use its provider of single sign-on.
-	ErrSsoUnavailable Code = "SSO_UNAVAILABLE"
-	// ErrUrlNotFound: The mirror has nothing at this address.
-	ErrUrlNotFound Code = "URL_NOT_FOUND"
+	// ErrSSOFailed: The single sign-on did not succeed.
+	ErrSSOFailed Code = "SSO_FAILED"
+	// ErrSSONotMapped: This mirror has no identity for you.
+	ErrSSONotMapped Code = "SSO_NOT_MAPPED"
+	// ErrSSOUnavailable: The mirror cannot use its provider of single sign-on.
+	ErrSSOUnavailable Code = "SSO_UNAVAILABLE"
+	// ErrURLNotFound: The mirror has nothing at this address.
+	ErrURLNotFound Code = "URL_NOT_FOUND"
 	// ErrOutboxInUse: Another connector uses this outbox.
 	ErrOutboxInUse Code = "OUTBOX_IN_USE"
 	// ErrOutboxForeign: The outbox belongs to another identity or another ledger.
@@ -648,8 +648,8 @@ const (
 	ErrBrokerUnreachable Code = "BROKER_UNREACHABLE"
 	// ErrBrokerRefused: The MQTT broker refuses the connector.
 	ErrBrokerRefused Code = "BROKER_REFUSED"
-	// ErrBrokerTlsFailed: No encrypted connection to the MQTT broker can be made.
-	ErrBrokerTlsFailed Code = "BROKER_TLS_FAILED"
+	// ErrBrokerTLSFailed: No encrypted connection to the MQTT broker can be made.
+	ErrBrokerTLSFailed Code = "BROKER_TLS_FAILED"
 	// ErrBrokerForgot: The MQTT broker has forgotten the connector, so messages since the last connection are lost.
 	ErrBrokerForgot Code = "BROKER_FORGOT"
 	// ErrTopicUnmapped: No mapping fits the topic, so its messages are dropped.
@@ -712,10 +712,10 @@ const (
 	ErrNoLedgerNamed Code = "NO_LEDGER_NAMED"
 	// ErrConnectionLost: The node could not be reached, or the connection broke.
 	ErrConnectionLost Code = "CONNECTION_LOST"
-	// ErrTlsRequired: The node takes only encrypted connections (TLS), and this one is not.
-	ErrTlsRequired Code = "TLS_REQUIRED"
-	// ErrTlsMissing: The node does not encrypt connections (TLS), and this side expects it to.
-	ErrTlsMissing Code = "TLS_MISSING"
+	// ErrTLSRequired: The node takes only encrypted connections (TLS), and this one is not.
+	ErrTLSRequired Code = "TLS_REQUIRED"
+	// ErrTLSMissing: The node does not encrypt connections (TLS), and this side expects it to.
+	ErrTLSMissing Code = "TLS_MISSING"
 	// ErrCertificateMismatch: The node's TLS certificate is not the expected one, so it may be another machine.
 	ErrCertificateMismatch Code = "CERTIFICATE_MISMATCH"
 	// ErrCertificateRefused: The other node does not accept this node's TLS certificate.
@@ -777,7 +777,7 @@ var catalogue = []catalogueEntry{
 	{ErrTwinExists, "There is already a twin with this id, or there was one", "Choose another id; ids are never used again.", false},
 	{ErrTwinRetired, "The twin is retired and does not change any more", "Use its successor, or create a new twin.", false},
 	{ErrVersionMismatch, "The twin is not at the version that you expected", "Read the twin, look at what changed, and sign a new transaction.", false},
-	{ErrBadTwinId, "The twin id is not allowed", "Use 1 to 128 printable characters, with no space at either end. Any but letters A-Z and a-z, digits, '.', '_', ':' and '-' is escaped, and counts as about four (docs/names.md).", false},
+	{ErrBadTwinID, "The twin id is not allowed", "Use 1 to 128 printable characters, with no space at either end. Any but letters A-Z and a-z, digits, '.', '_', ':' and '-' is escaped, and counts as about four (docs/names.md).", false},
 	{ErrBadModel, "The model is not allowed", "Use at most 128 printable ASCII characters, such as Pump or dtmi:maker:Pump;1.", false},
 	{ErrBadChange, "The change of a property is not one that can be made here", "Give each change one of set, delete (true) or increment; creating a twin takes only set.", false},
 	{ErrBadPath, "The property's name (path) is not allowed", "Use names like flow or motor/speed. Each part between the slashes has 1 to 64 printable characters, with no space at either end. Any but letters A-Z and a-z, digits, '_', '.' and '-' is escaped, and counts as about four (docs/names.md).", false},
@@ -903,7 +903,7 @@ var catalogue = []catalogueEntry{
 	{ErrNodeNotFound, "The member has no such node", "Check the id with `twinledger consortium show --profile PROFILE`.", false},
 	{ErrSeatTaken, "The member already has a node, and each member runs only one", "Replace it: `twinledger consortium replace-node OLD_NODE JOIN_FILE --profile PROFILE`.", false},
 	{ErrMemberNameUsed, "A member of this name was removed, and the name can never be used again", "Choose a name that no member has ever had, and make a new join file.", false},
-	{ErrNodeIdUsed, "The node id was used before, and can never be used again", "Choose an id that no node has ever had.", false},
+	{ErrNodeIDUsed, "The node id was used before, and can never be used again", "Choose an id that no node has ever had.", false},
 	{ErrBadNode, "The node's id, addresses or certificate would not be valid", "Give addresses as host:port, an id as docs/formats says, and a certificate's SHA-256 fingerprint in full (32 bytes).", false},
 	{ErrKeyUsed, "The key was used by a node or an admin before, and can never be used again", "Make new keys; a key is never reused.", false},
 	{ErrBadEndorsement, "A new key for an admin or a node must be approved by an admin of the member, and this one is not", "Let the command line make the change, which adds the approval: docs/operations/rotate.md has the commands for new keys, and docs/operations/replace.md those for a new node.", false},
@@ -1030,7 +1030,7 @@ var catalogue = []catalogueEntry{
 	{ErrCrossSite, "The request comes from another site", "Open the mirror at its own address. For your own page, start it with --allow-origin.", false},
 	{ErrNotLocal, "Without logins the mirror answers only its own machine", "Open it as localhost or 127.0.0.1. Behind a proxy, start it with --public-url.", false},
 	{ErrMirrorExposed, "A mirror that others can reach needs TLS and logins", "Give it a certificate and add a login (docs/operations/mirror.md), or let it listen on 127.0.0.1 without --require-login.", false},
-	{ErrTlsUnusable, "The mirror cannot use its TLS certificate", "Give it a valid certificate and the key that belongs to it, both in PEM and without a passphrase.", false},
+	{ErrTLSUnusable, "The mirror cannot use its TLS certificate", "Give it a valid certificate and the key that belongs to it, both in PEM and without a passphrase.", false},
 	{ErrLoginRequired, "This mirror answers only after a login", "Log in at /login. A program sends its token, or a name and password by HTTP Basic.", false},
 	{ErrLoginRefused, "The name or the password is wrong", "Try again, or ask the mirror's operator for a new password.", false},
 	{ErrLoginThrottled, "There were too many attempts to log in", "Wait a minute, and try again.", true},
@@ -1048,10 +1048,10 @@ var catalogue = []catalogueEntry{
 	{ErrImportStopped, "You stopped the import", "Import the file again to record the rest.", false},
 	{ErrIdempotencyKeyReused, "This idempotency key was used for another request", "Repeat a request exactly as it was, and give each new one a new key.", false},
 	{ErrIdempotencyUnavailable, "The mirror cannot keep track of this request", "Repeat it later with the same key. Its operator should check the disk of its folder.", true},
-	{ErrSsoFailed, "The single sign-on did not succeed", "Try again. If it fails again, tell the mirror's operator.", false},
-	{ErrSsoNotMapped, "This mirror has no identity for you", "Send this message to the mirror's operator, or log in as somebody else.", false},
-	{ErrSsoUnavailable, "The mirror cannot use its provider of single sign-on", "Try again later, or use a password. The mirror's log has the reason.", true},
-	{ErrUrlNotFound, "The mirror has nothing at this address", "Check the address; /api/v1/openapi.json lists those of the REST interface.", false},
+	{ErrSSOFailed, "The single sign-on did not succeed", "Try again. If it fails again, tell the mirror's operator.", false},
+	{ErrSSONotMapped, "This mirror has no identity for you", "Send this message to the mirror's operator, or log in as somebody else.", false},
+	{ErrSSOUnavailable, "The mirror cannot use its provider of single sign-on", "Try again later, or use a password. The mirror's log has the reason.", true},
+	{ErrURLNotFound, "The mirror has nothing at this address", "Check the address; /api/v1/openapi.json lists those of the REST interface.", false},
 	{ErrOutboxInUse, "Another connector uses this outbox", "Stop that connector, or give each connector a file of its own.", false},
 	{ErrOutboxForeign, "The outbox belongs to another identity or another ledger", "Use the key and the profile that it was made with, or name a new file. To replace the identity, set the outbox's inherit_from to the old name.", false},
 	{ErrOutboxInvalid, "The file is not an outbox, or is damaged", "Check the path. If the file is damaged, move it away together with its -wal file, and start the connector again; readings that waited in it are not sent.", false},
@@ -1064,7 +1064,7 @@ var catalogue = []catalogueEntry{
 	{ErrReadingsDiscarded, "The outbox has no room for more rejected readings, and discards the oldest", "Remove the causes of the rejections, and retry the readings that are left.", false},
 	{ErrBrokerUnreachable, "There is no connection to the MQTT broker", "If this lasts, check the broker, broker.address and broker.tls, and that no other client has the same client_id. The connector keeps trying.", true},
 	{ErrBrokerRefused, "The MQTT broker refuses the connector", "Check the username, the password and the broker's access rules; for a broker without MQTT 5, set broker.version. The connector tries a subscription again whenever it connects, and a message after a pause.", false},
-	{ErrBrokerTlsFailed, "No encrypted connection to the MQTT broker can be made", "Renew a certificate that has expired; otherwise check broker.ca_file, the host name and this machine's clock. The connector keeps trying, and reads the files anew each time.", true},
+	{ErrBrokerTLSFailed, "No encrypted connection to the MQTT broker can be made", "Renew a certificate that has expired; otherwise check broker.ca_file, the host name and this machine's clock. The connector keeps trying, and reads the files anew each time.", true},
 	{ErrBrokerForgot, "The MQTT broker has forgotten the connector, so messages since the last connection are lost", "Turn on the broker's persistence, let it keep sessions for longer, and do not change client_id. The connector has subscribed again.", false},
 	{ErrTopicUnmapped, "No mapping fits the topic, so its messages are dropped", "Add [[readings]] for it, or narrow broker.subscribe, and restart the connector.", false},
 	{ErrPayloadUnreadable, "The message cannot be read, and is dropped", "Correct the device, or the topic's each_at, value_at, time_at, time_unit or unit_at. If the device sends only what has changed, set optional = true.", false},
@@ -1096,8 +1096,8 @@ var catalogue = []catalogueEntry{
 	{ErrApprovalNotNeeded, "No approval was asked for, because none is needed", "Nothing was sent. Do it without --ask, or name who is to approve it with --approver.", false},
 	{ErrNoLedgerNamed, "The command does not say which ledger to use", "Add --profile with the profile file that your admin gave you, or --devnet with the folder of a trial ledger; TWINLEDGER_PROFILE or TWINLEDGER_DEVNET sets it for all commands. To start a trial ledger: `twinledger devnet up --dir DEVNET`.", false},
 	{ErrConnectionLost, "The node could not be reached, or the connection broke", "Check that the node runs and that its address is right, or name another node. Sending the same signed transaction again is always safe.", true},
-	{ErrTlsRequired, "The node takes only encrypted connections (TLS), and this one is not", "Name a profile with the node's certificate instead of an address alone.", false},
-	{ErrTlsMissing, "The node does not encrypt connections (TLS), and this side expects it to", "Check the address; a devnet made with --insecure has a profile that says so.", false},
+	{ErrTLSRequired, "The node takes only encrypted connections (TLS), and this one is not", "Name a profile with the node's certificate instead of an address alone.", false},
+	{ErrTLSMissing, "The node does not encrypt connections (TLS), and this side expects it to", "Check the address; a devnet made with --insecure has a profile that says so.", false},
 	{ErrCertificateMismatch, "The node's TLS certificate is not the expected one, so it may be another machine", "Check the address; if the node has a new certificate, get a fresh profile.", false},
 	{ErrCertificateRefused, "The other node does not accept this node's TLS certificate", "Record the certificate on the ledger; if that is done, wait until the other node has caught up.", false},
 	{ErrMissingExtra, "A part of twinledger that this needs is not installed", "Install it as the message says.", false},

@@ -141,7 +141,7 @@ func (f *failures) note(n *node, failure *Error) (time.Duration, error) {
 		f.busy = including(f.busy, n)
 	case len(f.refusals) > 0: // a caller should not wait for nodes that are down to learn of its own error
 		f.silent = including(f.silent, n)
-	case failure.Code == ErrCertificateMismatch || failure.Code == ErrTlsMissing:
+	case failure.Code == ErrCertificateMismatch || failure.Code == ErrTLSMissing:
 		if f.badTLS, f.last = including(f.badTLS, n), failure; len(f.badTLS) == len(l.nodes) {
 			return 0, failure
 		}

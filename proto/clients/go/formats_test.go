@@ -204,6 +204,6 @@ func TestNamesAreEscapedAndReadAsInPython(t *testing.T) {
 			t.Fatalf("got %+q, want %+q", got, want)
 		}
 	}
-	failsWith(t, errorOf(EscapeTwinID("a\xff")), ErrBadTwinId)
-	failsWith(t, errorOf(EscapeTwinID("a"+strings.Repeat("\u0316", 31))), ErrBadTwinId)
+	failsWith(t, errorOf(EscapeTwinID("a\xff")), ErrBadTwinID)
+	failsWith(t, errorOf(EscapeTwinID("a"+strings.Repeat("\u0316", 31))), ErrBadTwinID)
 }

@@ -77,7 +77,7 @@ func PathName(path string) string {
 // escapePrefix returns how the ids begin whose names begin with prefix.
 func escapePrefix(prefix string) (string, error) {
 	if strings.Contains(prefix, "*") {
-		return "", errorf(ErrBadTwinId, "no id begins with %+.40q; a prefix has no wildcards", prefix)
+		return "", errorf(ErrBadTwinID, "no id begins with %+.40q; a prefix has no wildcards", prefix)
 	} else if prefix == "" {
 		return "", nil
 	}
@@ -94,7 +94,7 @@ type grammar struct {
 }
 
 var (
-	twinGrammar    = grammar{ErrBadTwinId, whole(`[A-Za-z0-9][\w.:-]{0,127}`), isAlphanumeric, "._:-", "_.", 128}
+	twinGrammar    = grammar{ErrBadTwinID, whole(`[A-Za-z0-9][\w.:-]{0,127}`), isAlphanumeric, "._:-", "_.", 128}
 	segmentGrammar = grammar{ErrBadPath, whole(`[\w.-]{1,64}`), nil, "_.-", "_.", 64}
 
 	relationshipGrammar = grammar{

@@ -118,7 +118,7 @@ func (n *node) NewStream(
 	if strings.Contains(failure.Detail, notPinned) {
 		failure = errorf(ErrCertificateMismatch, "%s: %s", n, notPinned)
 	} else if strings.Contains(failure.Detail, "does not look like a TLS handshake") {
-		failure = errorf(ErrTlsMissing, "%s", n)
+		failure = errorf(ErrTLSMissing, "%s", n)
 	}
 	return nil, failure.with(unreached)
 }

@@ -182,7 +182,7 @@ func (t Twins) Watch(ctx context.Context, watch Watch) iter.Seq2[*TwinUpdate, er
 		request := &pb.WatchRequest{Prefix: b.name(escapePrefix, watch.Prefix)}
 		for _, name := range watch.Twins {
 			if request.TwinIds = append(request.TwinIds, b.name(EscapeTwinID, name)); strings.Contains(name, "*") {
-				b.fail(errorf(ErrBadTwinId, "%+.40q; a watch has no wildcards", name))
+				b.fail(errorf(ErrBadTwinID, "%+.40q; a watch has no wildcards", name))
 			}
 		}
 		if b.err != nil {
