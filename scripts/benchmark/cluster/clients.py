@@ -1,6 +1,6 @@
 """Measures the stream of each language's client beside that of the Python SDK.
 
-    scripts/bench clients --transactions 20000 --rounds 3
+    scripts/bench clients --transactions 20000 --rounds 6
 
 The clients take turns on the same three nodes, each in a process of its own, and each round begins
 with another one, because the ledger grows. All do the same through their public interfaces: build,

@@ -5,7 +5,6 @@ import itertools
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from copy import copy
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -43,7 +42,6 @@ class Site:
         **options: Any,
     ) -> AbstractContextManager[Client]:
         """With a profile of its own, the client learns of no other node."""
-        profile = profile and replace(profile, height=10**9)
         options = {"discover": False, **options} if profile else options
         files = self._saved(profile or self.profile), self._saved(identity or self.admin)
         return driver.connect(*files, **options)

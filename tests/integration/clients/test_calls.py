@@ -181,6 +181,22 @@ def test_errors_have_the_ledgers_codes_and_tell_a_rejection_from_a_refusal(clien
     assert client.call("get", twin=twin)["version"] == 1
 
 
+def test_a_transaction_that_is_sent_too_late_has_expired(client: Client, twin: str):
+    signed = client.call("sign", operations=messages(op.create_twin(twin)), lifetime_seconds=0.002)
+    for number in range(5):  # blocks move the ledger's time
+        client.call("create", twin=f"{twin}-{number}")
+    with fails("EXPIRED", type="Expired"):
+        client.call("send", transaction=signed["id"])
+
+
+def test_a_node_of_another_chain_is_refused(site: Site, driver: Driver):
+    with (
+        fails("WRONG_CHAIN"),
+        site.connect(driver, profile=replace(site.profile, chain_id=b"1" * 32)),
+    ):
+        pass
+
+
 def test_a_server_with_another_certificate_gets_no_call(
     site: Site, driver: Driver, proxy: LyingNode, tmp_path
 ):

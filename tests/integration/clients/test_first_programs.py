@@ -5,7 +5,7 @@ from pathlib import Path
 
 from tests.support.cli.pages import COMMANDS, OUTPUT, Block, blocks_of, terminal_in
 from tests.support.clients.drivers import HERE, go_sources, typescript_project
-from tests.support.clients.toolchains import ROOT, go_module, run
+from tests.support.clients.toolchains import ROOT, go_module, npm_package, run
 from tests.support.nodes.devnets import running_devnet
 
 LINES_MAX = 15
@@ -25,6 +25,15 @@ def type_page(client: Path, file: str, folder: Path) -> None:
 
 def test_the_go_page_works_with_the_module_by_its_path(tmp_path: Path):
     type_page(go_module(), "main.go", tmp_path)
+
+
+def test_the_typescript_page_works_with_a_packed_archive_and_its_types(tmp_path: Path):
+    package = npm_package()
+    type_page(package, "main.mjs", tmp_path)
+    (tmp_path / "main.mjs").rename(tmp_path / "main.mts")
+    tools = package / "node_modules"
+    options = ("--noEmit", "--strict", "--module", "nodenext", "--types", "node", "--typeRoots")
+    run(tools / ".bin" / "tsc", *options, tools / "@types", "main.mts", cwd=tmp_path)
 
 
 def test_the_go_driver_passes_the_clients_linters():

@@ -1,6 +1,7 @@
 """The driver of the Python SDK. It is the reference for those in go/ and typescript/."""
 
 import asyncio
+import io
 import itertools
 import json
 import os
@@ -106,16 +107,17 @@ class Calls:
 
     async def benchmark(self, count: int, window: int, twins: int, size: int) -> None:
         """Builds, signs and streams updates that set `size` random bytes. All must take effect."""
+        noise = io.BytesIO(os.urandom(count * size))  # a call costs each language differently
         items = (
-            operations.update_twin(f"bench-{each % twins:04}", set={"value": os.urandom(size)})
+            operations.update_twin(f"bench-{each % twins:04}", set={"value": noise.read(size)})
             for each in range(count)
         )
         async for result in self.ledger.submit_many(items, window=window):
             if result.error:
                 raise result.error
 
-    async def sign(self, operations: list[str]) -> Any:
-        transaction = self.ledger.sign(*parsed(operations))
+    async def sign(self, operations: list[str], **options: Any) -> Any:
+        transaction = self.ledger.sign(*parsed(operations), **options)
         self.signed[transaction.id.hex()] = transaction
         return {"id": transaction.id.hex(), "raw": transaction.raw.hex()}
 

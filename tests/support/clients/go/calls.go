@@ -106,10 +106,11 @@ func submitMany(ctx context.Context, c *client, r request) (any, error) {
 }
 
 func benchmark(ctx context.Context, c *client, r request) (_ any, failure error) {
+	noise := make([]byte, r.Count*r.Size)
+	rand.Read(noise)
 	items := func(yield func([]tl.Operation) bool) {
 		for number := range r.Count {
-			raw := make([]byte, r.Size)
-			rand.Read(raw)
+			raw := noise[number*r.Size:][:r.Size]
 			update := tl.Update{Twin: fmt.Sprintf("bench-%04d", number%r.Twins), Set: tl.Values{"value": raw}}
 			if !yield([]tl.Operation{update}) {
 				return
@@ -121,7 +122,7 @@ func benchmark(ctx context.Context, c *client, r request) (_ any, failure error)
 }
 
 func sign(_ context.Context, c *client, r request) (any, error) {
-	signed, err := c.Sign(tl.SignOptions{}, mapped(r.Operations, parsed)...)
+	signed, err := c.Sign(tl.SignOptions{Lifetime: duration(r.LifetimeSeconds)}, mapped(r.Operations, parsed)...)
 	if err != nil {
 		return nil, err
 	}

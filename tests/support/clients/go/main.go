@@ -34,6 +34,7 @@ type request struct {
 	ExpectedVersion                            *uint64 `json:"expected_version"`
 	AfterVersion                               uint64  `json:"after_version"`
 	TimeoutSeconds                             float64 `json:"timeout_seconds"`
+	LifetimeSeconds                            float64 `json:"lifetime_seconds"`
 	WithinSeconds                              float64 `json:"within_seconds"`
 }
 

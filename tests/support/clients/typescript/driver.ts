@@ -17,7 +17,8 @@ type Request = Record<Texts, string> &
   Record<"names" | "operations", string[]> &
   Partial<Record<"model" | "error" | "after", string>> &
   Partial<Record<"signer" | "discover" | "verify" | "certified", boolean>> &
-  Partial<Record<"expected_version" | "after_version" | "timeout_seconds", number>> &
+  Partial<Record<"expected_version" | "after_version", number>> &
+  Partial<Record<"timeout_seconds" | "lifetime_seconds", number>> &
   Pick<tl.operations.Update, "set" | "desired" | "increment" | "delete"> &
   Pick<tl.operations.Relation, "properties"> & {
     kind: keyof typeof ESCAPES;
@@ -72,18 +73,21 @@ const CALLS: Record<string, (ledger: tl.Ledger, request: Request) => Promise<unk
     return results;
   },
   async benchmark(ledger, { count, window, twins, size }) {
+    const noise = randomBytes(count * size);
     function* items() {
       for (let number = 0; number < count; number++) {
         const twin = `bench-${String(number % twins).padStart(4, "0")}`;
-        yield tl.operations.updateTwin(twin, { set: { value: randomBytes(size) } });
+        const value = noise.subarray(number * size, (number + 1) * size);
+        yield tl.operations.updateTwin(twin, { set: { value } });
       }
     }
     for await (const { error } of ledger.submitMany(items(), { window })) {
       if (error) throw error;
     }
   },
-  async sign(ledger, { operations }) {
-    const signed = await ledger.sign(operations.map(parsed));
+  async sign(ledger, { operations, lifetime_seconds }) {
+    const lifetimeMs = lifetime_seconds && lifetime_seconds * 1000;
+    const signed = await ledger.sign(operations.map(parsed), { lifetimeMs });
     transactions.set(signed.id, signed);
     return { id: signed.id, raw: Buffer.from(signed.bytes).toString("hex") };
   },

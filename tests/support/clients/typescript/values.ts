@@ -19,7 +19,8 @@ const NATIVES: Record<string, unknown> = {
 
 /** The reviver for `JSON.parse`. It gives a plain number wherever that means the same. */
 export function fromJson(_key: string, item: unknown): unknown {
-  const [tag, content] = Object.entries(item ?? {})[0] ?? [];
+  if (typeof item !== "object" || item === null || Array.isArray(item)) return item;
+  const [tag, content] = Object.entries(item)[0] ?? [];
   switch (tag) {
     case "$int":
       return Number.isSafeInteger(Number(content)) ? Number(content) : BigInt(String(content));
