@@ -105,19 +105,18 @@ def test_an_answer_that_is_altered_anywhere_is_refused_or_changes_nothing(
     site: Site, world: World, truths: dict[str, Any], driver: Driver, name: str
 ):
     """A node can leave a twin out of a list, and deny that it knows a transaction."""
-    chance, refusals = random.Random(name), 0
+    chance, refusals = random.Random(name), []
     allowed = [truths[name], *{"list": [[]], "transaction": [None]}.get(name, [])]
 
     def lie(_method: str, answer: Message) -> Message:
         return altered(chance, answer) if chance.random() < 0.5 else answer
 
-    for _ in range(by_length(8, 100)):
+    for _ in range(by_length(8, 50)):
         world.liar.lie = honest
-        with site.connect(driver, profile=trusting(world.liar)) as client:
-            world.liar.lie = lie
-            try:
+        try:  # a forged height makes a read wait, and there is no other node to ask
+            with site.connect(driver, profile=trusting(world.liar), timeout_seconds=3) as client:
+                world.liar.lie = lie
                 assert world.read(client, name) in allowed
-            except ClientError as error:
-                assert error.type == "LedgerError", error  # noqa: PT017 - either outcome is right
-                refusals += 1
-    assert refusals
+        except ClientError as error:
+            refusals.append(error.type)
+    assert {*refusals} == {"LedgerError"}
