@@ -1,11 +1,10 @@
-"""Third-party clients: one on the generated stubs alone, and the Node.js program of docs/rest.md.
+"""A third party's client on the generated stubs alone.
 
-Both follow docs/formats and use nothing else of ours. Their consortium is started with the command
+It follows docs/formats and uses nothing else of ours. Its consortium is started with the command
 that an operator would type.
 """
 
 import json
-import shutil
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -14,11 +13,6 @@ import pytest
 
 from tests.support.bare_client import bare_client
 from tests.support.cli.commands import answer
-from tests.support.cli.pages import DOCS, blocks_of
-from tests.support.clients.toolchains import run
-from tests.support.mirror.mirror_run import MirrorRun, submit
-from twinledger.client import operations
-from twinledger.devnet.layout import Layout
 from twinledger.v1 import ledger_service_pb2
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -33,7 +27,6 @@ class Consortium:
     chain_id: bytes
     nodes: list[bare_client.Node]
     seed: bytes
-    folder: Path
 
     @property
     def caller(self) -> bare_client.Caller:
@@ -52,7 +45,6 @@ def consortium(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Consortium]
             bytes.fromhex(status["chain_id"]),
             bare_client.read_profile((folder / "profile.toml").read_text()),
             bytes.fromhex(key["private_key"]),
-            folder,
         )
     finally:
         answer("devnet", "down", "--dir", folder)
@@ -76,27 +68,6 @@ def test_a_client_on_the_stubs_alone_creates_and_reads_a_twin(consortium: Consor
     (flow,) = twin.properties
     assert (flow.path, flow.value.double_value) == ("flow", 12.5)
     assert flow.origin.transaction_id == signed.id
-
-
-@pytest.mark.full
-def test_the_program_on_the_page_about_rest_signs_and_posts_an_update(
-    consortium: Consortium, tmp_path: Path
-) -> None:
-    if shutil.which("npm") is None:
-        pytest.skip("this machine has no Node.js")
-    install = ("npm", "install", "--prefix", tmp_path, "--no-audit", "--no-fund")
-    run(*install, "protobufjs@7.6.6", timeout=240)
-    (program,) = (each for each in blocks_of(DOCS / "rest.md") if each.language == "js")
-    (tmp_path / "write.mjs").write_text(program.text)
-    (tmp_path / "D").symlink_to(consortium.folder)
-    (tmp_path / "proto").symlink_to(ROOT / "proto")
-    layout = Layout.load(consortium.folder)
-    created = submit(layout, operations.create_twin("pump-1"))
-    with MirrorRun(layout, tmp_path / "mirror") as mirror:
-        mirror.wait_for(created.height)
-        api, chain_id = f"{mirror.url}/api/v1", consortium.chain_id.hex()
-        posted = json.loads(run("node", "write.mjs", api, chain_id, cwd=tmp_path))
-    assert posted["receipt"]["outcome"] == "COMMITTED"
 
 
 def test_bytes_from_a_third_party_client_sent_twice_have_one_effect(consortium: Consortium) -> None:

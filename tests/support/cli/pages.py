@@ -9,7 +9,6 @@ A page is typed from top to bottom into one shell, in an empty folder. Every com
 | the same with `await` outside a function | is run in place of the line `...` of a program above |
 | a block without a language | was printed by the last block that was typed or run |
 | a block of `text`, `toml`, `ini` or `json` | a file's content or an illustration; is skipped |
-| a block of `js` | is skipped here; test_bare_clients.py runs it |
 | `[words](page.md#heading "do this first")` | the blocks of that section are typed here, once |
 
 Promised lines must have been printed one after the other; blank lines and the width of gaps do not
@@ -57,7 +56,7 @@ BLOCK_S: Final = 900.0
 COMMANDS: Final = "sh"
 PROGRAM: Final = "python"
 OUTPUT: Final = ""
-SKIPPED: Final = frozenset({"text", "toml", "ini", "json", "js"})
+SKIPPED: Final = frozenset({"text", "toml", "ini", "json"})
 
 _PART: Final = re.compile(
     r"^(?:<!-- varies: (?P<varies>[^\n]*) -->\n)?```(?P<language>[^\n]*)\n(?P<text>.*?)^```$"
