@@ -330,9 +330,10 @@ class TwinUpdate:
             and `samples` are easier to read.
         operation_index: The operation's position in its transaction, from 0.
         origin: The authors, the time and the position in the chain.
-        cursor: Where to resume after processing this update. If more updates of the same
-            transaction follow, it lies before that transaction, so that resuming repeats updates
-            rather than drops them.
+        cursor: Where a watch resumes after this update. If more updates of the same transaction
+            follow, it lies before that transaction, so that resuming repeats updates rather than
+            drops them. In a history it always lies after the whole transaction: continue an
+            unfinished history with `after_version`.
         withheld: Whether this identity may not read the whole operation, which is then partly or
             entirely omitted. Proven reads omit it entirely, and the update's version and position
             are not proven.
