@@ -139,7 +139,9 @@ class Consortium:
                 "set_number": int(set_number),
                 "rules": dict(rules),
                 **other,
-            } if other.keys() <= {"leaving", "namespaces"}:
+            } if (
+                other.keys() <= {"leaving", "namespaces"} and type(epoch) is type(set_number) is int
+            ):
                 return cls(
                     name,
                     _read_members(members),
@@ -209,7 +211,7 @@ def _read_admin(name: str, value: CanonicalValue) -> Admin:
 
 
 def _numbers(value: dict[str, CanonicalValue], form: type[Limits | Rules]) -> dict[str, int]:
-    numbers = {name: number for name, number in value.items() if isinstance(number, int)}
+    numbers = {name: number for name, number in value.items() if type(number) is int}
     if numbers.keys() != {field.name for field in fields(form)} or len(numbers) != len(value):
         raise record_damaged()
     return numbers

@@ -181,7 +181,9 @@ def _read_previous(other: Mapping[object, object]) -> tuple[bytes | None, bool]:
 
 def _read_certificate(value: CanonicalValue) -> NodeCertificate:
     match value:
-        case {"der": bytes(der), "valid_until_us": int(valid_until_us)}:
+        case {"der": bytes(der), "valid_until_us": int(valid_until_us)} if (
+            type(valid_until_us) is int
+        ):
             return NodeCertificate(der, valid_until_us)
         case _:
             raise record_damaged()

@@ -426,6 +426,16 @@ class MapForm:
         """Returns whether a canonical map has as many entries as this form."""
         return raw[:_HEADER_BYTES] == self._prefixes[0][:_HEADER_BYTES]
 
+    def fits(self, value: object) -> bool:
+        """Returns whether a decoded value is a map with these keys and types, and perhaps more."""
+        if not isinstance(value, dict):
+            return False
+        for position, key in enumerate(self.keys):
+            kind = self._kinds[position]
+            if key not in value or not (kind is object or type(value[key]) is kind):
+                return False
+        return True
+
     def _check_size(self, count: int) -> None:
         if count != len(self._prefixes):
             raise ValueError(f"a form of size {len(self._prefixes)} was given {count} values")

@@ -27,6 +27,7 @@ from twinledger.proofs.checking.history import check_history
 from twinledger.proofs.checking.reads import (
     check_block,
     check_parts,
+    check_readable,
     check_state,
     check_transactions,
 )
@@ -162,6 +163,7 @@ def _verify_from(bundle: Bundle, trust: TrustState) -> Proven:
     certificate, witnesses = check_final_head(trust, bundle.head, changed=bool(bundle.changes))
     claim, head = bundle.claim, certificate.checkpoint
     checked = check_claim(claim, head)
+    check_readable(claim)
     trusted = None
     if isinstance(claim, HeadClaim):
         trusted = _advanced(trust, claim, checked, head)

@@ -48,6 +48,7 @@ _FORM: Final = MapForm(
     status=str,
     twins=list,
 )
+_ANSWER_FORM: Final = MapForm(approves=bool, origin=dict, public_key=bytes, reason=str)
 _OPEN_ENTRY: Final = struct.Struct(">qqI")
 
 
@@ -206,13 +207,14 @@ class ApprovalRecord:
         fields = dict(zip(_FORM.keys, split_leaf(_FORM, raw), strict=True))
         try:
             fields["asked"] = _read_answer(fields["asked"])
-            fields["closed"] = fields["closed"] and _read_answer(fields["closed"])
-            fields["seats"] = [
-                Seat(party, it and _read_answer(it)) for party, it in fields["seats"]
-            ]
+            fields["closed"] = _read_optional_answer(fields["closed"])
+            fields["seats"] = [_read_seat(each) for each in fields["seats"]]
             fields["status"] = ApprovalStatus(fields["status"])
-        except (KeyError, TypeError, ValueError):
+        except ValueError:
             raise _damaged() from None
+        for name, kind in (("operations", bytes), ("twins", str)):
+            if any(type(each) is not kind for each in fields[name]):
+                raise _damaged()
         for name in ("operations", "seats", "twins"):
             fields[name] = tuple(fields[name])
         return cls(number, **fields)
@@ -229,7 +231,20 @@ def _answer_value(answer: Answer | None) -> CanonicalValue:
     }
 
 
+def _read_seat(value: CanonicalValue) -> Seat:
+    match value:
+        case [str(party), answer]:
+            return Seat(party, _read_optional_answer(answer))
+    raise _damaged()
+
+
+def _read_optional_answer(value: Any) -> Answer | None:
+    return None if value is None else _read_answer(value)
+
+
 def _read_answer(value: Any) -> Answer:
+    if not _ANSWER_FORM.fits(value) or not value["origin"].get("authors"):
+        raise _damaged()
     origin = Origin.read(value["origin"])
     return Answer(value["approves"], value["public_key"], value["reason"], origin)
 

@@ -212,25 +212,20 @@ class Origin:
     @classmethod
     def read(cls, value: CanonicalValue) -> Origin:
         """Reads the canonical map, or raises DATA_DAMAGED."""
-        match value:
-            case {
-                "transaction": bytes(transaction_id),
-                "authors": list(authors),
-                "observed_at": observed,
-                "block_time": Timestamp(block_time_us),
-                "height": int(height),
-                "index": int(index),
-            } if observed is None or isinstance(observed, Timestamp):
+        fields: Any = value
+        if _ORIGIN.fits(fields):
+            authors, observed = fields["authors"], fields["observed_at"]
+            has_names = all(type(author) is str for author in authors)
+            if has_names and (observed is None or isinstance(observed, Timestamp)):
                 return cls(
-                    TransactionId(transaction_id),
-                    tuple([IdentityName(str(author)) for author in authors]),
+                    fields["transaction"],
+                    tuple(authors),
                     None if observed is None else observed.us,
-                    block_time_us,
-                    height,
-                    index,
+                    fields["block_time"].us,
+                    fields["height"],
+                    fields["index"],
                 )
-            case _:
-                raise LedgerError(Code.DATA_DAMAGED, "the record of an origin")
+        raise LedgerError(Code.DATA_DAMAGED, "the record of an origin")
 
 
 def encode_origin(

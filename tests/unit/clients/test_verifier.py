@@ -21,10 +21,13 @@ from tests.support.proofs.files import (
     published_files,
     released_chains,
 )
+from tests.support.proofs.forgeries import forged
 from tests.support.proofs.stories import opened_files, random_floats, story, traffic
+from tests.support.twins import build
 from tests.support.twins.bad_operations import BAD
 from tests.support.twins.every_operation import EVERY_KIND
 from twinledger.cli.verify import _json_text
+from twinledger.client.operations import register_model
 from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.ledger.json_form import operation_json
 from twinledger.proofs.building.reads import block_claim
@@ -146,3 +149,31 @@ def test_altered_files_get_the_same_verdict(verifiers: Verifiers, seed: int):
     assert verdicts["PROVEN"] < verdicts.total() / 20
     deep = ("STATE", "PROPERTY", "HISTORY", "TRANSACTION", "MEMBERS", "CONSISTENCY", "INVALID")
     assert verdicts.keys() >= {"TRACE_INCOMPLETE", *(f"PROOF_{each}" for each in deep)}
+
+
+@pytest.mark.parametrize("seed", seeds(1, 4))
+def test_records_that_a_lying_quorum_signed_get_the_same_verdict(verifiers: Verifiers, seed: int):
+    files, verdicts = files_of(story(2), each_transaction=False), set[str]()
+    for index, file in enumerate(islice(forged(files, seed), by_length(150, 1_000))):
+        python = verifiers.python(file)
+        typescript = verifiers.typescript(proof=file.raw, chainId=file.chain_id)
+        if (file.name, python[0], typescript[0]) == ("model", "PROOF_STATE", "PROVEN"):
+            continue  # only Python repeats all the ledger's checks of a model
+        # Each names the fault in its own words.
+        compared = slice(None if python[0] == "PROVEN" else 1)
+        assert typescript[compared] == python[compared], f"{file.name}, file {index}"
+        verdicts.add(python[0].removeprefix("PROOF_"))
+    assert verdicts == {"PROVEN", "STATE", "PROPERTY", "TRANSACTION", "MEMBERS"}
+
+
+def test_a_rejected_transaction_that_nests_as_deeply_as_any_can_reads_alike(verifiers: Verifiers):
+    model = build.model("dtmi:utility:Deep;1", build.prop("mode", build.enum(1)))
+    value = model.schemas[0].enum.values[0].value
+    for _ in range(46):
+        value = value.list_value.items.add()
+    value.list_value.SetInParent()
+    ledger = Ledger()
+    ledger.append(ledger.sign(register_model(model)))
+    file = ledger.file("deep", block_claim(ledger.builder(), 1))
+    assert verifiers.agreed([file]) == {"PROVEN": 1}
+    assert "REJECTED" in verifiers.python(file)[1]

@@ -45,7 +45,6 @@ PARSERS = {
 }
 
 
-@pytest.mark.full
 def test_the_tests_of_the_package_pass():
     output = run("npm", "test", cwd=npm_package())
     assert re.search(r"\bpass [1-9]", output)

@@ -20,6 +20,16 @@ def twin_leaf(leaf: DisclosedLeaf) -> TwinLeaf:
     return TwinLeaf(leaf.key, leaf.salt, leaf.record)
 
 
+def check_leaf_key(key: bytes) -> state_kinds.TwinLeafKind:
+    """Returns a key's kind, or raises a LedgerError for a key that no twin can have.
+
+    The absence of such a key could be mistaken for another key's.
+    """
+    kind = state_kinds.twin_leaf_kind(key, Code.PROOF_PROPERTY)
+    kind.check_name(key.decode("ascii", "replace").partition("/")[2])
+    return kind
+
+
 def leaf_json(leaf: DisclosedLeaf) -> dict[str, Any]:
     """Returns one leaf as JSON; a property or relationship in the form that it has in the SDK.
 
@@ -28,15 +38,21 @@ def leaf_json(leaf: DisclosedLeaf) -> dict[str, Any]:
     """
     origin, content = _record(leaf)
     fields = {name: value_to_json(item) for name, item in content.items()}
+    naming = _naming(leaf.key)
     if leaf.key.startswith(state_kinds.CONTENT.prefix):
         fields |= _content_fields(leaf)
-    return {**_naming(leaf.key), **fields, "origin": _origin_json(origin)}
+    # The naming stands first, and no field of the record replaces it.
+    return {**naming, **fields, **naming, "origin": _origin_json(origin)}
 
 
 def _content_fields(leaf: DisclosedLeaf) -> dict[str, Any]:
     """Returns the fields of a private property or file as the SDK's record has them in JSON."""
     with errors_as(Code.PROOF_PROPERTY):
         [content] = state_kinds.twin_content("", [(leaf.key, leaf.record)])["contents"]
+    if any(type(it) is not str for it in content.readers) or (
+        content.erased and not content.erasure
+    ):
+        raise _malformed()
     fields = record_to_json(content)
     return {name: fields[name] for name in ("commitment", "erasure", "holders", "readers")}
 
@@ -67,8 +83,7 @@ def _naming(leaf_key: bytes) -> dict[str, Any]:
     if kind is state_kinds.CONTENT:
         return {"path": rest}
     if kind is state_kinds.COMMAND:
-        with errors_as(Code.PROOF_PROPERTY):
-            return dict(zip(("name", "number"), name_and_number(rest), strict=True))
+        return dict(zip(("name", "number"), name_and_number(rest), strict=True))
     return {"key": key}
 
 
@@ -84,7 +99,16 @@ def leaves_json(leaves: tuple[DisclosedLeaf, ...]) -> dict[str, Any]:
 
 def _record(leaf: DisclosedLeaf) -> tuple[Origin, dict[str, CanonicalValue]]:
     with errors_as(Code.PROOF_PROPERTY):
-        record = decode(leaf.record)
+        kind, record = check_leaf_key(leaf.key), decode(leaf.record)
         if not isinstance(record, dict):
-            raise LedgerError(Code.PROOF_PROPERTY, "an entry's record is malformed")
-        return Origin.read(record.pop("origin", None)), record
+            raise _malformed()
+        # A newer protocol may add fields. Those that this version knows must have their types.
+        salted, longer = {**record, "salt": leaf.salt}, kind.longer_form
+        form = longer if longer is not None and salted.keys() >= set(longer.keys) else kind.form
+        if not form.fits(salted):
+            raise _malformed()
+        return Origin.read(record.pop("origin")), record
+
+
+def _malformed() -> LedgerError:
+    return LedgerError(Code.PROOF_PROPERTY, "an entry's record is malformed")

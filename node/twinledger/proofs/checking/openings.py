@@ -58,7 +58,9 @@ def with_opening(checked: CheckedClaim, claim: PropertyClaim, head: Checkpoint) 
 
 def _opened(claim: PropertyClaim, chain_id: bytes) -> dict[str, Any]:
     content = content_of(claim)
-    if content is None or len(claim.opening) != (1 if is_file(content.path) else 2):
+    if content is None or not content.origin.authors:
+        raise LedgerError(Code.MALFORMED)
+    if len(claim.opening) != (1 if is_file(content.path) else 2):
         raise LedgerError(Code.MALFORMED)
     header = open_header(chain_id, content.reference, claim.opening[0])
     if is_file(content.path):

@@ -18,6 +18,7 @@ from twinledger.ledger.receipt import Receipt, receipts_match
 from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.ledger.trees.state_proof import StateProof, verify_absence, verify_presence
 from twinledger.ledger.untrusted import exact_ascii, quoted
+from twinledger.proofs import signed_transactions
 from twinledger.proofs.block_paths import position_of
 from twinledger.proofs.checking import leaves
 from twinledger.proofs.checking.rendering import time_text
@@ -29,6 +30,7 @@ from twinledger.proofs.checking.twins import TRUTH_NOT_PROVEN, twin_facts
 from twinledger.proofs.claims import (
     BlockClaim,
     BlockOutcomes,
+    Claim,
     PartProof,
     PartsClaim,
     StateClaim,
@@ -36,6 +38,9 @@ from twinledger.proofs.claims import (
     ValueProof,
 )
 from twinledger.proofs.wording.phrases import plural
+from twinledger.proofs.wording.summaries import models_in
+from twinledger.twins.effects import EffectRecord
+from twinledger.twins.models import read_model
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import twin_key
 from twinledger.twins.state_kinds import state_leaf_kind
@@ -52,7 +57,8 @@ def check_block(claim: BlockClaim, head: Checkpoint) -> CheckedClaim:
     with errors_as(Code.PROOF_TRANSACTION):
         if tree_hash(claim.transactions) != header.transactions_root:
             raise LedgerError(Code.PROOF_TRANSACTION, "the block has other transactions")
-        if not receipts_match(claim.receipts, header.receipts_root):
+        is_paired = len(claim.receipts) == len(claim.transactions)
+        if not is_paired or not receipts_match(claim.receipts, header.receipts_root):
             raise LedgerError(Code.PROOF_TRANSACTION, "the block has other receipts")
         receipts = [Receipt.decode(raw) for raw in claim.receipts]
     count = plural(len(receipts), "transaction")
@@ -128,6 +134,33 @@ def check_transactions(claim: TransactionsClaim, head: Checkpoint) -> CheckedCla
     return CheckedClaim(
         headers[-1], statements, (TRUTH_NOT_PROVEN, _OTHER_TRANSACTIONS), {"transactions": outcomes}
     )
+
+
+def check_readable(claim: Claim) -> None:
+    """Checks the records of a checked claim that only its sentences read.
+
+    Proven reads have no sentences and decode these records themselves, so they skip this.
+
+    Raises:
+        LedgerError: PROOF_TRANSACTION or PROOF_STATE if the witnesses signed a malformed record.
+    """
+    with errors_as(Code.PROOF_STATE if isinstance(claim, StateClaim) else Code.PROOF_TRANSACTION):
+        effects: list[bytes] = []
+        if isinstance(claim, BlockClaim):
+            receipts = map(Receipt.decode, claim.receipts)
+            for raw, receipt in zip(claim.transactions, receipts, strict=True):
+                effects += receipt.effects
+                if receipt.consumed:
+                    signed_transactions.authors(signed_transactions.split(raw))
+        elif isinstance(claim, TransactionsClaim):
+            effects += [
+                raw for it in claim.blocks for each in it.transactions for raw in each.effects
+            ]
+        elif isinstance(claim, StateClaim):
+            for record in models_in(claim):
+                read_model(record.model)
+        for raw in effects:
+            EffectRecord.decode(raw).operation()
 
 
 def _check_value(header: BlockHeader, disclosed: ValueProof) -> None:

@@ -83,6 +83,8 @@ def check_outcome(
         if not receipt.consumed:
             detail = "this copy did not count in its block, so it is no outcome of the transaction"
             raise LedgerError(Code.PROOF_TRANSACTION, detail)
+        if receipt.effects:
+            raise LedgerError(Code.PROOF_TRANSACTION, "a receipt's leaf holds effects")
         split = signed_transactions.split(proof.transaction)
         if receipt.transaction_id != transaction_id(split.body):
             raise LedgerError(Code.PROOF_TRANSACTION, "the receipt is another transaction's")

@@ -29,7 +29,6 @@ from twinledger.proofs.claims import (
     TwinProof,
 )
 from twinledger.proofs.wording.leaves import count_leaves
-from twinledger.twins import state_kinds
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import twin_key
 from twinledger.twins.tree import TwinLeaf
@@ -78,7 +77,7 @@ def check_property(claim: PropertyClaim, head: Checkpoint) -> CheckedClaim:
     """Checks the claim of one property or relationship of a twin, or of its absence."""
     header, twin = checked_twin(claim.id, claim.twin, head)
     with errors_as(Code.PROOF_PROPERTY):
-        _check_leaf_key(claim.key)
+        leaves.check_leaf_key(claim.key)
         proof = StateProof.decode(claim.proof)
         if claim.leaf is None:
             verify_no_leaf(twin.property_root, claim.key, proof)
@@ -97,12 +96,6 @@ def check_property(claim: PropertyClaim, head: Checkpoint) -> CheckedClaim:
         header, statements, (TRUTH_NOT_PROVEN, OTHERS_HIDDEN), {**facts, "leaf": leaf}
     )
     return with_opening(checked, claim, head) if claim.opening else checked
-
-
-def _check_leaf_key(key: bytes) -> None:
-    """Refuses a key that no twin can have: its absence could be mistaken for another key's."""
-    kind = state_kinds.twin_leaf_kind(key, Code.PROOF_PROPERTY)
-    kind.check_name(key.decode("ascii", "replace").partition("/")[2])
 
 
 def check_absent(claim: AbsentClaim, head: Checkpoint) -> CheckedClaim:

@@ -21,7 +21,7 @@ def approval_in(claim: Claim) -> ApprovalRecord | None:
     """Returns the approval if a claim is that of one approval's record and nothing else."""
     if isinstance(claim, StateClaim) and len(claim.values) == 1:
         key, raw = claim.values[0].key, claim.values[0].value
-        if raw and key.startswith(APPROVALS):
+        if raw and key.startswith(APPROVALS) and key.removeprefix(APPROVALS).isdigit():
             with suppress(LedgerError, ValueError):
                 record = ApprovalRecord.decode(int(key.removeprefix(APPROVALS)), raw)
                 return record if record.messages() else None

@@ -299,9 +299,16 @@ def _head(_: claims.HeadClaim, header: BlockHeader, facts: Facts) -> Iterator[st
     yield f"On {_when(header)} the ledger {ledger} was shared by the companies {members}."
 
 
+def models_in(claim: claims.StateClaim) -> list[ModelRecord]:
+    """Returns the models if a claim is that of models and nothing else; or raises DATA_DAMAGED."""
+    if not all(each.key.startswith(MODELS) and each.value for each in claim.values):
+        return []
+    return [ModelRecord.decode(each.value or b"") for each in claim.values]
+
+
 def _state(claim: claims.StateClaim, header: BlockHeader, facts: Facts) -> Iterator[str]:
-    if claim.values and all(each.key.startswith(MODELS) and each.value for each in claim.values):
-        yield from _models([ModelRecord.decode(each.value or b"") for each in claim.values], header)
+    if models := models_in(claim):
+        yield from _models(models, header)
         return
     if approval := approval_in(claim):
         yield from approval_sentences(approval, header, facts.get("approval"))
@@ -363,8 +370,8 @@ def _figures(totals: Facts) -> str:
         "" if totals["numbers"] == totals["count"] else f"of the {totals['numbers']} with numbers, "
     )
     return (
-        f": {part}minimum {totals['min']}, maximum {totals['max']}, sum {rounded(totals['sum'])},"
-        f" mean {rounded(totals['mean'])}"
+        f": {part}minimum {value(totals['min'])}, maximum {value(totals['max'])},"
+        f" sum {rounded(totals['sum'])}, mean {rounded(totals['mean'])}"
     )
 
 

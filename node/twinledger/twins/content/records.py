@@ -147,7 +147,7 @@ class Content:
 
 def _read_holder(entry: CanonicalValue) -> Holder:
     match entry:
-        case [str(member), int(since), int(asked)]:
+        case [str(member), int(since), int(asked)] if type(since) is type(asked) is int:
             return Holder(MemberName(member), since, asked)
         case _:
             raise LedgerError(Code.DATA_DAMAGED, "the record of a holder")

@@ -72,9 +72,9 @@ class Correction:
 
 def _read_change(item: CanonicalValue) -> SampleChange:
     match item:
-        case [int(time_us), old]:
+        case [int(time_us), old] if type(time_us) is int:
             return SampleChange(time_us, old, withdrawn=True)
-        case [int(time_us), old, new]:
+        case [int(time_us), old, new] if type(time_us) is int:
             return SampleChange(time_us, old, new)
     raise LedgerError(Code.DATA_DAMAGED, "the record of a correction")
 

@@ -9,6 +9,7 @@ import { decode, encode } from "../src/core/canonical.js";
 import {
   checkBareClaim,
   checkSamples,
+  describeFailure,
   follow,
   LedgerError,
   MAX_BYTES,
@@ -18,6 +19,7 @@ import {
   verifyFile,
 } from "../src/verify/index.js";
 import { anything, bytes, list, map } from "../src/verify/shapes.js";
+import { verifyRecovery } from "../src/verify/verify.js";
 import { assertRefused, PROOFS, proofNamed, RECOVERY, TRUSTED_HEAD } from "./published.js";
 
 const CHAIN_ID = fromHex(proofNamed("head from genesis").options.chainId);
@@ -97,6 +99,19 @@ test("a flood of tiny values is refused before it fills the memory", () => {
     "PROOF_RECOVERY",
     "the file has more than 100000 values",
   );
+});
+
+test("an error that quotes a megabyte of dots is described in linear time", () => {
+  // A recovery's statement may be signed under any name. Square time would take an hour.
+  const name = `_${".".repeat(1_000_000)}a`;
+  assert.ok(describeFailure(new LedgerError("PROOF_RECOVERY", name)).text.includes(name));
+});
+
+test("long join files are not read before a quorum is known to have signed their recovery", () => {
+  const padded = (length: number) =>
+    fromLatin1(toLatin1(RECOVERY).replace('"members": [', `$& "${"x".repeat(length)}",`));
+  assert.throws(() => verifyRecovery(padded(9), CHAIN_ID), /the file is not JSON/);
+  assert.throws(() => verifyRecovery(padded(20_000), CHAIN_ID), /signature of \S+ does not verify/);
 });
 
 test("a proof and a recovery that came by mail are read as they were written", () => {

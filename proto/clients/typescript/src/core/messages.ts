@@ -10,6 +10,9 @@ import { WireType } from "@bufbuild/protobuf/wire";
 import { equal, startsWith } from "./bytes.js";
 import { fail } from "./errors.js";
 
+/** The ledger's parser allows 100 levels below a message, and a rejected transaction may use all. */
+const DEPTH_MAX = 101;
+
 /** Encodes a message with its fields in the order of their numbers, those of a oneof included. */
 export function writeMessage<D extends DescMessage>(
   schema: D,
@@ -30,7 +33,7 @@ export function readMessage<D extends DescMessage>(
 ): MessageShape<D> {
   let message: MessageShape<D>;
   try {
-    message = fromBinary(schema, raw);
+    message = fromBinary(schema, raw, { recursionLimit: DEPTH_MAX });
   } catch {
     return fail("MALFORMED", `it is no ${schema.name}`);
   }

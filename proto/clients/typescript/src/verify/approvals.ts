@@ -22,7 +22,6 @@ import type {
   VerifiedApproval,
 } from "./result.js";
 import {
-  anything,
   bool,
   bytes,
   fields,
@@ -33,6 +32,7 @@ import {
   type Shape,
   stored,
   str,
+  tuple,
 } from "./shapes.js";
 
 const CHOICES_MAX = 4_096;
@@ -53,7 +53,7 @@ const approvalRecord = record("approval", {
   required: int,
   salt: bytes,
   seats: list((it) => {
-    const [party, given] = list(anything)(it);
+    const [party, given] = tuple(2)(it);
     return { party: str(party), answer: nullable(answer)(given) };
   }),
   status: (it) => STATUSES.find((each) => each === it) ?? fail("MALFORMED"),

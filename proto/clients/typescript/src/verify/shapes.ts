@@ -27,6 +27,11 @@ export function list<T>(item: Shape<T>): Shape<T[]> {
   return (it) => (Array.isArray(it) ? it.map((each) => item(each)) : wrong("list"));
 }
 
+/** Reads a list of one of these lengths, whose items have different shapes. */
+export function tuple(...lengths: number[]): Shape<CanonicalValue[]> {
+  return (it) => (Array.isArray(it) && lengths.includes(it.length) ? it : wrong("tuple"));
+}
+
 export function nullable<T>(shape: Shape<T>): Shape<T | null> {
   return (it) => (it === null ? null : shape(it));
 }

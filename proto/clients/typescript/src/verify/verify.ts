@@ -5,7 +5,13 @@ import { errorsAs, fail } from "../core/errors.js";
 import { domainHash } from "../core/hashes.js";
 import { type Bundle, decodeBundle, type RecoveryProof } from "./bundle.js";
 import { headOf, isSameHead, originOf } from "./chain/notes.js";
-import { checkNotTruncated, judge, parseRecovery, truncated } from "./chain/recovery.js";
+import {
+  checkNotTruncated,
+  checkSigners,
+  judge,
+  parseRecovery,
+  truncated,
+} from "./chain/recovery.js";
 import {
   afterChange,
   atGenesis,
@@ -136,9 +142,14 @@ export function verifyRecovery(
   chainId: Uint8Array,
 ): AtHead & { readonly recovery: Recovery } {
   return errorsAs("PROOF_RECOVERY", () => {
-    const file = parseRecovery(raw);
+    // The fork is verified only once: recoveries nest, so twice would double the work at each level.
+    let forked: AtHead | undefined;
+    const file = parseRecovery(raw, (signed, fork) => {
+      forked = atFork(fork, chainId);
+      checkSigners(signed, forked.consortium);
+    });
     if (!equal(file.chainId, chainId)) fail("PROOF_RECOVERY", "it is of another chain");
-    const { head, consortium } = atFork(file.recovery, chainId);
+    const { head, consortium } = forked ?? atFork(file.recovery.fork, chainId);
     return {
       chainId,
       head,
@@ -149,7 +160,7 @@ export function verifyRecovery(
   });
 }
 
-function atFork({ fork }: Recovery, chainId: Uint8Array): AtHead {
+function atFork(fork: Recovery["fork"], chainId: Uint8Array): AtHead {
   const trust = trustOf(verify(fork.proof, chainId));
   if (trust.head.size !== fork.height + 1n || !equal(trust.head.root, fork.root)) {
     fail("PROOF_RECOVERY", "its proof is not for the head at its fork");
@@ -170,7 +181,7 @@ export function checkHeadNotTruncated(
   const { anchor, changes, head, claim } = decodeBundle(raw);
   if ("genesis" in anchor || claim.kind !== "head") return;
   const { recovery } = verifyRecovery(recoveryFile, chainId);
-  const fork = atFork(recovery, chainId);
+  const fork = atFork(recovery.fork, chainId);
   const witnesses = witnessesOf(fork);
   for (const each of [...changes, head]) {
     const certificate =

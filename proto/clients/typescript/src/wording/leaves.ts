@@ -134,7 +134,8 @@ export function leafLine(twinId: string, leaf: Leaf): string {
   if (leaf.kind === "property") return `${twinId} ${leaf.key} = ${jsonText(valueJson(leaf.value))}`;
   const fields = [...leaf.fields].map(([key, item]): [string, Json] => [key, valueJson(item)]);
   const decoded = leaf.kind === "content" ? contentFields(leaf) : [];
-  return `${twinId} ${jsonText(new Map([...naming(leaf), ...fields, ...decoded]))}`;
+  // The naming stands first, and no field of the record replaces it.
+  return `${twinId} ${jsonText(new Map([...naming(leaf), ...fields, ...decoded, ...naming(leaf)]))}`;
 }
 
 function naming(leaf: Leaf): Map<string, Json> {

@@ -39,8 +39,8 @@ export function name(text: string): string {
 export function withOwnNames(text: string, show: (own: string) => string): string {
   if (!text.includes(MARKER)) return text;
   return text.replace(/`[^`]*`|twinledger .*|([\w.:-]+)/g, (match, word: string | undefined) => {
-    // The sentence may end with the word.
-    for (const escaped of word ? [word.replace(/[.:]+$/, ""), word] : []) {
+    // The sentence may end with the word. Without the lookbehind, many dots would take square time.
+    for (const escaped of word ? [word.replace(/(?<![.:])[.:]+$/, ""), word] : []) {
       const own = [twinName(escaped), pathName(escaped)].find((each) => each !== escaped);
       if (own !== undefined) return show(own) + match.slice(escaped.length);
     }

@@ -6,6 +6,7 @@
 
 import { create } from "@bufbuild/protobuf";
 import { toHex } from "../core/bytes.js";
+import { errorsAs } from "../core/errors.js";
 import { exactAscii } from "../core/untrusted.js";
 import { OperationSchema } from "../v1/operation_pb.js";
 import { approvalIn } from "../verify/approvals.js";
@@ -180,8 +181,11 @@ function* transactions({ header: last, blocks }: CheckedTransactions): Generator
 
 function state(claim: CheckedState): Iterable<string> {
   const { header, values, totals } = claim;
-  const models = modelsIn(claim);
-  if (models) return modelSentences(models, header);
+  const modelLines = errorsAs("PROOF_STATE", () => {
+    const models = modelsIn(claim);
+    return models && [...modelSentences(models, header)];
+  });
+  if (modelLines) return modelLines;
   const approval = approvalIn(claim);
   if (approval) return approvalSentences(approval, header);
   if (totals) return totalsSentences(totals, header);

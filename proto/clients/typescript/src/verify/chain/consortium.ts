@@ -7,7 +7,6 @@ import { isAddress } from "../../core/names.js";
 import { excerpt } from "../../core/untrusted.js";
 import type { Consortium, Member, MemberNode } from "../result.js";
 import {
-  anything,
   bool,
   bytes,
   fields,
@@ -197,7 +196,6 @@ function numbers<K extends string>(ranges: Ranges<K>): Shape<Record<K, bigint>> 
   return record("table", shapes) as Shape<Record<K, bigint>>;
 }
 
-const unread = orElse(anything, () => null);
 const nodeRecord = record(
   "node",
   {
@@ -223,6 +221,14 @@ const memberRecord = record("member", {
     }),
 });
 
+/** Checks the entries of a table that the record may lack, and that no verifier needs. */
+function unread(entry: Shape<unknown>): Shape<unknown> {
+  return orElse<unknown>(
+    (it) => [...map(it).values()].map(entry),
+    () => null,
+  );
+}
+
 const consortiumRecord = record(
   "consortium",
   {
@@ -233,8 +239,8 @@ const consortiumRecord = record(
     epoch: int,
     setNumber: int,
     rules: numbers(RULES),
-    leaving: unread,
-    namespaces: unread,
+    leaving: unread(record("leaver", { member: str, node: nodeRecord })),
+    namespaces: unread(str),
   },
   "leaving",
   "namespaces",

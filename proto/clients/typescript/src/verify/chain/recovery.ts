@@ -18,6 +18,8 @@ import { checkLine, parseJoinFile, parseSignedFile, type SignedFile } from "./si
 import { witnessSet } from "./witnesses.js";
 
 const BYTES_MAX = 4 << 20;
+/** Each key of a join file takes 10 ms to check, so a full recovery file could take minutes. */
+const UNVOUCHED_CHARACTERS_MAX = 16 << 10;
 
 type Joining = ReturnType<typeof parseJoinFile>;
 type Statement = ReturnType<typeof parseStatement>;
@@ -31,8 +33,16 @@ export interface RecoveryFile {
   readonly members: readonly Joining[];
 }
 
-/** Parses a recovery file, or throws RECOVERY_INVALID, STATEMENT_INVALID or JOIN_INVALID. */
-export function parseRecovery(raw: Uint8Array): RecoveryFile {
+/**
+ * Parses a recovery file, or throws RECOVERY_INVALID, STATEMENT_INVALID or JOIN_INVALID.
+ *
+ * @param vouch Is called before the join files are read, if they are long. It throws unless a quorum
+ *   signed the file.
+ */
+export function parseRecovery(
+  raw: Uint8Array,
+  vouch?: (file: SignedFile, fork: Recovery["fork"]) => void,
+): RecoveryFile {
   const file = parseSignedFile(raw, "RECOVERY_INVALID", BYTES_MAX);
   const signedBy = file.lines.map((line) => line.name);
   const twice = doubled(signedBy);
@@ -49,6 +59,10 @@ export function parseRecovery(raw: Uint8Array): RecoveryFile {
     readFork(top("fork")),
   ];
   const statements = readFiles(top("statements"), parseStatement, (it) => it.node);
+  const lengths = top("members").items(({ value }) =>
+    typeof value === "string" ? value.length : 0,
+  );
+  if (lengths.reduce((sum, each) => sum + each) > UNVOUCHED_CHARACTERS_MAX) vouch?.(file, fork);
   const members = readFiles(top("members"), parseJoinFile, (it) => it.name);
   checkStatements(statements, chainId, epoch, fork);
   const last =
@@ -140,11 +154,15 @@ function checkStatements(
 
 function statesLoss(stated: Json | undefined, lost: Recovery["mayBeLost"]): boolean {
   if (!lost) return stated === null;
+  // The ledger compares as Python does, so it also accepts 1.0 and true for 1.
+  const is = (it: Json | undefined, height: bigint) =>
+    it === height ||
+    ((it === true || (typeof it === "number" && Number.isInteger(it))) && BigInt(it) === height);
   return (
     stated instanceof Map &&
     stated.size === 2 &&
-    stated.get("first") === lost.first &&
-    stated.get("last") === lost.last
+    is(stated.get("first"), lost.first) &&
+    is(stated.get("last"), lost.last)
   );
 }
 
@@ -167,9 +185,6 @@ export function judge(
   if (brought.size < quorum)
     fail("RECOVERY_QUORUM", `${brought.size} members bring a node, ${quorum} must`);
   checkSigners(file, before);
-  const signed = file.lines.length;
-  if (signed < quorum) fail("RECOVERY_QUORUM", `signed by ${signed} of the ${quorum} needed`);
-  if (signed > quorum) fail("RECOVERY_SEALED", `${signed} members signed, exactly ${quorum} must`);
   return { ...before, members, epoch: recovery.epoch, setNumber: before.setNumber + 1n };
 }
 
@@ -213,9 +228,10 @@ function newNode({ name, admins, nodes: [node] }: Joining, before: Consortium): 
   return node;
 }
 
-/** Checks that each line is by an admin of another member that could certify the fork. */
-function checkSigners(file: SignedFile, before: Consortium): void {
-  const witnesses = witnessSet(before).seats.filter((seat) => !seat.disqualified);
+/** Checks that exactly a quorum of the members that could certify the fork signed, one admin each. */
+export function checkSigners(file: SignedFile, before: Consortium): void {
+  const { seats, quorum } = witnessSet(before);
+  const witnesses = seats.filter((seat) => !seat.disqualified);
   const message = inDomain("sign-recovery", domainHash("recovery", file.body));
   const signed = new Set<string>();
   for (const line of file.lines) {
@@ -231,6 +247,9 @@ function checkSigners(file: SignedFile, before: Consortium): void {
     checkLine(line, key, message, "RECOVERY_INVALID");
     signed.add(member);
   }
+  const { size } = signed;
+  if (size < quorum) fail("RECOVERY_QUORUM", `signed by ${size} of the ${quorum} needed`);
+  if (size > quorum) fail("RECOVERY_SEALED", `${size} members signed, exactly ${quorum} must`);
 }
 
 function memberNamed(consortium: Consortium, name: string): Member | undefined {

@@ -110,7 +110,10 @@ const CHECKS: { [K in Kind]: (claim: ClaimOf<K>, head: Checkpoint) => Omit<Check
         if (!equal(treeHash(transactions), header.transactionsRoot)) {
           fail("PROOF_TRANSACTION", "the block has other transactions");
         }
-        if (!receiptsMatch(receipts, header.receiptsRoot))
+        if (
+          receipts.length !== transactions.length ||
+          !receiptsMatch(receipts, header.receiptsRoot)
+        )
           fail("PROOF_TRANSACTION", "the block has other receipts");
         const entries = receipts.map(decodeReceipt).map((receipt, i) => ({
           transaction:

@@ -21,6 +21,7 @@ import {
   stored,
   str,
   time,
+  tuple,
 } from "../shapes.js";
 
 /** The kinds of leaves, by the first segment of their keys. */
@@ -95,6 +96,7 @@ const command = fields({
   answered: bool,
   result: anything,
   error: str,
+  model: str,
 });
 const content = record("content", {
   number: int,
@@ -102,7 +104,7 @@ const content = record("content", {
   readers: list(str),
   provider: str,
   holders: list((it) => {
-    const [member, since, asked] = list(anything)(it);
+    const [member, since, asked] = tuple(3)(it);
     return { member: str(member), since: int(since), asked: int(asked) };
   }),
   erasedThrough: int,
@@ -129,6 +131,7 @@ export function decodeTwin(id: string, raw: Uint8Array): TwinRecord {
 export function decodeLeaf(leaf: { readonly key: Uint8Array; readonly record: Uint8Array }): Leaf {
   return errorsAs("PROOF_PROPERTY", () => {
     const malformed = () => fail("PROOF_PROPERTY", "an entry's record is malformed");
+    checkLeafKey(leaf.key);
     const [kind, key, value] = [leafKind(leaf.key), keyText(leaf.key), decode(leaf.record)];
     const entries = value instanceof Map ? value : malformed();
     const shared = { key, origin: origin(entries.get("origin")), fields: entries };
@@ -150,8 +153,10 @@ function leafOfKind(kind: Leaf["kind"], key: string, entries: CanonicalMap) {
       return { kind, ...nameAndNumber(rest), ...command(entries) };
     case "series":
       return { kind, name: rest, ...series(entries) };
-    case "content":
-      return { kind, path: rest, ...content(entries) };
+    case "content": {
+      const it = content(entries);
+      return it.number < it.erasedThrough && !it.erasure ? undefined : { kind, path: rest, ...it };
+    }
   }
 }
 

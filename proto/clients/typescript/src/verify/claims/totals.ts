@@ -13,7 +13,18 @@ import * as names from "../../core/names.js";
 import { excerpt, quoted } from "../../core/untrusted.js";
 import type { ValueProof } from "../bundle.js";
 import type { CheckedClaim, Correction, ProvenTotals, Totals } from "../result.js";
-import { anything, bytes, float, int, list, nullable, record, stored, str } from "../shapes.js";
+import {
+  anything,
+  bytes,
+  float,
+  int,
+  list,
+  nullable,
+  record,
+  stored,
+  str,
+  tuple,
+} from "../shapes.js";
 import { keyText, origin } from "./records.js";
 
 const TOTALS = "totals/";
@@ -104,10 +115,21 @@ function parsePeriod(name: string) {
 }
 
 function periodRecord(it: CanonicalValue | undefined) {
-  const items = list(anything)(it);
-  if (items.length !== 9 && items.length !== 11) fail("MALFORMED");
-  const [, count, numbers, min, max, sum, first, last, digest, corrections = 0n, revisions = 0n] =
-    items;
+  const [
+    salt,
+    count,
+    numbers,
+    min,
+    max,
+    sum,
+    first,
+    last,
+    digest,
+    corrections = 0n,
+    revisions = 0n,
+  ] = tuple(9, 11)(it);
+  bytes(salt);
+  if ((min === null) !== (max === null)) fail("MALFORMED");
   const extreme = nullable((each) => (typeof each === "bigint" ? each : float(each)));
   return {
     count: int(count),
@@ -125,7 +147,7 @@ function periodRecord(it: CanonicalValue | undefined) {
 
 const correctionRecord = record("correction", {
   changes: list((it) => {
-    const [timeUs, old, replacement] = list(anything)(it);
+    const [timeUs, old, replacement] = tuple(2, 3)(it);
     return {
       timeUs: int(timeUs),
       old: anything(old),

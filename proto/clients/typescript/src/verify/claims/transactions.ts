@@ -69,6 +69,7 @@ export function checkOutcome(header: BlockHeader, proof: OutcomeProof): Outcome 
     if (receipt.outcome === "NOT_CONSUMED") {
       malformed("this copy did not count in its block, so it is no outcome of the transaction");
     }
+    if (receipt.effects.length) malformed("a receipt's leaf holds effects");
     const signed = readMessage(SignedTransactionSchema, proof.transaction);
     if (!equal(receipt.transactionId, transactionId(signed.body)))
       malformed("the receipt is another transaction's");
