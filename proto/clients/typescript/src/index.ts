@@ -13,10 +13,12 @@ export { Expired, NoEffect, Rejected } from "./client/failures.js";
 export { type ConnectOptions, connect, type Ledger } from "./client/ledger.js";
 export type { CallOptions } from "./client/limit.js";
 export * as operations from "./client/operations.js";
+export type { TransactionResult } from "./client/pipeline.js";
 export type { Proof, ProofSubject, TransactionStatus, TwinFilter } from "./client/reads.js";
 export type {
   Change,
   Command,
+  Correction,
   Origin,
   Property,
   Receipt,
@@ -25,7 +27,7 @@ export type {
   Twin,
   TwinUpdate,
 } from "./client/records.js";
-export type { Operations, SendOptions, TransactionResult, WriteOptions } from "./client/sender.js";
+export type { Operations, SendOptions, WriteOptions } from "./client/sender.js";
 export { type OperationInput, OutcomeUnknown, SignedTransaction } from "./client/signing.js";
 export type { CommandOptions, Twins, WatchOptions } from "./client/twins.js";
 export {
@@ -34,6 +36,7 @@ export {
   toMessage as valueMessage,
   type Value,
   type ValueInput,
+  type Values,
 } from "./client/values.js";
 export { Timestamp } from "./core/canonical.js";
 export { type Code, LedgerError } from "./core/errors.js";

@@ -25,3 +25,10 @@ test("a connection that a node never answers is closed with the client", {
   await assert.rejects(connecting, { name: "AbortError" });
   await closed;
 });
+
+test("a profile without a node's certificate is refused", async () => {
+  const nodes = [{ id: "a-1", address: "", certificates: [] }];
+  const profile = { chainId: new Uint8Array(32), nodes, height: 0, insecure: false };
+  const identity = identityOf("a/admin", new Uint8Array(32));
+  await assert.rejects(connect({ profile, identity }), { code: "CONFIG_INVALID", detail: /a-1/ });
+});

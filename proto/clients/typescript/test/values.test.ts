@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fromCanonical, toMessage } from "../src/client/values.js";
 import { fromWire } from "../src/core/values.js";
-import { Double, operations, Timestamp, type ValueInput } from "../src/index.js";
+import { Double, operations, Timestamp, type ValueInput, type Values } from "../src/index.js";
 
 const stored = (value: unknown) => fromWire(toMessage(value as ValueInput, "flow"));
 const at = (minute: number) => new Date(Date.UTC(2026, 2, 1, 8, minute));
@@ -74,4 +74,30 @@ test("a time in seconds, a bare number and an unknown option are refused", () =>
   assert.throws(update({ observedAt: new Date(1_772_352_000) }), { code: "BAD_REQUEST" });
   assert.throws(update({ observedAt: 1_772_352_000_000 }), { code: "BAD_VALUE" });
   assert.throws(update({ readers: ["member:maker"] }), { detail: /no option 'readers'/ });
+});
+
+test("a Timestamp converts as a Date does, but compares to the microsecond", () => {
+  const after = (us: bigint) => new Timestamp(BigInt(at(0).getTime()) * 1000n + us);
+  assert.ok(after(1n) < after(2n) && !(after(1n) >= after(2n)));
+  assert.ok(Number(after(1n)) > Number(at(0)) && Number(after(-1n)) < Number(at(0)));
+  assert.equal(`${after(250n)}`, "2026-03-01T08:00:00.000250Z");
+  assert.deepEqual(new Date(after(999n) as never), at(0));
+  assert.throws(() => after(2n ** 53n + 1n) < after(0n), { code: "BAD_VALUE" });
+});
+
+test("a Double converts to its number", () => {
+  assert.ok(new Double(9) < new Double(10));
+  assert.equal(`${new Double(21)} ${JSON.stringify([new Double(21)])}`, "21 [21]");
+});
+
+test("values that an interface types compile, and a promise does not", () => {
+  interface Position {
+    x: number;
+  }
+  const position: Position = { x: 1 };
+  const update = (set: Values) => operations.updateTwin("pump-7", { set });
+  assert.deepEqual(update(position), update({ x: 1 }));
+  assert.deepEqual(update({ position }), update({ position: { x: 1 } }));
+  // @ts-expect-error
+  assert.throws(() => update({ x: Promise.resolve(1) }), { code: "BAD_VALUE" });
 });

@@ -151,8 +151,12 @@ function twinJson(twin: tl.Twin) {
     ...{ id, name, model, owner, version },
     reported: values("reported"),
     desired: values("desired"),
-    relationships: twin.relationships.map((it) => [it.name, it.targetId, toJson(it.properties)]),
-    series: twin.series.map((it) => [it.name, it.count, toJson(it.value)]),
+    relationships: twin.relationships.map((it) => [
+      tl.escapeRelationship(it.name),
+      it.targetId,
+      toJson(it.properties),
+    ]),
+    series: twin.series.map((it) => [tl.escapePath(it.name), it.count, toJson(it.value)]),
   };
 }
 

@@ -35,7 +35,7 @@ const PAUSE_MS_MAX = 1_000;
 export type Attempt<T> = (node: RemoteNode, limit: Limit) => Promise<T>;
 
 /** Returns the pause after a number of failures: none during a round of the nodes, then growing. */
-export function pauseMs(failures: number, failure: LedgerError, nodes: Nodes): number {
+function pauseMs(failures: number, failure: LedgerError, nodes: Nodes): number {
   if (failure.retryAfterUs) return Math.min(failure.retryAfterUs / 1000, PAUSE_MS_MAX);
   const rounds = failures / nodes.all.length;
   if (!Number.isInteger(rounds)) return 0;
@@ -44,7 +44,7 @@ export function pauseMs(failures: number, failure: LedgerError, nodes: Nodes): n
 }
 
 /** The final refusals of one request. Too few are not believed while another node is left. */
-export class Refusals {
+class Refusals {
   #refused = new Map<RemoteNode, LedgerError>();
   /** The other failures, by the node's id. */
   #undecided = new Set<string>();
@@ -172,7 +172,7 @@ export class Attempts<T> {
             this.refusals.overrule(result[0]);
             return result[2];
           }
-          await this.#failed(result[0], result[1]);
+          await this.failed(result[0], result[1]);
         }
       }
     } finally {
@@ -212,7 +212,7 @@ export class Attempts<T> {
   }
 
   /** Handles a failure, and waits until the next node may be asked or another attempt ends. */
-  async #failed(node: RemoteNode, failure: LedgerError): Promise<void> {
+  async failed(node: RemoteNode, failure: LedgerError): Promise<void> {
     this.refusals.note(node, failure);
     let pause = 0;
     if (RETRYABLE.has(failure.code)) {

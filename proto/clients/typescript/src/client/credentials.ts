@@ -5,7 +5,8 @@ import type { Stats } from "node:fs";
 import { open } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 import { parse } from "smol-toml";
-import { LedgerError } from "../core/errors.js";
+import { fail, LedgerError } from "../core/errors.js";
+import { IDENTITY } from "../core/names.js";
 import { NotSigned } from "./failures.js";
 
 /** Who signs. For a key in hardware or a service, write an object with these three members. */
@@ -43,7 +44,6 @@ export interface Profile {
 type Table = Record<string, unknown>;
 
 const FILE_BYTES_MAX = 1 << 20;
-const IDENTITY = /^[\w.-]{1,64}\/[\w.-]{1,64}$/;
 /** Stands before the 32 bytes of an Ed25519 key in PKCS #8 (RFC 8410). */
 const PKCS8 = Buffer.from("302e020100300506032b657004220420", "hex");
 const NONCE_BYTES = 24;
@@ -70,6 +70,15 @@ export function loadProfile(path: string): Promise<Profile> {
       firstNode: first?.id,
     };
   });
+}
+
+/** Returns a profile that a caller passed, after checking its form. */
+export function checkProfile(profile: Profile): Profile {
+  if (!profile?.nodes?.length || !(profile.chainId instanceof Uint8Array)) {
+    fail("BAD_REQUEST", "pass profile: the path of a profile, or what await loadProfile returns");
+  }
+  const bare = profile.nodes.find((node) => !profile.insecure && !node.certificates?.length);
+  return bare ? fail("CONFIG_INVALID", `the profile has no certificate of ${bare.id}`) : profile;
 }
 
 function trustedNode(table: Table, insecure: boolean): TrustedNode {

@@ -21,6 +21,7 @@ import { ATTEMPT_MS, LATE_MS } from "./attempts.js";
 import { hasCode, KeptOut, NotAccepted, NotSigned, Rejected } from "./failures.js";
 import { Limit } from "./limit.js";
 import type { RemoteNode } from "./nodes.js";
+import { isPublic, overlap, type Twin } from "./records.js";
 import type { Session } from "./session.js";
 import type { OperationInput, SignedTransaction } from "./signing.js";
 
@@ -35,6 +36,7 @@ const SPARED_MS = 15_000;
 /** How long an answer counts. A public property can be deleted, and turn private. */
 const KEPT_MS = 60_000;
 const KEPT_PATHS_MAX = 200_000;
+const PRIVATE_TWINS_MAX = 100_000;
 /** How a node's refusal of such a value ends. */
 const KEPT_OUT = /it was kept out of the blocks \(operation \d+, counted from 0\)$/;
 
@@ -72,10 +74,36 @@ export class PlainValues {
 
   /** One of the paths that lies at, above or below one that the transaction makes private. */
   get put(): string | undefined {
-    const isWithin = (path: string, above: string) => `${path}/`.startsWith(`${above}/`);
-    const meets = (path: string) =>
-      this.puts.some((put) => isWithin(path, put) || isWithin(put, path));
+    const meets = (path: string) => this.puts.some((put) => overlap(path, put));
     return this.puts.length ? [...this.paths].find(meets) : undefined;
+  }
+}
+
+/** The private paths that reads have shown. A node would publish a value for an erased one. */
+export class PrivatePaths {
+  readonly #byTwin = new Map<string, string[]>();
+
+  /** A partial twin may omit a path, so only a public property in its stead removes it. */
+  note({ id, privatePaths, properties }: Twin): void {
+    const kept = this.#byTwin.get(id)?.filter((path) => !isPublic(path, properties)) ?? [];
+    const paths = [...new Set([...kept, ...privatePaths])];
+    this.#byTwin.delete(id);
+    if (paths.length) this.#byTwin.set(id, paths);
+    if (this.#byTwin.size > PRIVATE_TWINS_MAX)
+      this.#byTwin.delete(this.#byTwin.keys().next().value ?? "");
+  }
+
+  /** Returns whether TWIN/SECTION/PATH lies at, above or below one of them. */
+  has(path: string): boolean {
+    const twinId = twinOf(path);
+    return this.#byTwin.get(twinId)?.some((each) => overlap(path, `${twinId}/${each}`)) ?? false;
+  }
+
+  /** Throws PROPERTY_IS_PRIVATE if an operation has a plain value for one of them. */
+  check(operation: Operation): void {
+    const path = [...new PlainValues([operation]).paths].find((each) => this.has(each));
+    const detail = "was not sent; to publish an erased path, use ledger.submit";
+    if (path) fail("PROPERTY_IS_PRIVATE", `${excerpt(path)} ${detail}`);
   }
 }
 
@@ -87,7 +115,10 @@ export class Disclosure {
   /** For each recipient the question that has not begun, which concurrent calls join. */
   readonly #next = new Map<RemoteNode, { paths: Set<string>; answer: Promise<Set<string>> }>();
 
-  constructor(readonly session: Session) {}
+  constructor(
+    readonly session: Session,
+    readonly seen: PrivatePaths,
+  ) {}
 
   /** Returns `node` if it may get a transaction, or else the own member's. Throws `Rejected`. */
   async recipient(
@@ -135,7 +166,9 @@ export class Disclosure {
     paths: string[],
     limit: Limit,
   ): Promise<string | undefined> {
-    const unknown = paths.filter((path) => !this.#publicPaths(twinOf(path))?.has(path));
+    const unknown = paths.filter(
+      (path) => this.seen.has(path) || !this.#publicPaths(twinOf(path))?.has(path),
+    );
     if (unknown.length === 0) return undefined;
     let question = this.#next.get(node);
     if (!question) {

@@ -8,6 +8,7 @@ import { decodeConsortium } from "../verify/chain/consortium.js";
 import { LATE_MS, warn } from "./attempts.js";
 import {
   checkIdentity,
+  checkProfile,
   type Identity,
   loadIdentity,
   loadProfile,
@@ -15,18 +16,23 @@ import {
 } from "./credentials.js";
 import { NotSigned, RETRYABLE } from "./failures.js";
 import { LightClient } from "./light-client.js";
-import { type CallOptions, checkOptions, Limit, positive } from "./limit.js";
+import {
+  type CallOptions,
+  checkCount,
+  checkOptions,
+  interruptible,
+  Limit,
+  positive,
+} from "./limit.js";
 import { Nodes } from "./nodes.js";
+import { type Items, Pipeline, type TransactionResult } from "./pipeline.js";
 import { type Proof, type ProofSubject, Reads, type TransactionStatus } from "./reads.js";
 import type { Receipt } from "./records.js";
 import {
-  type Items,
   LIFETIME_MS,
   type Operations,
-  Pipeline,
   Sender,
   type SendOptions,
-  type TransactionResult,
   type WriteOptions,
 } from "./sender.js";
 import { Session } from "./session.js";
@@ -64,6 +70,7 @@ export interface ConnectOptions extends CallOptions {
  *   unknown identity; CERTIFICATE_MISMATCH; CONNECTION_LOST if no node answers in time.
  */
 export async function connect(options: ConnectOptions): Promise<Ledger> {
+  checkCount(arguments, 1);
   checkOptions(
     options,
     "profile",
@@ -81,9 +88,7 @@ export async function connect(options: ConnectOptions): Promise<Ledger> {
     verify = true,
     timeoutMs = TIMEOUT_MS,
   } = options;
-  const profile = typeof source === "string" ? await loadProfile(source) : source;
-  if (!profile?.nodes?.length)
-    fail("BAD_REQUEST", "pass profile: the path of the file that names the nodes");
+  const profile = typeof source === "string" ? await loadProfile(source) : checkProfile(source);
   if (!Array.isArray(addresses))
     fail("BAD_REQUEST", "addresses is a list of nodes' ids or addresses");
   const signer =
@@ -94,7 +99,7 @@ export async function connect(options: ConnectOptions): Promise<Ledger> {
     positive("timeoutMs", timeoutMs),
   );
   const light = new LightClient(session, typeof source === "string" ? `${source}.head` : undefined);
-  const limit = new Limit(timeoutMs, options.signal);
+  const limit = session.limit({ signal: options.signal });
   try {
     await light.load();
     await checkChain(session, limit);
@@ -150,7 +155,8 @@ export class Ledger {
    * @throws `Rejected` or `Expired` if the transaction has no effect; `OutcomeUnknown` if a node may
    *   have it; any other error if none has it.
    */
-  submit(operations: Operations, options: WriteOptions = {}): Promise<Receipt> {
+  async submit(operations: Operations, options: WriteOptions = {}): Promise<Receipt> {
+    checkCount(arguments, 2);
     return this.#sender.submit(operations, options);
   }
 
@@ -159,6 +165,7 @@ export class Ledger {
     operations: Operations,
     options: Omit<WriteOptions, "certified"> & { lifetimeMs?: number } = {},
   ): Promise<SignedTransaction> {
+    checkCount(arguments, 2);
     const limit = this.#session.limit(options, "authors", "lifetimeMs");
     const lifetimeMs = positive("lifetimeMs", options.lifetimeMs ?? LIFETIME_MS, LIFETIME_MS_MAX);
     return this.#sender.sign(this.#sender.draft(operations, options.authors, lifetimeMs), limit);
@@ -166,6 +173,7 @@ export class Ledger {
 
   /** Sends a signed transaction, and ends as `submit` does. Sending it again is always safe. */
   async send(transaction: SignedTransaction, options: SendOptions = {}): Promise<Receipt> {
+    checkCount(arguments, 2);
     const limit = this.#session.limit(options, "certified");
     if (!(transaction instanceof SignedTransaction)) {
       fail("BAD_REQUEST", "send takes the result of ledger.sign or of SignedTransaction.fromBytes");
@@ -180,25 +188,26 @@ export class Ledger {
    * To stop early, abort: every transaction that was sent then still gets a result. After a `break`,
    * those in flight may take effect unreported.
    */
-  async *submitMany(
+  submitMany(
     items: Items,
     options: { window?: number } & CallOptions = {},
   ): AsyncGenerator<TransactionResult, void> {
+    checkCount(arguments, 2);
     this.#session.limit(options, "window");
     const { window = WINDOW, timeoutMs = this.#session.timeoutMs, signal } = options;
-    yield* new Pipeline(this.#sender, positive("window", window, WINDOW_MAX), timeoutMs).run(
-      items,
-      signal,
-    );
+    const pipeline = new Pipeline(this.#sender, positive("window", window, WINDOW_MAX), timeoutMs);
+    return interruptible(signal, (each) => pipeline.run(items, each));
   }
 
   /** Returns the status of the transaction with this id. `send` resolves the stage UNKNOWN. */
   async transaction(id: string, options: CallOptions = {}): Promise<TransactionStatus> {
+    checkCount(arguments, 2);
     return this.#sender.reads.transaction(id, this.#session.limit(options));
   }
 
   /** Returns a verified proof, which anyone can check offline. */
   async prove(subject: ProofSubject, options: CallOptions = {}): Promise<Proof> {
+    checkCount(arguments, 2);
     return this.#sender.reads.proof(subject, this.#session.limit(options));
   }
 

@@ -2,6 +2,7 @@
 
 import { fail } from "../core/errors.js";
 import { excerpt } from "../core/untrusted.js";
+import { isPlain, typeName } from "./values.js";
 
 /** The options that every call takes. */
 export interface CallOptions {
@@ -123,6 +124,35 @@ export async function sleep(ms: number, signal?: Signal): Promise<void> {
   await new Wakeup().wait(ms, signal);
 }
 
+/**
+ * Hands a generator to the caller. An error that the caller throws into it never reaches `start`,
+ * which would blame a node, and ending it aborts the `next` that is waiting.
+ */
+export function interruptible<T>(
+  signal: Signal | undefined,
+  start: (signal: Signal) => AsyncIterable<T>,
+): AsyncGenerator<T, void> {
+  const ended = new Cancellation();
+  async function* items() {
+    const either = new Cancellation(signal, ended);
+    try {
+      for await (const item of start(either)) yield item;
+    } catch (error) {
+      if (!ended.aborted) throw error;
+    } finally {
+      either.abort();
+    }
+  }
+  const generator = items();
+  const finish = generator.return.bind(generator);
+  generator.return = (value) => {
+    ended.abort();
+    return finish(value);
+  };
+  generator.throw = (error) => generator.return().then(() => Promise.reject(error));
+  return generator;
+}
+
 /** Returns a number, or throws BAD_REQUEST unless it is above 0 and at most `greatest`. */
 export function positive(name: string, value: number, greatest = Number.POSITIVE_INFINITY): number {
   if (typeof value === "number" && value > 0 && value <= greatest) return value;
@@ -136,10 +166,15 @@ export function version(number: number): bigint {
   return fail("BAD_REQUEST", `a version is a whole number, not ${excerpt(String(number))}`);
 }
 
-/** Returns options, or throws BAD_REQUEST for a text, a list or anything else in their position. */
+/** Refuses a surplus argument, which JavaScript would drop with any precondition in it. */
+export function checkCount({ length }: IArguments, most: number): void {
+  if (length > most) fail("BAD_REQUEST", `too many arguments; all options go into number ${most}`);
+}
+
+/** Returns options. Any but a plain object, such as an Error or a promise, would pass for none. */
 export function checkObject<T extends object>(options: T): T {
-  if (typeof options === "object" && options && !(Symbol.iterator in options)) return options;
-  return fail("BAD_REQUEST", "options are an object, such as {set: {flow: 12.5}}");
+  if (isPlain(options)) return options;
+  return fail("BAD_REQUEST", `options are a plain object, not ${typeName(options)}`);
 }
 
 /** Refuses an option that does not exist: ignoring `readers`, say, would publish a value. */

@@ -6,7 +6,7 @@ import { escapePath, escapeRelationship, escapeTwinId } from "../core/escapes.js
 import { type Operation, OperationSchema, Section } from "../v1/operation_pb.js";
 import { type Batch, BatchSchema } from "../v1/telemetry_pb.js";
 import type { Value as ValueMessage } from "../v1/value_pb.js";
-import { checkOptions, version } from "./limit.js";
+import { checkCount, checkOptions, version } from "./limit.js";
 import {
   type Double,
   entriesOf,
@@ -15,6 +15,7 @@ import {
   type Time,
   toMessage,
   type ValueInput,
+  type Values,
 } from "./values.js";
 
 const HOUR_US = 3_600_000_000n;
@@ -33,9 +34,9 @@ export interface Creation extends Observation {
   /** A registered model (`dtmi:...`), which every write must fit, or a free label. */
   model?: string;
   /** Reported properties, by path. */
-  set?: Named<ValueInput>;
+  set?: Values;
   /** Desired properties, by path. */
-  desired?: Named<ValueInput>;
+  desired?: Values;
 }
 
 /** The changes apply in the order `delete`, `set`, `increment`, `desired`. */
@@ -50,7 +51,7 @@ export interface Update extends Precondition, Omit<Creation, "model"> {
 
 export interface Relation extends Precondition {
   /** The relationship's own properties. Protocol 2. */
-  properties?: Named<ValueInput>;
+  properties?: Values;
 }
 
 /** Pairs of a time and a value, by series. */
@@ -79,8 +80,8 @@ function preconditions({ expectedVersion, observedAt }: Precondition) {
 
 function changesOf({ delete: deleted = [], set = {}, increment = {}, desired = {} }: Update) {
   if (!Array.isArray(deleted)) fail("BAD_REQUEST", "delete is a list of paths");
-  const changes = (values: Named<ValueInput>, section: Section, action: "set" | "increment") =>
-    entriesOf(values).map(([name, value]) => ({
+  const changes = (values: Values, section: Section, action: "set" | "increment") =>
+    entriesOf<ValueInput>(values).map(([name, value]) => ({
       path: escapePath(name),
       section,
       change: { case: action, value: toMessage(value, name) },
@@ -99,6 +100,7 @@ function changesOf({ delete: deleted = [], set = {}, increment = {}, desired = {
 
 /** Creates a twin, owned by the member of the transaction's first author. */
 export function createTwin(twin: string, creation: Creation = {}): Operation {
+  checkCount(arguments, 2);
   checkOptions(creation, "model", "set", "desired", "observedAt");
   const { observedAtUs } = preconditions(creation);
   const changes = changesOf(creation);
@@ -108,6 +110,7 @@ export function createTwin(twin: string, creation: Creation = {}): Operation {
 
 /** Changes properties of a twin. */
 export function updateTwin(twin: string, update: Update): Operation {
+  checkCount(arguments, 2);
   const changes = ["delete", "set", "increment", "desired"] as const;
   checkOptions(update, ...changes, "expectedVersion", "observedAt", "unlessLate");
   const value = {
@@ -130,8 +133,9 @@ export function relate(
   target: string,
   options: Relation = {},
 ): Operation {
+  checkCount(arguments, 4);
   checkOptions(options, "properties", "expectedVersion", "observedAt");
-  const entries = new Map(entriesOf(options.properties ?? {}));
+  const entries = new Map(entriesOf<ValueInput>(options.properties ?? {}));
   const properties = entries.size ? toMessage(entries, "properties") : undefined;
   const value = { ...relationship(source, name, target, options), properties };
   return operation({ case: "relate", value });
@@ -144,12 +148,14 @@ export function unrelate(
   target: string,
   options: Precondition = {},
 ): Operation {
+  checkCount(arguments, 4);
   checkOptions(options, "expectedVersion", "observedAt");
   return operation({ case: "unrelate", value: relationship(source, name, target, options) });
 }
 
 /** Adds samples to series of a twin, in their order. */
 export function record(twin: string, samples: Samples, options: Precondition = {}): Operation {
+  checkCount(arguments, 3);
   checkOptions(options, "expectedVersion", "observedAt");
   const batches = entriesOf(samples).flatMap(([name, pairs]) => batchesOf(name, pairs));
   const value = { twinId: escapeTwinId(twin), batches, ...preconditions(options) };
@@ -204,6 +210,7 @@ export function sendCommand(
   value: ValueInput,
   request: CommandRequest,
 ): Operation {
+  checkCount(arguments, 4);
   checkOptions(request, "deadline", "device");
   return operation({
     case: "sendCommand",
@@ -224,12 +231,16 @@ export function answerCommand(
   number: number,
   answer: Answer = {},
 ): Operation {
+  checkCount(arguments, 4);
   checkOptions(answer, "result", "error");
   const { result, error } = answer;
   const value = { twinId: escapeTwinId(twin), name: escapePath(name), number: version(number) };
-  if (error === undefined) {
+  if (!("error" in answer)) {
     const done = { case: "result", value: toMessage(result ?? null, "result") } as const;
     return operation({ case: "answerCommand", value: { ...value, answer: done } });
+  }
+  if (typeof error !== "string" || !error) {
+    fail("BAD_REQUEST", "error is a text that says why the device failed, such as String(error)");
   }
   if (result !== undefined) fail("BAD_REQUEST", "an answer has a result or an error, not both");
   const failed = { case: "error", value: error } as const;

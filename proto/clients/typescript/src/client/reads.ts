@@ -6,6 +6,7 @@
 import { equal, fromHex, toHex, utf8 } from "../core/bytes.js";
 import { fail } from "../core/errors.js";
 import { escapeKey, escapeTwinId } from "../core/escapes.js";
+import { memberOf } from "../core/names.js";
 import { excerpt } from "../core/untrusted.js";
 import { LedgerService, Stage } from "../v1/ledger_service_pb.js";
 import { TwinService } from "../v1/twin_service_pb.js";
@@ -13,6 +14,7 @@ import { decodeHeader } from "../verify/chain/trust.js";
 import { verify } from "../verify/index.js";
 import type { CheckedClaim, Leaf, Proven } from "../verify/result.js";
 import { fields, int, stored } from "../verify/shapes.js";
+import { PrivatePaths } from "./disclosure.js";
 import { hasCode, unproven } from "./failures.js";
 import {
   blaming,
@@ -64,11 +66,17 @@ export interface Proof {
 }
 
 export class Reads {
+  readonly privatePaths = new PrivatePaths();
+
   constructor(
     readonly session: Session,
     readonly light: LightClient,
     readonly verifies: boolean,
   ) {}
+
+  get #member(): string {
+    return memberOf(this.session.nodes.caller.identity.name);
+  }
 
   /** Returns the height and the time of the newest block that reads see. */
   async head(limit: Limit): Promise<{ height: number; timeUs: bigint }> {
@@ -82,7 +90,14 @@ export class Reads {
 
   /** Returns a twin, or its readable part. With `complete`, no single node can omit any of that. */
   async twin(twinId: string, limit: Limit, complete = false): Promise<Twin> {
-    if (!this.verifies) return this.#plainTwin(twinId, limit);
+    const twin = await (this.verifies
+      ? this.#existingTwin(twinId, limit, complete)
+      : this.#plainTwin(twinId, limit));
+    this.privatePaths.note(twin);
+    return twin;
+  }
+
+  async #existingTwin(twinId: string, limit: Limit, complete: boolean): Promise<Twin> {
     for (let round = 0; round < 2; round++) {
       try {
         return await this.#provenTwin(twinId, limit, complete);
@@ -99,7 +114,7 @@ export class Reads {
       const { twin, height } = await node.call(getTwin, { twinId }, each);
       if (twin?.twinId !== twinId) throw unproven(`it is not about ${twinId}`);
       this.session.note(node, Number(height));
-      return twinOfMessage(twin, height);
+      return twinOfMessage(twin, height, this.#member);
     });
   }
 
@@ -112,10 +127,11 @@ export class Reads {
       if (twins.length !== 1 || twins[0]?.twin.id !== twinId) return undefined;
       const [{ twin, leaves }, height] = [twins[0], Number(claim.header.height)];
       const partial = claim.kind === "parts";
-      if (!partial || !complete) return twinOf(twin, leaves, { partial, height, proven: true });
+      if (!partial || !complete)
+        return twinOf(twin, leaves, { partial, height, proven: true }, this.#member);
       if (merged?.height !== height) parts.clear();
       for (const leaf of leaves) parts.set(leaf.key, leaf);
-      merged = twinOf(twin, [...parts.values()], { partial, height, proven: true });
+      merged = twinOf(twin, [...parts.values()], { partial, height, proven: true }, this.#member);
       return fail("ACCESS_DENIED", "it proves only a part");
     };
     try {

@@ -1,8 +1,12 @@
-/** Receipts, twins and updates, as calls return them. Ids and hashes are in hex. */
+/**
+ * Receipts, twins and updates, as calls return them. Hashes are in hex. A `name` is always an own
+ * name, such as `AHU 1/2`; a twin's id and a `path` are in the ledger's form, with escapes.
+ */
 
+import { toHex } from "../core/bytes.js";
 import { type CanonicalValue, Timestamp } from "../core/canonical.js";
 import { fail } from "../core/errors.js";
-import { pathName, twinName } from "../core/escapes.js";
+import { pathName, relationshipName, twinName } from "../core/escapes.js";
 import { fromWire } from "../core/values.js";
 import type { Receipt as ReceiptMessage } from "../v1/block_pb.js";
 import { type Operation, Section } from "../v1/operation_pb.js";
@@ -41,7 +45,6 @@ export interface Origin {
 
 export interface Property {
   readonly section: "reported" | "desired";
-  /** In the ledger's form, with escapes. */
   readonly path: string;
   readonly value: Value;
   /** The value with its ints as bigints and its whole doubles as `Double`s, for an exact copy. */
@@ -88,9 +91,7 @@ export interface Command {
 
 /** A twin at one height. */
 export interface Twin {
-  /** In the ledger's form, with escapes. */
   readonly id: string;
-  /** Its own name, such as `AHU 1/2`. */
   readonly name: string;
   readonly model: string;
   readonly owner: string;
@@ -105,7 +106,7 @@ export interface Twin {
   readonly series: readonly Series[];
   /** Its newest requests, open or not, ordered by number. */
   readonly commands: readonly Command[];
-  /** The paths of its private properties and files, which this client does not read. */
+  /** The paths of its private properties, erased or not, and files, which this client does not read. */
   readonly privatePaths: readonly string[];
   /** Whether it has parts that this identity may not read. A node could then omit others too. */
   readonly partial: boolean;
@@ -125,6 +126,12 @@ export interface Change {
   readonly exact: ValueInput;
 }
 
+/** The change of a sample that was recorded earlier: the first with this time and `oldValue`. */
+export type Correction = { readonly time: Timestamp; readonly oldValue: Value } & (
+  | { readonly withdrawn: false; readonly newValue: Value }
+  | { readonly withdrawn: true }
+);
+
 /** One update of one twin. Check `withheld` first, so that no unknown change passes for none. */
 export type TwinUpdate = {
   readonly twinId: string;
@@ -141,13 +148,16 @@ export type TwinUpdate = {
     }
   | {
       readonly withheld: false;
+      /** Only `operation` describes a kind that has no changes, samples or corrections. */
       readonly kind: NonNullable<Operation["kind"]["case"]>;
-      /** As it was signed, or as a rule or an approval made it. */
+      /** As it was signed, or as a rule or an approval made it. `JSON.stringify` omits it. */
       readonly operation: Operation;
       /** The changes of public properties, in order. */
       readonly changes: readonly Change[];
       /** The samples that it recorded, by the series' own names. */
       readonly samples: Record<string, [Timestamp, Value][]>;
+      /** The earlier samples that it replaced or withdrew, likewise. */
+      readonly corrected: Record<string, Correction[]>;
       readonly origin: Origin;
     }
 );
@@ -158,14 +168,11 @@ type Part =
   | Omit<verified.RelationshipLeaf, "key" | "fields">
   | Omit<verified.SeriesLeaf, "key" | "fields">
   | Omit<verified.CommandLeaf, "key" | "fields">
-  | Pick<verified.ContentLeaf, "kind" | "path" | "readers">;
+  | (Pick<verified.ContentLeaf, "kind" | "path" | "readers"> & {
+      holders: readonly { member: string }[];
+    });
 
 type Summary = Omit<verified.TwinRecord, "propertyRoot" | "historyHead">;
-
-/** As in core/bytes, but several times as fast. */
-export function toHex(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString("hex");
-}
 
 export function receiptOf(message: ReceiptMessage): Receipt {
   const { outcome, height, index } = message;
@@ -220,11 +227,21 @@ function sectionOf(section: Section): Property["section"] {
   return section === Section.DESIRED ? "desired" : "reported";
 }
 
-/** Returns the twin of a record and its leaves. */
+/** Returns whether one path lies at, above or below the other. */
+export function overlap(one: string, other: string): boolean {
+  return `${one}/`.startsWith(`${other}/`) || `${other}/`.startsWith(`${one}/`);
+}
+
+export function isPublic(path: string, properties: readonly Property[]): boolean {
+  return properties.some((each) => overlap(path, `${each.section}/${each.path}`));
+}
+
+/** Returns the twin of a record and its leaves, as the member `reader` sees it. */
 export function twinOf(
   { id, model, owner, version, retired, successorId }: Summary,
   parts: readonly Part[],
   read: Pick<Twin, "partial" | "height" | "proven">,
+  reader: string,
 ): Twin {
   const ofKind = <Kind extends Part["kind"]>(kind: Kind) =>
     parts.filter((part): part is Extract<Part, { kind: Kind }> => part.kind === kind);
@@ -235,6 +252,13 @@ export function twinOf(
     Object.fromEntries(
       properties.filter((it) => it.section === section).map((it) => [pathName(it.path), it.value]),
     );
+  // An erased path counts until it is public. For a member that held it in another's twin it counts
+  // even then, or the owner could have its next value disclosed.
+  const contents = ofKind("content").filter(({ path, readers, holders }) => {
+    if (path.startsWith("file/")) return readers.length > 0;
+    const wasHeld = reader !== owner && holders.some(({ member }) => member === reader);
+    return wasHeld || !isPublic(path, properties);
+  });
   return {
     id,
     name: twinName(id),
@@ -247,7 +271,7 @@ export function twinOf(
     desired: values("desired"),
     properties,
     relationships: ofKind("relationship").map((each) => ({
-      name: each.name,
+      name: relationshipName(each.name),
       targetId: each.target,
       properties: fromCanonical(each.properties) as Record<string, Value>,
       origin: originOf(each.origin),
@@ -256,14 +280,14 @@ export function twinOf(
     commands: ofKind("command")
       .map((each) => commandOf(id, each))
       .sort((a, b) => a.number - b.number),
-    privatePaths: ofKind("content").flatMap(({ path, readers }) => (readers.length ? [path] : [])),
+    privatePaths: contents.map(({ path }) => path),
     ...read,
   };
 }
 
 function seriesOf(leaf: Extract<Part, { kind: "series" }>): Series {
   return {
-    name: leaf.name,
+    name: pathName(leaf.name),
     count: Number(leaf.count),
     earliest: new Timestamp(leaf.earliestUs),
     latest: new Timestamp(leaf.latestUs),
@@ -276,7 +300,7 @@ function commandOf(twinId: string, leaf: Extract<Part, { kind: "command" }>): Co
   return {
     twinId,
     number: Number(leaf.number),
-    name: leaf.name,
+    name: pathName(leaf.name),
     value: fromCanonical(leaf.value),
     sender: leaf.sender,
     deadline: new Timestamp(leaf.deadlineUs),
@@ -289,7 +313,7 @@ function commandOf(twinId: string, leaf: Extract<Part, { kind: "command" }>): Co
 }
 
 /** Converts a node's plain answer. */
-export function twinOfMessage(twin: wire.Twin, height: bigint): Twin {
+export function twinOfMessage(twin: wire.Twin, height: bigint, reader: string): Twin {
   const valued = <T extends Pick<wire.Series, "value" | "origin">>(each: T) => ({
     ...each,
     value: fromWire(each.value),
@@ -317,7 +341,7 @@ export function twinOfMessage(twin: wire.Twin, height: bigint): Twin {
     }),
   ];
   const read = { partial: twin.partial, height: Number(height), proven: false };
-  return twinOf({ ...twin, id: twin.twinId }, parts, read);
+  return twinOf({ ...twin, id: twin.twinId }, parts, read, reader);
 }
 
 /** Converts an update. `cursor` is where to resume after it. */
@@ -330,7 +354,7 @@ export function updateOf(message: wire.TwinUpdate, cursor: Position, proven: boo
   };
   if (message.withheld || !operation?.kind.case)
     return { ...position, proven: false, withheld: true };
-  return {
+  const update: TwinUpdate = {
     ...position,
     proven,
     withheld: false,
@@ -338,8 +362,10 @@ export function updateOf(message: wire.TwinUpdate, cursor: Position, proven: boo
     operation,
     changes: changesOf(operation),
     samples: samplesOf(operation),
+    corrected: correctionsOf(operation),
     origin: originOf(readOrigin(message)),
   };
+  return Object.defineProperty(update, "operation", { enumerable: false }); // as for `exact`
 }
 
 function changesOf({ kind }: Operation): Change[] {
@@ -365,6 +391,16 @@ function samplesOf({ kind }: Operation): Record<string, [Timestamp, Value][]> {
     bySeries.set(pathName(series), samples);
   }
   return Object.fromEntries(bySeries);
+}
+
+function correctionsOf({ kind }: Operation): Record<string, Correction[]> {
+  if (kind.case !== "correctSamples") return {};
+  const corrections = kind.value.changes.map(({ timeUs, oldValue, change }): Correction => {
+    const sample = { time: new Timestamp(timeUs), oldValue: fromCanonical(fromWire(oldValue)) };
+    if (change.case === "withdraw") return { ...sample, withdrawn: true };
+    return { ...sample, withdrawn: false, newValue: fromCanonical(fromWire(change.value)) };
+  });
+  return { [pathName(kind.value.series)]: corrections };
 }
 
 /** A position in the chain: after the transaction `index` of the block at `height`. */

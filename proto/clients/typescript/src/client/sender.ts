@@ -1,5 +1,6 @@
 /** Signs transactions, and sends each to node after node until one reports its outcome. */
 
+import { toHex } from "../core/bytes.js";
 import { fail, LedgerError } from "../core/errors.js";
 import { LedgerService, Stage, type TransactionStatus } from "../v1/ledger_service_pb.js";
 import { Attempts } from "./attempts.js";
@@ -15,16 +16,16 @@ import {
   Unconfirmed,
   unproven,
 } from "./failures.js";
-import { type CallOptions, Cancellation, Limit, sleep, Wakeup } from "./limit.js";
+import { type CallOptions, type Limit, sleep } from "./limit.js";
 import type { RemoteNode } from "./nodes.js";
 import type { Reads } from "./reads.js";
-import { type Receipt, receiptOf, toHex } from "./records.js";
+import { type Receipt, receiptOf } from "./records.js";
 import type { Session } from "./session.js";
 import {
   Draft,
   type OperationInput,
   OutcomeUnknown,
-  SignedTransaction,
+  type SignedTransaction,
   SigningQueue,
 } from "./signing.js";
 import { SubmitStream, TRANSACTION_BYTES_MAX } from "./stream.js";
@@ -41,16 +42,6 @@ export interface WriteOptions extends SendOptions {
   /** All who sign. The first one's member owns new twins. Default: the client's identity. */
   authors?: readonly Identity[];
 }
-
-/** The result of one item of `submitMany`: a receipt, or the error that `submit` would throw. */
-export type TransactionResult = {
-  /** The item's position among the items, from 0. */
-  readonly position: number;
-  readonly transaction: SignedTransaction;
-} & (
-  | { readonly receipt: Receipt; readonly error?: undefined }
-  | { readonly receipt?: undefined; readonly error: LedgerError }
-);
 
 /** Every consortium allows twice this lifetime. */
 export const LIFETIME_MS = 300_000;
@@ -72,7 +63,7 @@ export class Sender {
     readonly session: Session,
     readonly reads: Reads,
   ) {
-    this.#disclosure = new Disclosure(session);
+    this.#disclosure = new Disclosure(session, reads.privatePaths);
   }
 
   draft(operations: Operations, authors?: readonly Identity[], lifetimeMs = LIFETIME_MS): Draft {
@@ -215,84 +206,5 @@ export class Sender {
     const where = detail || `block ${receipt.height}, transaction ${receipt.index}`;
     const which = failedOperation ? ` (operation ${failedOperation}, counted from 0)` : "";
     throw new Rejected(...reasonOf(code, where + which), receipt);
-  }
-}
-
-type Item = Operations | SignedTransaction;
-export type Items = Iterable<Item> | AsyncIterable<Item>;
-
-/** One run of `submitMany`. Its window holds the unsettled items and the untaken results. */
-export class Pipeline {
-  readonly #results: TransactionResult[] = [];
-  readonly #changed = new Wakeup();
-  readonly #room = new Wakeup();
-  #unsettled = 0;
-  #isFeeding = true;
-  /** The errors that ended the feeding; the first is thrown. */
-  readonly #errors: unknown[] = [];
-
-  constructor(
-    readonly sender: Sender,
-    readonly window: number,
-    readonly timeoutMs: number,
-  ) {}
-
-  /** Yields each result when it is known. Any error comes after the results of all that was sent. */
-  async *run(items: Items, signal?: AbortSignal): AsyncGenerator<TransactionResult, void> {
-    signal?.throwIfAborted();
-    const cancellation = new Cancellation(signal, this.sender.session.nodes.closed);
-    cancellation.addEventListener("abort", () => this.#stop(cancellation.reason));
-    this.#feed(items, cancellation).catch((error) => this.#stop(error));
-    try {
-      while (this.#isFeeding || this.#unsettled > 0 || this.#results.length > 0) {
-        const result = this.#results.shift();
-        this.#room.notify();
-        if (result) yield result;
-        else await this.#changed.wait();
-      }
-      if (this.#errors.length > 0) throw this.#errors[0];
-    } finally {
-      cancellation.abort();
-    }
-  }
-
-  async #feed(items: Items, cancellation: Cancellation): Promise<void> {
-    let position = 0;
-    for await (const item of items) {
-      if (!this.#isFeeding) return;
-      const unsigned = item instanceof SignedTransaction ? item : this.sender.draft(item);
-      this.#unsettled++;
-      this.#settle(position++, unsigned, new Limit(this.timeoutMs, cancellation))
-        .catch((error) => this.#stop(error))
-        .then(() => {
-          this.#unsettled--;
-          this.#room.notify();
-          this.#changed.notify();
-        });
-      while (this.#isFeeding && this.#unsettled + this.#results.length >= this.window) {
-        await this.#room.wait();
-      }
-      if (!this.#isFeeding) return;
-    }
-    this.#isFeeding = false;
-    this.#changed.notify();
-  }
-
-  async #settle(position: number, item: Draft | SignedTransaction, limit: Limit): Promise<void> {
-    const transaction = item instanceof Draft ? await this.sender.sign(item, limit) : item;
-    try {
-      const receipt = await this.sender.send(transaction, limit, { oneOfMany: true });
-      this.#results.push({ position, transaction, receipt });
-    } catch (error) {
-      if (!(error instanceof LedgerError)) throw error; // aborted before it was sent
-      this.#results.push({ position, transaction, error });
-    }
-  }
-
-  #stop(error: unknown): void {
-    if (this.#errors.length === 0) this.#errors.push(error);
-    this.#isFeeding = false;
-    this.#room.notify();
-    this.#changed.notify();
   }
 }

@@ -1,6 +1,7 @@
 /** The state that the parts of one client share: its nodes, the ledger's time, the seen height. */
 
-import { LedgerError } from "../core/errors.js";
+import { setMaxListeners } from "node:events";
+import { fail, LedgerError } from "../core/errors.js";
 import { LedgerService } from "../v1/ledger_service_pb.js";
 import type { Consortium } from "../verify/result.js";
 import { type Attempt, Attempts, LATE_MS, warn } from "./attempts.js";
@@ -40,7 +41,11 @@ export class Session {
   limit<T extends CallOptions>(options: T, ...others: (keyof T & string)[]): Limit {
     this.nodes.closed.throwIfAborted();
     checkOptions(options, ...others, "timeoutMs", "signal");
-    return new Limit(positive("timeoutMs", options.timeoutMs ?? this.timeoutMs), options.signal);
+    const { timeoutMs, signal } = options;
+    // As `fetch` does: any number of calls may share a signal, and each removes its listener.
+    if (signal instanceof AbortSignal) setMaxListeners(Number.POSITIVE_INFINITY, signal);
+    else if (signal) fail("BAD_REQUEST", "signal is an AbortSignal, such as controller.signal");
+    return new Limit(positive("timeoutMs", timeoutMs ?? this.timeoutMs), signal);
   }
 
   /** Takes the time, the limits and the nodes from a certified head. */

@@ -12,7 +12,16 @@ import {
   outcome,
   unanswered,
 } from "./commands.js";
-import { type CallOptions, checkObject, Limit, positive, version } from "./limit.js";
+import {
+  type CallOptions,
+  checkCount,
+  checkObject,
+  interruptible,
+  Limit,
+  positive,
+  type Signal,
+  version,
+} from "./limit.js";
 import * as operations from "./operations.js";
 import type { Reads, TwinFilter } from "./reads.js";
 import {
@@ -58,39 +67,44 @@ export class Twins {
   }
 
   /** Creates a twin. */
-  create(twin: string, options: operations.Creation & WriteOptions = {}): Promise<Receipt> {
+  async create(twin: string, options: operations.Creation & WriteOptions = {}): Promise<Receipt> {
+    checkCount(arguments, 2);
     return this.#write(options, (rest) => operations.createTwin(twin, rest));
   }
 
   /** Changes properties of a twin. Every member can see the values. */
-  update(twin: string, options: operations.Update & WriteOptions): Promise<Receipt> {
+  async update(twin: string, options: operations.Update & WriteOptions): Promise<Receipt> {
+    checkCount(arguments, 2);
     return this.#write(options, (rest) => operations.updateTwin(twin, rest));
   }
 
   /** Adds a relationship from one twin to another. */
-  relate(
+  async relate(
     source: string,
     name: string,
     target: string,
     options: operations.Relation & WriteOptions = {},
   ): Promise<Receipt> {
+    checkCount(arguments, 4);
     return this.#write(options, (rest) => operations.relate(source, name, target, rest));
   }
 
   /** Records samples, all or none. One transaction holds about 15,000 numbers. */
-  record(
+  async record(
     twin: string,
     samples: operations.Samples,
     options: operations.Precondition & WriteOptions = {},
   ): Promise<Receipt> {
+    checkCount(arguments, 3);
     return this.#write(options, (rest) => operations.record(twin, samples, rest));
   }
 
-  /** Answers a request that `commands` yielded. */
-  answer(
+  /** Answers a request that `commands` yielded: with `{ result }`, or `{ error: String(error) }`. */
+  async answer(
     request: Pick<Command, "twinId" | "name" | "number">,
     options: operations.Answer & WriteOptions = {},
   ): Promise<Receipt> {
+    checkCount(arguments, 2);
     const { twinId, name, number } = request;
     return this.#write(options, (rest) =>
       operations.answerCommand(twinId, name, number, rest as operations.Answer),
@@ -103,27 +117,38 @@ export class Twins {
   ): Promise<Receipt> {
     checkObject(options);
     const { authors, certified, timeoutMs, signal, ...rest } = options;
-    return this.#sender.submit(build(rest), { authors, certified, timeoutMs, signal });
+    const operation = build(rest);
+    this.#reads.privatePaths.check(operation);
+    return this.#sender.submit(operation, { authors, certified, timeoutMs, signal });
   }
 
   /** Returns a twin, no older than this client's last write. Throws TWIN_NOT_FOUND. */
   async get(twin: string, options: CallOptions = {}): Promise<Twin> {
+    checkCount(arguments, 2);
     return this.#reads.twin(escapeTwinId(twin), this.#session.limit(options));
   }
 
   /** Yields twins in the order of their ids. Each is proven, but not that none is missing. */
-  async *list(options: TwinFilter & CallOptions = {}): AsyncGenerator<Twin, void> {
+  list(options: TwinFilter & CallOptions = {}): AsyncGenerator<Twin, void> {
+    checkCount(arguments, 1);
     const limitOf = this.#limits(options, "prefix", "owner", "model", "onlyActive");
-    yield* this.#reads.list({ ...options, prefix: escapePrefix(options.prefix ?? "") }, limitOf);
+    const filter = { ...options, prefix: escapePrefix(options.prefix ?? "") };
+    return interruptible(options.signal, (signal) =>
+      this.#reads.list(filter, () => limitOf(signal)),
+    );
   }
 
   /** Yields a twin's updates from the first. Each is proven, and that none is missing. */
-  async *history(
+  history(
     twin: string,
     options: { afterVersion?: number } & CallOptions = {},
   ): AsyncGenerator<TwinUpdate, void> {
+    checkCount(arguments, 2);
     const limitOf = this.#limits(options, "afterVersion");
-    yield* history(this.#reads, escapeTwinId(twin), version(options.afterVersion ?? 0), limitOf);
+    const after = version(options.afterVersion ?? 0);
+    return interruptible(options.signal, (signal) =>
+      history(this.#reads, escapeTwinId(twin), after, () => limitOf(signal)),
+    );
   }
 
   /**
@@ -132,6 +157,7 @@ export class Twins {
    * dishonest node has left out none.
    */
   async watch(options: WatchOptions = {}): Promise<AsyncGenerator<TwinUpdate, void>> {
+    checkCount(arguments, 1);
     const limit = this.#session.limit(options, "ids", "prefix", "after");
     const { ids, prefix = "", after, timeoutMs = this.#session.timeoutMs, signal } = options;
     if (ids !== undefined && !(Array.isArray(ids) && (ids.length > 0 || prefix))) {
@@ -142,7 +168,8 @@ export class Twins {
     const watched = [ids?.map((id) => escapeTwinId(id)) ?? [], escapePrefix(prefix)] as const;
     const start =
       after === undefined ? afterBlock((await this.#reads.head(limit)).height) : parseCursor(after);
-    return new Watch(this.#reads, ...watched, start).run(timeoutMs, signal);
+    const watch = new Watch(this.#reads, ...watched, start);
+    return interruptible(signal, (each) => watch.run(timeoutMs, each));
   }
 
   /**
@@ -155,6 +182,7 @@ export class Twins {
     value: ValueInput = null,
     options: CommandOptions = {},
   ): Promise<CommandOutcome> {
+    checkCount(arguments, 4);
     const limitOf = this.#limits(options, "withinMs", "device", "wait", "authors");
     const { withinMs = 30_000, device, wait = true, ...rest } = options;
     const deadline = new Timestamp(
@@ -175,6 +203,7 @@ export class Twins {
 
   /** Waits until a request is answered or has expired. */
   async outcome(twin: string, number: number, options: CallOptions = {}): Promise<CommandOutcome> {
+    checkCount(arguments, 3);
     return outcome(this.#sender, escapeTwinId(twin), number, this.#limits(options));
   }
 
@@ -182,18 +211,21 @@ export class Twins {
    * Yields each open request for this identity once, and waits for more unless `follow` is false. A
    * device that stops between acting and answering sees the request again when it restarts.
    */
-  async *commands(
+  commands(
     twin: string,
     options: { follow?: boolean } & CallOptions = {},
   ): AsyncGenerator<Command, void> {
+    checkCount(arguments, 2);
     const limitOf = this.#limits(options, "follow");
-    yield* openRequests(this.#reads, escapeTwinId(twin), options.follow ?? true, limitOf);
+    return interruptible(options.signal, (signal) =>
+      openRequests(this.#reads, escapeTwinId(twin), options.follow ?? true, () => limitOf(signal)),
+    );
   }
 
   /** Checks the options of a call of many steps, and returns the function that limits each step. */
-  #limits<T extends CallOptions>(options: T, ...others: (keyof T & string)[]): () => Limit {
+  #limits<T extends CallOptions>(options: T, ...others: (keyof T & string)[]) {
     this.#session.limit(options, ...others);
-    const { timeoutMs = this.#session.timeoutMs, signal } = options;
-    return () => new Limit(timeoutMs, signal);
+    const { timeoutMs = this.#session.timeoutMs } = options;
+    return (signal: Signal | undefined = options.signal) => new Limit(timeoutMs, signal);
   }
 }

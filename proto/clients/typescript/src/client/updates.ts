@@ -15,10 +15,10 @@ import {
 } from "../v1/twin_service_pb.js";
 import type { OutcomeProof } from "../verify/bundle.js";
 import type { BlockHeader, Outcome } from "../verify/result.js";
-import { ATTEMPT_MS, pauseMs, Refusals } from "./attempts.js";
+import { ATTEMPT_MS, Attempts } from "./attempts.js";
 import { fromAnswer, unproven } from "./failures.js";
 import { isAtIndex, provesOther, type Question } from "./light-client.js";
-import { Cancellation, Limit, type Signal, sleep } from "./limit.js";
+import { Cancellation, Limit, type Signal } from "./limit.js";
 import type { RemoteNode } from "./nodes.js";
 import { PAGE_SIZE, type Reads } from "./reads.js";
 import {
@@ -46,12 +46,16 @@ export async function* history(
   limitOf: () => Limit,
 ): AsyncGenerator<TwinUpdate, void> {
   let last = reads.verifies ? await reads.version(twinId, limitOf()) : undefined;
+  let held: UpdateMessage[] = [];
   for (let afterVersion = after; last === undefined || afterVersion < last; ) {
     const page = await reads.session.read(limitOf(), (node, limit) =>
       historyPage(reads, node, { twinId, afterVersion, last }, limit),
     );
-    yield* page.updates;
     [afterVersion, last] = [afterVersion + BigInt(page.updates.length), page.last];
+    // A page's last update waits for the next page, since its transaction may go on there.
+    const updates = [...held, ...page.updates];
+    held = afterVersion < last ? updates.slice(-1) : [];
+    yield* withCursors(updates, reads.verifies).slice(0, updates.length - held.length);
   }
 }
 
@@ -60,7 +64,7 @@ async function historyPage(
   node: RemoteNode,
   { twinId, afterVersion, last: known }: { twinId: string; afterVersion: bigint; last?: bigint },
   limit: Limit,
-): Promise<{ updates: TwinUpdate[]; last: bigint }> {
+): Promise<{ updates: UpdateMessage[]; last: bigint }> {
   const page = await node.call(
     TwinService.method.getHistory,
     { twinId, afterVersion, pageSize: PAGE_SIZE },
@@ -82,7 +86,7 @@ async function historyPage(
     );
     updates = await rebuilt(reads, end < 0 ? updates : updates.slice(0, end), proven, limit);
   }
-  return { updates: withCursors(updates, undefined, reads.verifies), last };
+  return { updates, last };
 }
 
 async function transactions(
@@ -158,27 +162,23 @@ function provenUpdate(reported: UpdateMessage, proven: Transactions): UpdateMess
   return create(TwinUpdateSchema, { twinId, version, operation, origin });
 }
 
-/** Converts updates. In a watch, each gets a cursor from which resuming drops none. */
-function withCursors(
-  updates: UpdateMessage[],
-  previous: Position | undefined,
-  proven: boolean,
-): TwinUpdate[] {
-  let resumeAt = previous;
-  return updates.map((update, index) => {
-    const [position, next] = [positionOf(update), updates[index + 1]];
-    if (!previous || !next || comparePositions(position, positionOf(next)) !== 0)
-      resumeAt = position;
-    return updateOf(update, resumeAt ?? position, proven);
+/** Converts updates. One that its transaction's next follows gets the cursor before them all. */
+function withCursors(updates: UpdateMessage[], proven: boolean): TwinUpdate[] {
+  return updates.map((update, at) => {
+    const [own, next] = [positionOf(update), updates[at + 1]];
+    if (!next || comparePositions(own, positionOf(next)) !== 0)
+      return updateOf(update, own, proven);
+    const before = own.index ? { ...own, index: own.index - 1 } : afterBlock(own.height - 1n);
+    return updateOf(update, before, proven);
   });
 }
 
 /** The updates after a position, from one node after the other, without gaps or repetitions. */
 export class Watch {
-  readonly #refusals: Refusals;
+  /** The failures since a node last served this watch. */
+  #outage: Attempts<void> | undefined;
   /** When the current node last showed that it serves this watch; undefined while it is checked. */
   #quietSince: number | undefined;
-  #hasDelivered = false;
 
   /** Without ids and prefix, it follows all twins. */
   constructor(
@@ -186,16 +186,17 @@ export class Watch {
     readonly twinIds: string[],
     readonly prefix: string,
     private after: Position,
-  ) {
-    this.#refusals = new Refusals(reads.session.nodes);
-  }
+  ) {}
 
-  /** Ends when the client is closed. Throws if no node serves it for `timeoutMs`. */
+  /**
+   * Ends when the client is closed. Throws if no node serves it for `timeoutMs`. Read it only with
+   * `for await`: an error that is thrown into it would count against the node.
+   */
   async *run(timeoutMs: number, signal?: Signal): AsyncGenerator<TwinUpdate, void> {
     const { nodes } = this.reads.session;
-    let [outage, failures] = [undefined as Limit | undefined, 0];
+    const attempts = () => new Attempts<void>(nodes, new Limit(timeoutMs, signal));
     while (!nodes.isClosed) {
-      const node = this.#refusals.next();
+      const node = (this.#outage ?? attempts()).refusals.next();
       let failure = new LedgerError("CONNECTION_LOST", `${node.address} ended the stream`);
       try {
         yield* this.#from(node, timeoutMs, signal);
@@ -204,18 +205,16 @@ export class Watch {
       }
       signal?.throwIfAborted();
       if (nodes.isClosed) return;
-      const hasServed =
-        performance.now() - (this.#quietSince ?? Number.POSITIVE_INFINITY) > SERVED_MS;
       // A refusal would have come at once, so this node merely had nothing to send.
-      if (hasServed) this.#refusals.overrule(node);
-      this.#refusals.note(node, failure);
-      if (!outage || hasServed || this.#hasDelivered)
-        [outage, failures] = [new Limit(timeoutMs), 0];
-      nodes.demote(node);
-      const pause = pauseMs(++failures, failure, nodes);
-      if (pause >= outage.remainingMs) throw failure;
-      await sleep(pause, signal);
+      if (this.#quietSince && performance.now() - this.#quietSince > SERVED_MS) this.#served(node);
+      this.#outage ??= attempts();
+      await this.#outage.failed(node, failure);
     }
+  }
+
+  #served(node: RemoteNode): void {
+    this.#outage?.refusals.overrule(node);
+    this.#outage = undefined;
   }
 
   async *#from(
@@ -227,7 +226,7 @@ export class Watch {
     const leaveIfSilent = () => setTimeout(() => cancellation.abort(), SILENT_MS);
     const request = { twinIds: this.twinIds, prefix: this.prefix, after: this.after };
     let timer = leaveIfSilent();
-    [this.#quietSince, this.#hasDelivered] = [performance.now(), false];
+    this.#quietSince = performance.now();
     try {
       for await (const response of node.read(
         TwinService.method.watch,
@@ -237,10 +236,7 @@ export class Watch {
         clearTimeout(timer);
         this.#quietSince = undefined;
         const updates = await this.#checked(node, response, new Limit(timeoutMs, cancellation));
-        if (updates.length > 0) {
-          this.#refusals.overrule(node);
-          this.#hasDelivered = true;
-        }
+        if (updates.length > 0) this.#served(node);
         for (const update of updates) {
           cancellation.throwIfAborted();
           yield update;
@@ -300,8 +296,7 @@ export class Watch {
     } else {
       reads.session.note(node, Number(first.height));
     }
-    const converted = withCursors(checked, after, reads.verifies);
     this.after = afterBlock(first.height);
-    return converted;
+    return withCursors(checked, reads.verifies);
   }
 }

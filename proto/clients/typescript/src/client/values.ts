@@ -18,7 +18,11 @@ import type { Value as ValueMessage } from "../v1/value_pb.js";
 export class Double {
   constructor(readonly value: number) {}
 
-  valueOf(): number {
+  [Symbol.toPrimitive](): number {
+    return this.value;
+  }
+
+  toJSON(): number {
     return this.value;
   }
 }
@@ -29,13 +33,13 @@ type Scalar = null | boolean | number | bigint | string | Uint8Array | Timestamp
 export type Value = Scalar | Value[] | { [key: string]: Value };
 
 /** A value as writes take it. */
-export type ValueInput =
-  | Scalar
-  | Double
-  | Date
-  | readonly ValueInput[]
+export type ValueInput = Scalar | Double | Date | readonly ValueInput[] | Values;
+
+/** Values by name. An `interface` fits no index signature, so its values are checked at run time. */
+export type Values =
   | { readonly [key: string]: ValueInput }
-  | ReadonlyMap<string, ValueInput>;
+  | ReadonlyMap<string, ValueInput>
+  | (object & { then?: never; [Symbol.iterator]?: never; [Symbol.hasInstance]?: never });
 
 /** Items by name. */
 export type Named<T> = Readonly<Record<string, T>> | ReadonlyMap<string, T>;
@@ -65,22 +69,25 @@ function toCanonical(value: unknown, depthLeft: number): CanonicalValue {
   if (depthLeft <= 0) fail("VALUE_TOO_DEEP", `at most ${MAX_DEPTH} lists and maps nest`);
   // Unlike `map`, `from` visits the holes of an array.
   if (Array.isArray(value)) return Array.from(value, (item) => toCanonical(item, depthLeft - 1));
-  const entries = entriesOf(value as Named<unknown>);
+  const entries = entriesOf(value as Values);
   return new Map(entries.map(([key, item]) => [key, toCanonical(item, depthLeft - 1)]));
 }
 
 /** Returns the entries of a plain object or a Map. Any other object would lose its content. */
-export function entriesOf<T>(items: Named<T>): [string, T][] {
+export function entriesOf<T>(items: Named<T> | Values): [string, T][] {
   if (types.isMap(items)) return [...(items as Map<string, T>)];
-  // By depth and not by identity, since a test runner may have its own Object.
-  const prototype = typeof items === "object" && items ? Object.getPrototypeOf(items) : {};
-  if (prototype === null || (Object.getPrototypeOf(prototype) === null && !("then" in prototype))) {
-    return Object.entries(items);
-  }
+  if (isPlain(items)) return Object.entries(items);
   return fail("BAD_VALUE", `expected a plain object or a Map, not ${typeName(items)}`);
 }
 
-function typeName(value: unknown): string {
+/** Judges by depth and not by identity, since a test runner may have its own Object. */
+export function isPlain(value: unknown): boolean {
+  if (typeof value !== "object" || !value) return false;
+  const prototype = Object.getPrototypeOf(value);
+  return prototype === null || Object.getPrototypeOf(prototype) === null;
+}
+
+export function typeName(value: unknown): string {
   return value?.constructor?.name || String(value);
 }
 

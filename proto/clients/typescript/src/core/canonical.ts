@@ -31,6 +31,17 @@ export class Timestamp {
     return date.toISOString().replace("Z", `${String(this.usInMillisecond()).padStart(3, "0")}Z`);
   }
 
+  /**
+   * Converts as a Date does: to its text, or for `<` and `-` to milliseconds, here with a fraction.
+   * Throws BAD_VALUE where a number cannot tell microseconds apart, from the year 2248.
+   */
+  [Symbol.toPrimitive](hint: string): string | number {
+    if (hint !== "number") return this.toJSON();
+    const [ms, us] = [Number(this.us / 1000n), Number(this.us % 1000n)];
+    if (Math.abs(ms) < (us ? 2 ** 43 : 2 ** 53)) return ms + us / 1000;
+    return fail("BAD_VALUE", `a number cannot hold ${this.toJSON()}; use its bigint, us`);
+  }
+
   private usInMillisecond(): bigint {
     return ((this.us % 1000n) + 1000n) % 1000n;
   }

@@ -6,6 +6,7 @@ import { excerpt } from "./untrusted.js";
 /** The most segments that a path has under any limits. */
 export const PATH_DEPTH_MAX = 16;
 
+export const IDENTITY = /^[\w.-]{1,64}\/[\w.-]{1,64}$/;
 const NAME = /^[\w.-]{1,64}$/;
 const LABEL = /^[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?$/;
 
@@ -23,7 +24,7 @@ export function member(text: string): string {
 
 /** Checks an identity's full name, member/name. */
 export function identity(text: string): string {
-  return checked(text, /^[\w.-]{1,64}\/[\w.-]{1,64}$/, "BAD_IDENTITY");
+  return checked(text, IDENTITY, "BAD_IDENTITY");
 }
 
 /** Checks a relationship's name. The part before a dot names a component of the twin's model. */
