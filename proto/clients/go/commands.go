@@ -10,8 +10,6 @@ import (
 	pb "twinledger.example/twinledger/twinledgerv1"
 )
 
-const defaultCommandTime = 30 * time.Second
-
 // A Request is a command on the ledger, which a device may answer until its deadline.
 type Request struct {
 	Twin, Name string // their own names
@@ -40,9 +38,6 @@ const (
 
 // Command sends a request to a twin's devices, and returns its number, with which Outcome waits for the answer.
 func (t Twins) Command(ctx context.Context, c Command) (number uint64, _ error) {
-	if c.Deadline.IsZero() {
-		c.Deadline = t.ledger.Now().Add(defaultCommandTime)
-	}
 	transaction, err := t.ledger.Sign(SignOptions{}, c)
 	if err != nil {
 		return 0, err
@@ -51,7 +46,8 @@ func (t Twins) Command(ctx context.Context, c Command) (number uint64, _ error) 
 	if err != nil {
 		return 0, err
 	} else if len(receipt.Events) == 0 {
-		return 0, &Error{Code: ErrOutcomeUnknown, Detail: "its receipt has no number", Transaction: transaction}
+		const next = "Do not send the command again; pass this error's Transaction to Ledger.Send."
+		return 0, &Error{Code: ErrOutcomeUnknown, Detail: "its receipt has no number", Transaction: transaction, next: next}
 	}
 	return receipt.Events[0].Version, nil
 }

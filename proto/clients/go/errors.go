@@ -14,6 +14,9 @@ import (
 	"google.golang.org/grpc/status"
 )
 
+// ErrCancelled says that the call's context has ended. It is this client's own code, which no node sends.
+const ErrCancelled Code = "CANCELLED"
+
 // Error is a refusal or a failure. errors.Is compares its code, as in errors.Is(err, ErrTwinNotFound).
 //
 // After a write, every code but ErrOutcomeUnknown means that the write had no effect.
@@ -28,6 +31,7 @@ type Error struct {
 	Transaction *Transaction
 
 	cause        error
+	next         string // instead of the code's next step
 	verdict      verdict
 	final        bool    // asking another node cannot change it
 	messagesRead *uint64 // how many messages of a stream the node had read, if it says so
@@ -49,13 +53,7 @@ func (c Code) Error() string { return string(c) }
 func (e *Error) Error() string { return e.summary() + ". Next: " + e.NextStep() }
 
 // NextStep returns advice for a person.
-func (e *Error) NextStep() string {
-	if e.Transaction != nil {
-		return "Pass this error's Transaction to Ledger.Send, which never applies it twice. If you sign a new " +
-			"one, both may take effect."
-	}
-	return entries[e.Code].nextStep
-}
+func (e *Error) NextStep() string { return cmp.Or(e.next, entries[e.Code].nextStep) }
 
 // Is reports whether target is the error's code.
 func (e *Error) Is(target error) bool { return target == error(e.Code) }
@@ -96,6 +94,7 @@ var entries = func() map[Code]catalogueEntry {
 	for _, entry := range catalogue {
 		byCode[entry.code] = entry
 	}
+	byCode[ErrCancelled] = catalogueEntry{sentence: "The call was cancelled", nextStep: "Call again if you need to."}
 	return byCode
 }()
 
@@ -121,7 +120,7 @@ func asError(err error) *Error {
 func nodeError(code Code, message string, retryAfter time.Duration) *Error {
 	failure := &Error{Code: code, RetryAfter: min(max(retryAfter, 0), 5*time.Second), verdict: refused}
 	entry, known := entries[code]
-	if !known {
+	if !known || code == ErrCancelled {
 		failure.Code, message = ErrInternal, fmt.Sprintf("unknown code %s: %s", string(code), message)
 	}
 	message = strings.TrimPrefix(strings.TrimPrefix(message, entry.sentence), ": ")

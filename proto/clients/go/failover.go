@@ -217,7 +217,7 @@ func (f *failures) giveUp(ctx context.Context, cutOff []*node) *Error {
 	f.undecided = append(f.undecided, cutOff...)
 	failure := *cmp.Or(f.last, errorf(ErrConnectionLost, "no node answered in time"))
 	if errors.Is(ctx.Err(), context.Canceled) {
-		if failure = *errorf(ErrConnectionLost, "the call was cancelled"); len(f.refusals) > 0 {
+		if failure = *errorf(ErrCancelled, ""); len(f.refusals) > 0 {
 			failure.verdict = unconfirmed
 		}
 	} else if len(f.refusals) > 0 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"net"
 	"slices"
 	"strings"
@@ -22,8 +23,8 @@ import (
 	pb "twinledger.example/twinledger/twinledgerv1"
 )
 
-// A fakeNode answers every submission in one manner: "commit", "slow", "reject", "hang", "drop", "down", or
-// by refusing it with a code. It lives in memory, under synctest's clock.
+// A fakeNode answers every submission in one manner: "commit", "slow", "forge", "reject", "hang", "drop", "down",
+// or by refusing it with a code. It lives in memory, under synctest's clock.
 type fakeNode struct {
 	pb.UnimplementedLedgerServiceServer
 	pb.UnimplementedTwinServiceServer
@@ -55,6 +56,8 @@ func (f *fakeNode) Submit(ctx context.Context, request *pb.SubmitRequest) (*pb.S
 	case "slow":
 		time.Sleep(15 * time.Millisecond)
 	case "commit":
+	case "forge":
+		receipt.Height = 1 << 40
 	case "reject":
 		receipt.Outcome, receipt.Code = "REJECTED", "VERSION_MISMATCH"
 	case "hang":
@@ -87,7 +90,7 @@ func (f *fakeNode) SubmitStream(call pb.LedgerService_SubmitStreamServer) error 
 }
 
 func (f *fakeNode) GetReadHeight(context.Context, *pb.GetReadHeightRequest) (*pb.GetReadHeightResponse, error) {
-	return &pb.GetReadHeightResponse{}, nil
+	return &pb.GetReadHeightResponse{Height: 7}, nil
 }
 
 func (f *fakeNode) GetHead(context.Context, *pb.GetHeadRequest) (*pb.GetHeadResponse, error) {
@@ -113,7 +116,15 @@ func (f *fakeNode) GetTwin(context.Context, *pb.GetTwinRequest) (*pb.GetTwinResp
 	return &pb.GetTwinResponse{Twin: &pb.Twin{Version: 1}, Height: 6}, nil
 }
 
+func (f *fakeNode) GetHistory(_ context.Context, request *pb.GetHistoryRequest) (*pb.GetHistoryResponse, error) {
+	page := f.updates[request.AfterVersion:min(int(request.AfterVersion)+3, len(f.updates))]
+	return &pb.GetHistoryResponse{Updates: page, CurrentVersion: uint64(len(f.updates))}, nil
+}
+
 func (f *fakeNode) Watch(_ *pb.WatchRequest, call pb.TwinService_WatchServer) error {
+	if f.manner == "hang" {
+		<-call.Context().Done()
+	}
 	return call.Send(&pb.WatchResponse{Updates: f.updates})
 }
 
@@ -189,10 +200,13 @@ func TestACancelledWriteIsSettledBySendingTheSameBytes(t *testing.T) {
 		time.AfterFunc(time.Second, cancel)
 		unknown := failsWith(t, errorOf(l.Submit(ctx, increment)), ErrOutcomeUnknown)
 		equal(t, errors.Is(unknown, context.Canceled), true)
-		failsWith(t, errorOf(l.Submit(ctx, increment)), ErrConnectionLost) // this one is never sent
+		failsWith(t, errorOf(l.Submit(ctx, increment)), ErrCancelled) // this one is never sent
 		fakes[0].turn("EXPIRED")
-		again := errorOf(l.Send(t.Context(), unknown.Transaction))
-		equal(t, errors.Is(again, ErrOutcomeUnknown) && !errors.Is(again, ErrExpired), true)
+		start := time.Now()
+		again := failsWith(t, errorOf(l.Send(t.Context(), unknown.Transaction)), ErrOutcomeUnknown)
+		equal(t, time.Since(start), time.Second) // a loop does not spin
+		equal(t, errors.Is(again, ErrExpired) || strings.Contains(again.Error(), "can never"), false)
+		equal(t, strings.Contains(again.NextStep(), "after the next write"), true)
 		fakes[0].turn("commit")
 		Must(l.Send(t.Context(), unknown.Transaction))
 		equal(t, len(fakes[0].received), 3)
@@ -249,7 +263,7 @@ func TestACancelledStreamAccountsForItsWholeWindow(t *testing.T) {
 				unknown++
 			}
 		})
-		equal(t, errors.Is(err, context.Canceled), true)
+		equal(t, errors.Is(err, context.Canceled) && errors.Is(err, ErrCancelled), true)
 		equal(t, unknown, 100)
 	})
 }
@@ -262,12 +276,53 @@ func TestAReadSkipsANodeThatLacksTheClientsWrite(t *testing.T) {
 	})
 }
 
-func TestAWatchResumesWithoutAGapOrARepetition(t *testing.T) {
-	withNodes(t, "first second", func(t *testing.T, l *Ledger, fakes []*fakeNode) {
-		for i, height := range []uint64{2, 2, 3} {
-			origin := &pb.Origin{Cursor: &pb.Cursor{Height: height}}
-			fakes[1].updates = append(fakes[1].updates, &pb.TwinUpdate{Version: uint64(i + 1), Origin: origin})
+func TestAForgedHeightIsDroppedOnlyIfOtherMembersDenyIt(t *testing.T) {
+	for manners, want := range map[string]uint64{"forge commit commit": 7, "forge down down": 1 << 40, "forge": 1 << 40} {
+		withNodes(t, manners, func(t *testing.T, l *Ledger, _ []*fakeNode) {
+			Must(l.Submit(t.Context(), increment))
+			equal(t, errorOf(l.Twins.Get(t.Context(), "pump-7")) == nil, want == 7)
+			equal(t, l.seen.Load(), want)
+		})
+	}
+}
+
+func updatesAt(cursors ...Cursor) (updates []*pb.TwinUpdate) {
+	for i, c := range cursors {
+		origin := &pb.Origin{Cursor: &pb.Cursor{Height: c.Height, Index: c.Index}}
+		updates = append(updates, &pb.TwinUpdate{Version: uint64(i + 1), Origin: origin})
+	}
+	return updates
+}
+
+func TestACursorOfAHistoryLiesBeforeAnUnfinishedTransactionAlsoAtTheEndOfAPage(t *testing.T) {
+	withNodes(t, "commit", func(t *testing.T, l *Ledger, fakes []*fakeNode) {
+		fakes[0].updates = updatesAt(Cursor{2, 0}, Cursor{2, 0}, Cursor{3, 5}, Cursor{3, 5})
+		var cursors []Cursor
+		for update, err := range l.Twins.History(t.Context(), "a", 0) {
+			cursors = append(cursors, Must(update, err).Cursor)
 		}
+		equal(t, cursors, []Cursor{*afterBlock(1), {2, 0}, {3, 4}, {3, 5}})
+	})
+}
+
+func TestAWatchFromBeforeAReceiptYieldsItsWriteUntilItIsCancelled(t *testing.T) {
+	withNodes(t, "commit", func(t *testing.T, l *Ledger, fakes []*fakeNode) {
+		fakes[0].updates = updatesAt(Cursor{6, 3}, Cursor{7, 0})
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		next, stop := iter.Pull2(l.Twins.Watch(ctx, Watch{After: Must(l.Submit(ctx, increment)).Before()}))
+		defer stop()
+		update, err, _ := next()
+		equal(t, Must(update, err).Version, 2)
+		cancel()
+		_, err, _ = next()
+		equal(t, errors.Is(err, ErrCancelled) && errors.Is(err, context.Canceled), true)
+	})
+}
+
+func TestAWatchResumesWithoutAGapOrARepetition(t *testing.T) {
+	withNodes(t, "first second hang", func(t *testing.T, l *Ledger, fakes []*fakeNode) {
+		fakes[1].updates = updatesAt(Cursor{2, 0}, Cursor{2, 0}, Cursor{3, 0})
 		fakes[0].updates = fakes[1].updates[:2]
 		var events []string
 		for update, err := range l.Twins.Watch(t.Context(), Watch{After: &Cursor{1, 0}}) {

@@ -186,6 +186,44 @@ func TestUnknownChangesNeverPassForNone(t *testing.T) {
 	failsWith(t, errorOf(updateOf(&pb.TwinUpdate{Withheld: true}, Cursor{}).Changes()), ErrAccessDenied)
 }
 
+func TestEachOperationThatChangesAValueShowsIt(t *testing.T) {
+	deletion := Must(Update{Twin: "a", DeleteDesired: []string{"x"}}.Message())
+	migration := &pb.MigrateTwin{Changes: deletion.GetUpdateTwin().Changes}
+	for operation, want := range map[*pb.Operation][]Change{
+		deletion: {{"x", SectionDesired, ActionDelete, nil}},
+		{Kind: &pb.Operation_MigrateTwin{MigrateTwin: migration}}: {{"x", SectionDesired, ActionDelete, nil}},
+		{Kind: &pb.Operation_PutContent{PutContent: &pb.PutContent{Path: "desired/a_.20b"}}}: {
+			{"a b", SectionDesired, ActionSetPrivate, nil},
+		},
+		{Kind: &pb.Operation_EraseContent{EraseContent: &pb.EraseContent{Path: "reported/x"}}}: {
+			{"x", SectionReported, ActionErase, nil},
+		},
+		{Kind: &pb.Operation_PutContent{PutContent: &pb.PutContent{Path: "file/x"}}}: nil,
+	} {
+		// The readable part of a withheld update is given too.
+		equal(t, Must(updateOf(&pb.TwinUpdate{Operation: operation, Withheld: true}, Cursor{}).Changes()), want)
+	}
+	correction := &pb.Operation_CorrectSamples{CorrectSamples: &pb.CorrectSamples{Series: "a_.20b", Changes: []*pb.SampleChange{
+		{TimeUs: 1, OldValue: Must(ToValue(37)), Change: &pb.SampleChange_NewValue{NewValue: Must(ToValue(3.7))}},
+		{TimeUs: 2, OldValue: Must(ToValue("x")), Change: &pb.SampleChange_Withdraw{Withdraw: true}},
+	}}}
+	equal(t, Must(updateOf(&pb.TwinUpdate{Operation: &pb.Operation{Kind: correction}}, Cursor{}).Corrections()),
+		[]Correction{{"a b", timeOf(1), int64(37), 3.7, false}, {"a b", timeOf(2), "x", nil, true}})
+}
+
+func TestAFloat32IsItsShortestDecimal(t *testing.T) {
+	equal(t, Must(FromValue(Must(ToValue([]float32{4.1, math.MaxFloat32})))), any([]any{4.1, 3.4028235e38}))
+	record := Record{Twin: "a", Samples: map[string][]Sample{"t": {{timeOf(1), float32(4.1)}}}}
+	equal(t, Must(record.Message()).GetRecord().Batches[0].Doubles, []float64{4.1})
+}
+
+func TestACommandsDefaultDeadlineFollowsTheLedgersTime(t *testing.T) {
+	l, command, body := &Ledger{blockTimeUs: 1 << 55}, Command{Twin: "a", Name: "start"}, &pb.TransactionBody{}
+	equal(t, proto.Unmarshal(Must(l.draft(SignOptions{}, []Operation{command})).body, body), nil)
+	equal(t, body.Operations[0].GetSendCommand().DeadlineUs, 1<<55+30_000_000)
+	failsWith(t, errorOf(command.Message()), ErrBadRequest)
+}
+
 // The file holds what Python makes of many names; tests/unit/clients/test_go.py writes it.
 func TestNamesAreEscapedAndReadAsInPython(t *testing.T) {
 	cases := [][]string{{"AHU 1/2", "AHU_.201_.2F2", "AHU_.201/2", "AHU__201__2F2", "AHU_.201_.2F2"}}

@@ -7,6 +7,8 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -88,17 +90,14 @@ func LoadIdentity(path string, passphrase []byte) (*Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	var file keyFile
-	decoder := json.NewDecoder(strings.NewReader(text))
-	decoder.DisallowUnknownFields()
-	err = decoder.Decode(&file)
+	file, err := parseKeyFile(text)
 	switch {
 	case file.Location != "":
 		return nil, errorf(ErrKeyUnsuitable, "%s refers to ssh-agent or a token; use NewIdentity instead", path)
 	case exposure != nil:
 		return nil, exposure
-	case err != nil || !json.Valid([]byte(text)) || (file.PrivateKey == nil) == (file.SealedKey == nil):
-		return nil, errorf(ErrConfigInvalid, "%s is not a key file", path)
+	case err != nil:
+		return nil, errorf(ErrConfigInvalid, "%s is not a key file: %w", path, err)
 	case file.Purpose != "identity":
 		return nil, errorf(ErrConfigInvalid, "key file %s: it is a key for %q, not for identity", path, file.Purpose)
 	case file.SealedKey != nil:
@@ -114,6 +113,24 @@ func LoadIdentity(path string, passphrase []byte) (*Identity, error) {
 		return nil, errorf(ErrConfigInvalid, "key file %s: its public key is not that of its private key", path)
 	}
 	return NewIdentity(file.Name, key)
+}
+
+func parseKeyFile(text string) (file keyFile, err error) {
+	var keys map[string]any
+	if err := json.Unmarshal([]byte(text), &keys); err != nil {
+		return file, err
+	}
+	for key := range keys {
+		if !isLowerCase(key) {
+			return file, fmt.Errorf("unknown field %.20q", key)
+		}
+	}
+	decoder := json.NewDecoder(strings.NewReader(text))
+	decoder.DisallowUnknownFields()
+	if err = decoder.Decode(&file); err == nil && (file.PrivateKey == nil) == (file.SealedKey == nil) {
+		err = errors.New("it needs either private_key or sealed_key")
+	}
+	return file, err
 }
 
 func (f keyFile) unseal(path string, passphrase []byte) ([]byte, error) {

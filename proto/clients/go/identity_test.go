@@ -38,6 +38,8 @@ func TestAKeyFileIsReadOnlyIfItIsSoundAndClosedToOthers(t *testing.T) {
 	for sound, damaged := range damage {
 		failsWith(t, load(strings.Replace(text, sound, damaged, 1), 0o600), ErrConfigInvalid)
 	}
+	miscased := failsWith(t, load(strings.Replace(text, "name", "NAME", 1), 0o600), ErrConfigInvalid)
+	equal(t, strings.HasSuffix(miscased.Detail, `is not a key file: unknown field "NAME"`), true)
 	equal(t, errors.Is(errorOf(LoadIdentity("missing", nil)), os.ErrNotExist), true)
 }
 
@@ -82,10 +84,17 @@ func TestABadProfileSaysWhatIsWrong(t *testing.T) {
 		chain:                                   "nodes must be a list of at least one",
 		chain + node:                            "nodes[0].certificates must be a list of at least one",
 		chain + node + "port = 1":               "unknown key nodes.port",
+		chain + "INSECURE = true\n" + node:      "unknown key INSECURE",
+		chain + node + "Certificates = []":      "unknown key nodes.Certificates",
 		chain + "first_node = \"b-1\"\n" + node: `first_node is "b-1", which is no node's id`,
 	} {
 		failure := failsWith(t, errorOf(loadProfile(fileWith(t, text, 0o644))), ErrConfigInvalid)
 		equal(t, errors.Unwrap(failure).Error(), want)
+	}
+	for pin, want := range map[string]string{"AA!A": "illegal base64", "AAAA": "no usable certificate for a-1"} {
+		path := fileWith(t, chain+node+fmt.Sprintf("certificates = [%q]", pin), 0o644)
+		_, err := Connect(t.Context(), Config{Profile: path, Identity: Must(NewIdentity("a/b", testKey))})
+		equal(t, strings.Contains(failsWith(t, err, ErrConfigInvalid).Detail, want), true)
 	}
 	path := fileWith(t, chain+"insecure = true\nkey = \"my.key\"\n"+node, 0o644)
 	equal(t, Must(loadProfile(path)).Key, filepath.Join(filepath.Dir(Must(filepath.EvalSymlinks(path))), "my.key"))

@@ -10,6 +10,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -59,6 +60,8 @@ type Ledger struct {
 	order       []*node // in which the nodes are asked
 	returnAt    time.Time
 	returnAfter time.Duration
+	doubted     uint64            // a seen height that may be forged
+	denials     map[string]uint64 // the lower heights that members report instead
 }
 
 // Connect opens a client, and checks that a node of the profile serves its chain and accepts the identity.
@@ -224,7 +227,8 @@ func (l *Ledger) note(n *node, height uint64) {
 func read[T interface{ GetHeight() uint64 }](ctx context.Context, l *Ledger, call attempt[T]) (T, error) {
 	seen := l.seen.Load()
 	return ask(ctx, l, func(ctx context.Context, n *node) (answer T, err error) {
-		if err := catchUp(ctx, n, seen); err != nil {
+		seen, err := l.catchUp(ctx, n, seen)
+		if err != nil {
 			return answer, err
 		}
 		if answer, err = call(ctx, n); err != nil {
@@ -237,12 +241,43 @@ func read[T interface{ GetHeight() uint64 }](ctx context.Context, l *Ledger, cal
 	})
 }
 
-func catchUp(ctx context.Context, n *node, height uint64) error {
-	if n.reached.Load() >= height {
-		return nil
+// catchUp waits until a node has executed a seen height, or less if that has proved false, and returns it.
+func (l *Ledger) catchUp(ctx context.Context, n *node, height uint64) (uint64, error) {
+	claimed := l.seen.Load()
+	if height = min(height, claimed); n.reached.Load() >= height {
+		return height, nil
+	} else if head, err := n.ledger.GetHead(ctx, &pb.GetHeadRequest{}); err != nil || head.Height >= height {
+		return height, err
+	}
+	// A node that merely lags gets the newest height from the leader, or none.
+	asking, cancel := context.WithTimeout(ctx, lateAfter)
+	defer cancel()
+	if newest, err := n.ledger.GetReadHeight(asking, &pb.GetReadHeightRequest{}); err == nil && newest.Height < height {
+		l.deny(n, claimed, newest.Height)
+		return 0, errorf(ErrHeightNotReached, "%s says that the ledger is at %d, not at %d", n, newest.Height, height)
 	}
 	_, err := n.ledger.GetHead(ctx, &pb.GetHeadRequest{MinHeight: height})
-	return err
+	return height, err
+}
+
+// deny drops a claimed height once enough members report a lower one, so that a liar cannot block all reads.
+func (l *Ledger) deny(n *node, claimed, newest uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.doubted != claimed {
+		l.doubted, l.denials = claimed, map[string]uint64{}
+	}
+	l.denials[n.member] = newest
+	if others := countMembers(l.nodes) - 1; others > 0 && len(l.denials) >= min(l.needed, others) {
+		heights := slices.Collect(maps.Values(l.denials))
+		for _, each := range l.nodes { // a receipt may have come since they answered
+			if reached := each.reached.Load(); reached < claimed {
+				heights = append(heights, reached)
+			}
+		}
+		l.seen.CompareAndSwap(claimed, slices.Max(heights))
+		l.doubted = 0
+	}
 }
 
 var errClosed = errorf(ErrBadRequest, "this Ledger has been closed")

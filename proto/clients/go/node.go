@@ -71,7 +71,7 @@ func newNode(trusted trustedNode, p *profile, identity *Identity) (*node, error)
 		options = append(options, grpc.WithAuthority(pins[len(pins)-1].DNSNames[0]),
 			grpc.WithTransportCredentials(credentials.NewTLS(pinnedTLS(pins))))
 	} else {
-		return nil, errorf(ErrBadCertificate, "the profile has no usable certificate for %s", trusted.ID)
+		return nil, errorf(ErrConfigInvalid, "the profile has no usable certificate for %s; get a fresh one", trusted.ID)
 	}
 	conn, err := grpc.NewClient("passthrough:///"+url.PathEscape(trusted.ClientAddress), options...)
 	if err != nil {

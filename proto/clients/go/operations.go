@@ -53,10 +53,11 @@ func (c Create) Message() (*pb.Operation, error) {
 	}}})
 }
 
-// Update changes properties, in the order Delete, Set, Increment, Desired.
+// Update changes properties, in the order Delete, DeleteDesired, Set, Increment, Desired.
 type Update struct {
 	Twin            string
 	Delete          []string // reported properties
+	DeleteDesired   []string // desired properties
 	Set             Values   // new values of reported properties
 	Increment       Values   // numbers to add to reported properties
 	Desired         Values   // new values of desired properties
@@ -123,14 +124,14 @@ func (r Record) Message() (*pb.Operation, error) {
 type Command struct {
 	Twin, Name string
 	Value      any
-	Deadline   time.Time // for the answer, at most a day ahead; by default in 30 seconds
+	Deadline   time.Time // for the answer, at most a day ahead; by default 30 seconds after Ledger.Now
 	Device     string    // the one identity that may answer; by default any device with the permission
 }
 
 func (c Command) Message() (*pb.Operation, error) {
 	var b builder
 	if c.Deadline.IsZero() {
-		c.Deadline = time.Now().Add(defaultCommandTime)
+		return nil, errorf(ErrBadRequest, "set Deadline, or pass the Command itself to a Ledger, which knows the time")
 	}
 	command := &pb.SendCommand{
 		TwinId: b.name(EscapeTwinID, c.Twin), Name: b.name(EscapePath, c.Name), DeadlineUs: *b.stated(c.Deadline),
@@ -203,9 +204,12 @@ func (b *builder) stated(t time.Time) *int64 {
 
 func (b *builder) changes(u Update) (changes []*pb.PropertyChange) {
 	const reported, desired = pb.Section_SECTION_REPORTED, pb.Section_SECTION_DESIRED
-	for _, name := range u.Delete {
+	for i, name := range slices.Concat(u.Delete, u.DeleteDesired) {
 		path, deletion := b.name(EscapePath, name), &pb.PropertyChange_Delete{Delete: true}
 		changes = append(changes, &pb.PropertyChange{Path: path, Section: reported, Change: deletion})
+		if i >= len(u.Delete) {
+			changes[i].Section = desired
+		}
 	}
 	add := func(values Values, section pb.Section, isIncrement bool) {
 		names := map[string]string{}

@@ -25,8 +25,18 @@ type trustedNode struct {
 	ID            string
 	ClientAddress string `toml:"client_address"`
 	PeerAddress   string `toml:"peer_address"`
-	Certificates  []string
+	Certificates  []base64Bytes
 }
+
+type base64Bytes []byte
+
+func (b *base64Bytes) UnmarshalText(text []byte) (err error) {
+	*b, err = base64.StdEncoding.AppendDecode(nil, text)
+	return err
+}
+
+// isLowerCase guards the keys of files, which Go's decoders would match to fields in any case.
+var isLowerCase = whole(`[a-z_.]+`)
 
 func loadProfile(path string) (*profile, error) {
 	if path == "" {
@@ -52,11 +62,13 @@ func loadProfile(path string) (*profile, error) {
 func parseProfile(text string) (*profile, error) {
 	p := &profile{}
 	keys, err := toml.Decode(text, p)
+	miscased := slices.DeleteFunc(slices.Clone(keys.Keys()), func(key toml.Key) bool { return isLowerCase(key.String()) })
+	unknown := append(keys.Undecoded(), miscased...)
 	switch {
 	case err != nil:
 		return nil, err
-	case len(keys.Undecoded()) > 0:
-		return nil, fmt.Errorf("unknown key %s", keys.Undecoded()[0])
+	case len(unknown) > 0:
+		return nil, fmt.Errorf("unknown key %s", unknown[0])
 	case len(p.ChainID) != 32:
 		return nil, errors.New("chain_id must be 64 hex digits")
 	case len(p.Nodes) == 0:
@@ -77,8 +89,7 @@ func parseProfile(text string) (*profile, error) {
 // pins returns the usable certificates, the newest last. The ledger does not inspect certificates,
 // so one member's bad one must not keep a client from the other members' nodes.
 func (n trustedNode) pins() (pins []*x509.Certificate) {
-	for _, text := range n.Certificates {
-		der, _ := base64.StdEncoding.DecodeString(text)
+	for _, der := range n.Certificates {
 		if pin, err := x509.ParseCertificate(der); err == nil && len(pin.DNSNames) > 0 {
 			pins = append(pins, pin)
 		}

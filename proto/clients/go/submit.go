@@ -17,8 +17,11 @@ import (
 // its twin's new version.
 type Receipt struct{ *pb.Receipt }
 
-// Cursor returns the position after the transaction, from which a watch can begin.
-func (r *Receipt) Cursor() Cursor { return Cursor{r.Height, r.Index} }
+// Cursor returns the position after the transaction and its effects.
+func (r *Receipt) Cursor() *Cursor { return &Cursor{r.Height, r.Index} }
+
+// Before returns the position from which a watch yields the transaction's updates and those of its effects.
+func (r *Receipt) Before() *Cursor { return r.Cursor().before() }
 
 // Submit signs operations that succeed or fail together, and waits until they are in a block. It
 // returns the errors of Send.
@@ -34,12 +37,14 @@ func (l *Ledger) Submit(ctx context.Context, operations ...Operation) (*Receipt,
 //
 // It returns ErrOutcomeUnknown if a node may have the transaction and none reports its outcome, also
 // when the context ends. Sending it again is always safe. Every other error means that it had no effect.
+// A repeated Send that settles nothing takes at least a second, so that a loop does not spin.
 func (l *Ledger) Send(ctx context.Context, t *Transaction) (*Receipt, error) {
 	if t == nil || t.raw == nil {
 		return nil, errorf(ErrBadRequest, "Send needs a transaction from Sign, ParseTransaction or an Error")
 	}
 	l.submissions.Add(1)
-	t.open.Add(1) // a concurrent Send must not report a refusal while this one may yet deliver it
+	// A concurrent Send must not report a refusal while this one may yet deliver it.
+	isRepeated, startedAt := t.open.Add(1) > 1, time.Now()
 	// A stream ends with its caller's key, and may then lose its last answers.
 	var onStream atomic.Bool
 	chooseStream := func() bool {
@@ -63,8 +68,19 @@ func (l *Ledger) Send(ctx context.Context, t *Transaction) (*Receipt, error) {
 	if t.open.Load() == 0 || failure.verdict == noEffect {
 		return nil, failure
 	}
-	detail := fmt.Sprintf("transaction %s; %s", t.id, failure.summary())
-	return nil, &Error{Code: ErrOutcomeUnknown, Detail: detail, Transaction: t, cause: failure.cause}
+	if isRepeated {
+		sleep(ctx, time.Second-time.Since(startedAt))
+	}
+	reason, next := failure.summary(), "Pass this error's Transaction to Ledger.Send, which never applies it twice."
+	if failure.Code == ErrExpired { // by a node's clock, whereas only a block's time is proof
+		reason = "its lifetime is over, but the nodes have not confirmed that it is in no block"
+		next = "An idle ledger confirms that after the next write, so make one, and pass this error's Transaction to " +
+			"Ledger.Send. If it stays unknown, the nodes may have forgotten it: look in the twin's history."
+	}
+	return nil, &Error{
+		Code: ErrOutcomeUnknown, Detail: fmt.Sprintf("transaction %s; %s", t.id, reason), Transaction: t,
+		cause: failure.cause, next: next + " If you sign a new one, both may take effect.",
+	}
 }
 
 // deliver hands a transaction to one node, or to the own member's if that one may not see it.
@@ -129,7 +145,7 @@ func (l *Ledger) Transaction(ctx context.Context, id TransactionID) (*Receipt, e
 	var expiredAt []*node
 	seen := l.seen.Load()
 	receipt, err := ask(ctx, l, func(ctx context.Context, n *node) (*Receipt, error) {
-		if err := catchUp(ctx, n, seen); err != nil {
+		if _, err := l.catchUp(ctx, n, seen); err != nil {
 			return nil, err
 		}
 		answer, err := n.ledger.GetTransaction(ctx, &pb.GetTransactionRequest{TransactionId: id[:]})
@@ -232,7 +248,7 @@ func (l *Ledger) sendDrafts(ctx context.Context, drafts <-chan Result, groupSize
 			case <-linger:
 				isDue = true
 			case <-ctx.Done():
-				return errorf(ErrConnectionLost, "not all items were sent: %w", ctx.Err())
+				return errorf(ErrCancelled, "not all items were sent: %w", ctx.Err())
 			case <-l.open.Done():
 				return errClosed
 			}

@@ -17,6 +17,7 @@ import (
 
 const (
 	defaultLifetime     = 5 * time.Minute // every consortium allows twice that
+	defaultCommandTime  = 30 * time.Second
 	transactionBytesMax = 1 << 20
 	groupSizeMax        = 64
 	// With the longest signature of a group, a larger body might exceed a consortium's limit.
@@ -102,6 +103,9 @@ func (l *Ledger) draft(options SignOptions, operations []Operation) (*Transactio
 	for _, operation := range operations {
 		if operation == nil {
 			return nil, errorf(ErrBadRequest, "an operation is nil")
+		} else if command, ok := operation.(Command); ok && command.Deadline.IsZero() {
+			command.Deadline = l.Now().Add(defaultCommandTime)
+			operation = command
 		}
 		message, err := operation.Message()
 		if err != nil {

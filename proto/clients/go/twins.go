@@ -83,7 +83,7 @@ func (t Twins) Get(ctx context.Context, name string) (*Twin, error) {
 	if err != nil {
 		return nil, err
 	}
-	request := &pb.GetTwinRequest{TwinId: id, MinHeight: t.ledger.seen.Load()}
+	request := &pb.GetTwinRequest{TwinId: id}
 	answer, err := read(ctx, t.ledger, func(ctx context.Context, n *node) (*pb.GetTwinResponse, error) {
 		return n.twins.GetTwin(ctx, request)
 	})

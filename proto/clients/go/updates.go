@@ -36,6 +36,14 @@ func cursorOf(message *pb.Cursor) Cursor { return Cursor{message.GetHeight(), me
 
 func afterBlock(height uint64) *Cursor { return &Cursor{height, math.MaxUint32} }
 
+// before returns the position before the transaction that c lies after.
+func (c Cursor) before() *Cursor {
+	if c.Index == 0 {
+		return afterBlock(max(c.Height, 1) - 1)
+	}
+	return &Cursor{c.Height, c.Index - 1}
+}
+
 func (c Cursor) isAfter(other Cursor) bool {
 	return cmp.Or(cmp.Compare(c.Height, other.Height), cmp.Compare(c.Index, other.Index)) > 0
 }
@@ -47,9 +55,9 @@ type TwinUpdate struct {
 	// Kind is the operation's name, such as "update_twin". It is empty if the operation is entirely
 	// withheld, or newer than this client.
 	Kind     string
-	Withheld bool // the identity may not read all of the operation
-	// Cursor is where a watch resumes after this update. If more updates of the same transaction follow,
-	// it lies before that transaction, so that resuming repeats updates rather than drops them.
+	Withheld bool // the identity may not read all of the operation, and gets only the rest
+	// Cursor is where a watch of the same twins resumes. If more updates of the same transaction may
+	// follow, it lies before that transaction, so that resuming repeats updates rather than drops them.
 	Cursor  Cursor
 	Message *pb.TwinUpdate // also has the operation and its origin; its names are escaped
 }
@@ -65,26 +73,51 @@ func updateOf(m *pb.TwinUpdate, cursor Cursor) *TwinUpdate {
 // A Change is one change of one property.
 type Change struct {
 	Path    string // its own name
-	Section string // "reported" or "desired"
-	Action  string // "set", "delete" or "increment"
-	Value   any    // the value that was set, or the amount that was added
+	Section Section
+	Action  Action
+	Value   any // the value that was set, or the amount that was added
 }
 
-// Changes returns the changes of public properties, in order. It fails if the update is withheld or
-// newer than this client, so that unknown changes never pass for none.
+// A Section is one of the two groups of a twin's properties.
+type Section string
+
+// An Action is the kind of a Change.
+type Action string
+
+const (
+	SectionReported Section = "reported"
+	SectionDesired  Section = "desired"
+
+	ActionSet        Action = "set"
+	ActionDelete     Action = "delete"
+	ActionIncrement  Action = "increment"
+	ActionSetPrivate Action = "set_private" // it has a new private value, which this client cannot read
+	ActionErase      Action = "erase"       // its private values were erased
+)
+
+// Changes returns the changes of properties, in order; if the update is Withheld, the readable ones. It
+// fails if it is entirely withheld or newer than this client, so that unknown changes never pass for none.
 func (u *TwinUpdate) Changes() (changes []Change, err error) {
-	if err := u.checkComplete(); err != nil {
+	if err := u.checkReadable(); err != nil {
 		return nil, err
 	}
-	for _, m := range carrierOf(u.Message.Operation).GetChanges() {
-		change := Change{Path: PathName(m.Path), Section: "reported", Action: "set"}
+	operation := u.Message.Operation
+	private, action := operation.GetPutContent().GetPath(), ActionSetPrivate
+	if erase := operation.GetEraseContent(); erase != nil {
+		private, action = erase.Path, ActionErase
+	}
+	if section, path, ok := strings.Cut(private, "/"); ok && section != "file" {
+		return []Change{{PathName(path), Section(section), action, nil}}, nil
+	}
+	for _, m := range carrierOf(operation).GetChanges() {
+		change := Change{Path: PathName(m.Path), Section: SectionReported, Action: ActionSet}
 		if m.Section == pb.Section_SECTION_DESIRED {
-			change.Section = "desired"
+			change.Section = SectionDesired
 		}
 		if m.GetDelete() {
-			change.Action = "delete"
+			change.Action = ActionDelete
 		} else if m.GetIncrement() != nil {
-			change.Action = "increment"
+			change.Action = ActionIncrement
 		}
 		if change.Value, err = FromValue(cmp.Or(m.GetSet(), m.GetIncrement())); err != nil {
 			return nil, err
@@ -95,8 +128,9 @@ func (u *TwinUpdate) Changes() (changes []Change, err error) {
 }
 
 // Samples returns the samples that a Record added, by the own names of their series. It fails as Changes does.
+// Whoever keeps samples must also apply Corrections.
 func (u *TwinUpdate) Samples() (_ map[string][]Sample, err error) {
-	if err := u.checkComplete(); err != nil {
+	if err := u.checkReadable(); err != nil {
 		return nil, err
 	}
 	samples := map[string][]Sample{}
@@ -123,8 +157,34 @@ func (u *TwinUpdate) Samples() (_ map[string][]Sample, err error) {
 	return samples, nil
 }
 
-func (u *TwinUpdate) checkComplete() error {
-	if u.Withheld {
+// A Correction replaces or withdraws the first sample of a series that has this time and the old value.
+type Correction struct {
+	Series    string // its own name
+	Time      time.Time
+	Old, New  any
+	Withdrawn bool // the sample no longer counts, and has no new value
+}
+
+// Corrections returns the changes of samples that were recorded earlier. It fails as Changes does.
+func (u *TwinUpdate) Corrections() (corrections []Correction, err error) {
+	if err := u.checkReadable(); err != nil {
+		return nil, err
+	}
+	message := u.Message.Operation.GetCorrectSamples()
+	for _, m := range message.GetChanges() {
+		c := Correction{Series: PathName(message.Series), Time: timeOf(m.TimeUs), Withdrawn: m.GetWithdraw()}
+		if c.Old, err = FromValue(m.OldValue); err != nil {
+			return nil, err
+		} else if c.New, err = FromValue(m.GetNewValue()); err != nil {
+			return nil, err
+		}
+		corrections = append(corrections, c)
+	}
+	return corrections, nil
+}
+
+func (u *TwinUpdate) checkReadable() error {
+	if u.Withheld && u.Kind == "" {
 		const advice = "check Withheld first, and read the twin instead"
 		return errorf(ErrAccessDenied, "version %d of %s is withheld; %s", u.Version, printable(u.TwinID), advice)
 	} else if _, err := Marshal(u.Message.Operation); err != nil || u.Kind == "" {
@@ -149,10 +209,15 @@ func (t Twins) History(ctx context.Context, name string, afterVersion uint64) it
 				return err
 			}
 			before := request.AfterVersion
-			for _, update := range page.Updates {
+			for i, update := range page.Updates {
 				if update.Version != request.AfterVersion+1 {
 					break
-				} else if request.AfterVersion++; !yield(updateOf(update, cursorOf(update.Origin.GetCursor()))) {
+				}
+				cursor := cursorOf(update.Origin.GetCursor())
+				if continues(page.Updates[i:]) || i+1 == len(page.Updates) && update.Version < page.CurrentVersion {
+					cursor = *cursor.before()
+				}
+				if request.AfterVersion++; !yield(updateOf(update, cursor)) {
 					return nil
 				}
 			}
@@ -165,12 +230,17 @@ func (t Twins) History(ctx context.Context, name string, afterVersion uint64) it
 	})
 }
 
+// continues reports whether the first update is followed by another of its transaction.
+func continues(updates []*pb.TwinUpdate) bool {
+	return len(updates) > 1 && cursorOf(updates[0].Origin.GetCursor()) == cursorOf(updates[1].Origin.GetCursor())
+}
+
 // Watch selects the updates of a watch. The zero Watch follows all twins from now on.
 type Watch struct {
 	Twins  []string // at most 100
 	Prefix string
 	// After is where to begin. By default that is the newest block when the loop starts, so to see
-	// the effect of a write, pass its receipt's cursor.
+	// a write and its effects, pass Receipt.Before.
 	After *Cursor
 }
 
@@ -198,70 +268,74 @@ func (t Twins) Watch(ctx context.Context, watch Watch) iter.Seq2[*TwinUpdate, er
 			}
 			after = afterBlock(head.Height)
 		}
-		return (&watcher{t.ledger, request, *after, yield}).run(ctx)
+		w := &watcher{t.ledger, request, *after, yield, time.Now()}
+		for {
+			if isOver, err := w.follow(ctx); ctx.Err() != nil && err != nil {
+				return errorf(ErrCancelled, "%w", ctx.Err())
+			} else if isOver {
+				return err
+			}
+		}
 	})
 }
 
 type watcher struct {
-	ledger  *Ledger
-	request *pb.WatchRequest
-	cursor  Cursor // everything up to here has been yielded
-	yield   func(*TwinUpdate) bool
+	ledger   *Ledger
+	request  *pb.WatchRequest
+	cursor   Cursor // everything up to here has been yielded
+	yield    func(*TwinUpdate) bool
+	servedAt time.Time // when a stream last worked
 }
 
-// run reopens the stream until no node has served it within the client's timeout, or enough nodes refuse.
-func (w *watcher) run(ctx context.Context) error {
-	f, servedAt := &failures{ledger: w.ledger}, time.Now()
-	for {
-		n, before, openedAt := f.next(nil), w.cursor, time.Now()
-		if n == nil {
-			return f.best()
-		}
-		failure := w.follow(ctx, n)
-		if failure == nil {
-			return nil
-		} else if ctx.Err() != nil {
-			return errorf(ErrConnectionLost, "the watch has ended: %w", ctx.Err())
-		}
-		// A stream that stays open counts as working, even if an idle chain sent nothing.
-		if w.cursor != before || failure.verdict != unreached && time.Since(openedAt) > 5*time.Second {
-			f, servedAt = &failures{ledger: w.ledger}, time.Now()
-		}
-		pause, err := f.note(n, failure)
-		if err != nil {
-			return err
-		} else if time.Since(servedAt)+pause > w.ledger.timeout {
-			return failure
-		}
-		sleep(ctx, pause)
-	}
+// A watchCall is a stream on which a node has sent its first message, which it does at once.
+type watchCall struct {
+	pb.TwinService_WatchClient
+	node  *node
+	first *pb.WatchResponse
 }
 
-// follow yields the updates of one node until it fails. It returns nil if the caller's loop has ended.
-func (w *watcher) follow(ctx context.Context, n *node) *Error {
-	const patience = 30 * time.Second // usually nothing has happened, but the node may be withholding updates
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	silence := time.AfterFunc(patience, cancel)
-	defer silence.Stop()
+// open asks the nodes for a stream from the cursor. It lasts until the context ends.
+func (w *watcher) open(ctx context.Context) (watchCall, error) {
 	w.request.After = &pb.Cursor{Height: w.cursor.Height, Index: w.cursor.Index}
-	call, err := n.twins.Watch(ctx, w.request)
-	for err == nil {
-		var response *pb.WatchResponse
-		if response, err = call.Recv(); err != nil {
-			break
+	return ask(ctx, w.ledger, func(attempt context.Context, n *node) (watchCall, error) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer context.AfterFunc(attempt, cancel)() // only until the first message
+		call, err := n.twins.Watch(ctx, w.request)
+		var first *pb.WatchResponse
+		if err == nil {
+			first, err = call.Recv()
 		}
+		if err != nil {
+			cancel()
+			return watchCall{}, streamError(err, n)
+		}
+		return watchCall{call, n, first}, nil
+	})
+}
+
+// follow yields the updates of one stream until it fails, and reports whether the watch is over.
+func (w *watcher) follow(ctx context.Context) (isOver bool, _ error) {
+	const patience = 30 * time.Second // usually nothing has happened, but the node may be withholding updates
+	streaming, cancel := context.WithCancel(ctx)
+	defer cancel()
+	call, err := w.open(streaming)
+	if err != nil {
+		return true, err
+	}
+	before, openedAt, silence := w.cursor, time.Now(), time.AfterFunc(patience, cancel)
+	defer silence.Stop()
+	for response := call.first; err == nil; response, err = call.Recv() {
 		silence.Stop() // the caller may take its time
 		for i, update := range response.Updates {
 			position := cursorOf(update.Origin.GetCursor())
 			if !position.isAfter(w.cursor) {
 				continue
-			} else if i+1 == len(response.Updates) || cursorOf(response.Updates[i+1].Origin.GetCursor()) != position {
+			} else if !continues(response.Updates[i:]) {
 				w.cursor = position
 			}
-			w.ledger.note(n, position.Height) // a read in the caller's loop sees this update
+			w.ledger.note(call.node, position.Height) // a read in the caller's loop sees this update
 			if !w.yield(updateOf(update, w.cursor)) {
-				return nil
+				return true, nil
 			}
 		}
 		if end := cursorOf(response.Cursor); end.isAfter(w.cursor) {
@@ -269,5 +343,12 @@ func (w *watcher) follow(ctx context.Context, n *node) *Error {
 		}
 		silence.Reset(patience)
 	}
-	return streamError(err, n)
+	// A stream that stays open counts as working, even if an idle chain sent nothing.
+	if w.cursor != before || time.Since(openedAt) > 5*time.Second {
+		w.servedAt = time.Now()
+	}
+	if sleep(ctx, 100*time.Millisecond) {
+		w.ledger.demote(call.node)
+	}
+	return time.Since(w.servedAt) > w.ledger.timeout, streamError(err, call.node)
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -20,6 +21,7 @@ type Values = map[string]any
 // ToValue converts nil, a bool, an integer, a float, a string, a []byte, a time.Time, a json.Number,
 // or a slice, a map with string keys or a pointer of these. Integers and floats stay apart: 13 is an
 // int on the ledger, and 13.0 a double. A time is cut to the microsecond, and loses its zone.
+// A float32 is its shortest decimal, so 4.1 stays 4.1.
 // A nil pointer is null, but a nil slice or map is an empty one.
 func ToValue(value any) (*pb.Value, error) { return toValue(value, 0) }
 
@@ -58,6 +60,8 @@ func toValue(value any, depth int) (*pb.Value, error) {
 		return toValue(int64(v.Uint()), depth)
 	case v.CanFloat() && (math.IsNaN(v.Float()) || math.IsInf(v.Float(), 0)):
 		return nil, errorf(ErrNotFinite, "%v", v.Float())
+	case v.Kind() == reflect.Float32:
+		return toValue(Must(strconv.ParseFloat(strconv.FormatFloat(v.Float(), 'g', -1, 32), 64)), depth)
 	case v.CanFloat():
 		return &pb.Value{Kind: &pb.Value_DoubleValue{DoubleValue: v.Float()}}, nil
 	case v.Kind() == reflect.String && !utf8.ValidString(v.String()):
