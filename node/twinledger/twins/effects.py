@@ -19,7 +19,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.receipt import APPROVAL_KINDS, RULE_KINDS, Event, Receipt, effect_id
 from twinledger.ledger.values import from_wire, to_wire
-from twinledger.ledger.wire import read_message
+from twinledger.ledger.wire import is_repeated, read_message
 from twinledger.v1 import operation_pb2, value_pb2
 
 _KINDS: Final = ("create_twin", "update_twin", "relate", "send_command", "raise_event")
@@ -107,7 +107,8 @@ class EffectRecord:
         if self.approval:
             return read_message(operation_pb2.Operation, fields[-2], newer=True)
         try:
-            return operation_pb2.Operation(**_to_arguments(operation_pb2.Operation, fields[-1]))
+            arguments = _to_arguments(operation_pb2.Operation.DESCRIPTOR, fields[-1])
+            return operation_pb2.Operation(**arguments)
         except (KeyError, TypeError, ValueError, AttributeError):
             raise LedgerError(Code.MALFORMED, "an effect's operation is malformed") from None
 
@@ -123,19 +124,30 @@ def _to_canonical(content: Any) -> CanonicalValue:
     return [_to_canonical(each) for each in content]
 
 
-def _to_arguments(kind: Any, content: Any) -> Any:
-    """Returns the arguments that build a message of this class or descriptor from its map."""
-    descriptor = getattr(kind, "DESCRIPTOR", kind)
-    if descriptor is None:
-        return content
-    if isinstance(content, list):
-        return [_to_arguments(descriptor, each) for each in content]
-    if descriptor is value_pb2.Value.DESCRIPTOR:
-        if not isinstance(content, bytes):
+def _to_arguments(descriptor: Any, content: Any) -> dict[str, Any]:
+    """Returns the arguments that build a message from its map."""
+    arguments = {}
+    for name, each in content.items():
+        field = descriptor.fields_by_name[name]
+        if not is_repeated(field):
+            arguments[name] = _to_argument(field, each)
+        elif isinstance(each, list):
+            arguments[name] = [_to_argument(field, item) for item in each]
+        else:
             raise TypeError
-        return to_wire(decode(content))
-    fields = descriptor.fields_by_name
-    return {name: _to_arguments(fields[name].message_type, each) for name, each in content.items()}
+    return arguments
+
+
+def _to_argument(field: Any, content: Any) -> Any:
+    """Returns one value of a field. Protobuf alone would also take None, or 1 for True."""
+    if field.message_type is value_pb2.Value.DESCRIPTOR:
+        if isinstance(content, bytes):
+            return to_wire(decode(content))
+    elif field.message_type is not None:
+        return _to_arguments(field.message_type, content)
+    elif type(content) is {field.TYPE_BOOL: bool, field.TYPE_STRING: str}.get(field.type, int):
+        return content
+    raise TypeError
 
 
 class Applied(NamedTuple):

@@ -251,7 +251,8 @@ function toField(field: DescField, value: CanonicalValue): unknown {
   if (field.message) return toMessage(field.message, value);
   const isSmall =
     field.enum || field.scalar === ScalarType.INT32 || field.scalar === ScalarType.UINT32;
-  return isSmall ? Number(int(value)) : value;
+  if (field.scalar === ScalarType.BOOL || field.scalar === ScalarType.STRING) return value;
+  return isSmall ? Number(int(value)) : int(value);
 }
 
 function malformed(detail: string): never {
