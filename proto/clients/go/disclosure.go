@@ -24,6 +24,13 @@ import (
 // A twinPath is a twin's id, and a path that begins with its section.
 type twinPath struct{ twin, path string }
 
+func pathOf(twin string, section pb.Section, path string) twinPath {
+	if section == pb.Section_SECTION_DESIRED {
+		return twinPath{twin, "desired/" + path}
+	}
+	return twinPath{twin, "reported/" + path}
+}
+
 // plainValues are the paths to which the operations of a transaction send plain values.
 type plainValues struct {
 	paths      []twinPath // without those that an earlier operation erases, to make them public
@@ -51,10 +58,7 @@ func plainValuesOf(operations []*pb.Operation) (v plainValues) {
 	erased := map[twinPath]bool{}
 	for i, operation := range operations {
 		for _, change := range carrierOf(operation).GetChanges() {
-			path := twinPath{carrierOf(operation).GetTwinId(), "reported/" + change.GetPath()}
-			if change.GetSection() == pb.Section_SECTION_DESIRED {
-				path.path = "desired/" + change.GetPath()
-			}
+			path := pathOf(carrierOf(operation).GetTwinId(), change.GetSection(), change.GetPath())
 			if change.GetDelete() {
 				v.deleted = append(v.deleted, path)
 			} else if !erased[path] {
@@ -299,4 +303,46 @@ func (p *publicPaths) forget(paths []twinPath) {
 	for _, path := range paths {
 		delete(p.until, path)
 	}
+}
+
+// privatePaths remembers the private paths that reads have shown. A node would publish a value for an erased one.
+type privatePaths struct {
+	mu     sync.Mutex
+	byTwin map[string][]twinPath
+}
+
+// note returns a twin's private paths. A partial twin may omit one, so only a public property in its stead ends it.
+func (p *privatePaths) note(twin *pb.Twin) []twinPath {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	paths := slices.Clone(p.byTwin[twin.TwinId])
+	for _, content := range twin.Contents {
+		path := twinPath{twin.TwinId, content.Path}
+		if !strings.HasPrefix(content.Path, "file/") && !slices.Contains(paths, path) {
+			paths = append(paths, path)
+		}
+	}
+	for _, property := range twin.Properties {
+		paths = slices.DeleteFunc(paths, pathOf(twin.TwinId, property.Section, property.Path).meets)
+	}
+	delete(p.byTwin, twin.TwinId)
+	if len(paths) > 0 {
+		if p.byTwin == nil || len(p.byTwin) >= 100_000 {
+			p.byTwin = map[string][]twinPath{}
+		}
+		p.byTwin[twin.TwinId] = paths
+	}
+	return paths
+}
+
+func (p *privatePaths) check(paths []twinPath) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, path := range paths {
+		if slices.ContainsFunc(p.byTwin[path.twin], path.meets) {
+			const format = "%+.80q of %+.80q was not sent; to publish an erased path, use Ledger.Submit"
+			return errorf(ErrPropertyIsPrivate, format, path.path, path.twin)
+		}
+	}
+	return nil
 }

@@ -55,6 +55,7 @@ type Ledger struct {
 	singleCallsUntil atomic.Int64  // Unix microseconds; set when a node has no room for a stream
 	ownSparedUntil   atomic.Int64  // Unix microseconds; set when the own member's node does not answer
 	public           publicPaths
+	private          privatePaths
 
 	mu          sync.Mutex
 	order       []*node // in which the nodes are asked

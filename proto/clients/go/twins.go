@@ -18,9 +18,15 @@ func (t Twins) Create(ctx context.Context, c Create) (*Receipt, error) {
 	return t.ledger.Submit(ctx, c)
 }
 
-// Update changes a twin's properties.
+// Update changes a twin's properties. It refuses a path that a read has shown to be private, even an erased one.
 func (t Twins) Update(ctx context.Context, u Update) (*Receipt, error) {
-	return t.ledger.Submit(ctx, u)
+	signed, err := t.ledger.Sign(SignOptions{}, u)
+	if err != nil {
+		return nil, err
+	} else if err := t.ledger.private.check(signed.values.paths); err != nil {
+		return nil, err
+	}
+	return t.ledger.Send(ctx, signed)
 }
 
 // Relate adds a relationship.
@@ -42,7 +48,7 @@ type Twin struct {
 	Retired      bool
 	// Reported and Desired hold the public properties by their own names. FromValue lists the types.
 	Reported, Desired Values
-	// Private names the private properties, such as "reported/price". This client cannot read their values.
+	// Private names the private and erased properties, such as "reported/price". This client cannot read their values.
 	Private []string
 	Partial bool   // it has parts that the identity may not read
 	Height  uint64 // at which it was read
@@ -50,7 +56,7 @@ type Twin struct {
 	Message *pb.Twin
 }
 
-func twinOf(answer *pb.GetTwinResponse) (*Twin, error) {
+func (t Twins) twinOf(answer *pb.GetTwinResponse) (*Twin, error) {
 	m := answer.Twin
 	if m == nil {
 		return nil, errorf(ErrAnswerUnproven, "the answer has no twin")
@@ -69,10 +75,9 @@ func twinOf(answer *pb.GetTwinResponse) (*Twin, error) {
 			twin.Reported[PathName(property.Path)] = value
 		}
 	}
-	for _, content := range m.Contents {
-		if section, path, _ := strings.Cut(content.Path, "/"); section != "file" && len(content.Readers) > 0 {
-			twin.Private = append(twin.Private, section+"/"+PathName(path))
-		}
+	for _, private := range t.ledger.private.note(m) {
+		section, path, _ := strings.Cut(private.path, "/")
+		twin.Private = append(twin.Private, section+"/"+PathName(path))
 	}
 	return twin, nil
 }
@@ -90,7 +95,7 @@ func (t Twins) Get(ctx context.Context, name string) (*Twin, error) {
 	if err != nil {
 		return nil, err
 	}
-	return twinOf(answer)
+	return t.twinOf(answer)
 }
 
 // A Filter selects the twins of a list. The zero Filter selects all.
@@ -117,7 +122,7 @@ func (t Twins) List(ctx context.Context, filter Filter) iter.Seq2[*Twin, error] 
 				return err
 			}
 			for i, answer := range page.whole {
-				twin, err := twinOf(answer)
+				twin, err := t.twinOf(answer)
 				if answer.Twin == nil { // it was refused, or did not fit into the call
 					twin, err = t.Get(ctx, page.Twins[i].TwinId)
 				}

@@ -255,6 +255,19 @@ def test_a_plain_write_to_a_private_path_reaches_no_block(client: Client, ledger
     assert ledger.twins.get(twin).reported == {"price": 4200}
 
 
+def test_a_plain_write_does_not_publish_an_erased_path_that_the_client_has_read(
+    client: Client, ledger: SyncLedger, twin: str
+):
+    ledger.twins.create(twin, set={"price": 4200}, readers=[])
+    ledger.content.erase(twin, "price")
+    client.call("update", twin=twin, set={"note": "a read after this write sees the erasure"})
+    client.call("get", twin=twin)
+    with fails("PROPERTY_IS_PRIVATE"):
+        client.call("update", twin=twin, set={"price": 4100})
+    ledger.linearize()
+    assert "price" not in ledger.twins.get(twin).reported
+
+
 def test_a_plain_write_to_a_private_path_reaches_no_node_of_another_member(
     site: Site, ledger: SyncLedger, driver: Driver, twin: str
 ):
