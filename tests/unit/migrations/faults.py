@@ -17,6 +17,7 @@ import sys
 import traceback
 from functools import partial
 from pathlib import Path
+from unittest.mock import patch
 
 from tests.support.mirror.story import execute, story
 from tests.unit.migrations import next_versions
@@ -92,35 +93,54 @@ class Trial:
 
 def _start_and_die(subject: Subject, step: int) -> None:
     """Kills this process after so many calls of the migration that store something."""
-    steps, migrating = itertools.count(), False
+    steps, migrate = itertools.count(), Format.migrate
 
     def count(frame, event, function):
-        nonlocal migrating
-        if frame.f_code is Format.migrate.__code__ and event in ("call", "return"):
-            migrating = event == "call"
-        in_c = event in ("c_call", "c_return")
-        name = function.__name__ if in_c else frame.f_code.co_name
-        owner = getattr(function, "__self__", None)
-        if in_c:
+        if event not in ("return", "c_return"):
+            return
+        name = function.__name__ if event == "c_return" else frame.f_code.co_name
+        if name not in EFFECTS:
+            return
+        if event == "c_return":
+            owner = getattr(function, "__self__", None)
             stores = type(owner).__module__ == "sqlite3" or owner is sys.modules["posix"]
         else:
             stores = name in ("exec_driver_sql", "commit") or next_versions.__file__ == (
                 frame.f_back and frame.f_back.f_code.co_filename
             )
-        done = event.endswith("return") and stores and name in EFFECTS
-        if migrating and done and next(steps) == step:
+        if stores and next(steps) == step:
             os.kill(os.getpid(), signal.SIGKILL)
 
-    sys.setprofile(count)
-    subject.start()
+    def watched(*arguments):
+        sys.setprofile(count)
+        migrate(*arguments)
+        sys.setprofile(None)
+
+    with patch.object(Format, "migrate", watched):
+        subject.start()
 
 
-def kills(trial: Trial):
+def _killed(trial: Trial):
+    """Yields each step, while the store is as a kill at that step has left it."""
     for step in itertools.count():
         trial.reset()
         if forked(partial(_start_and_die, trial.subject, step)) is not None:
             return
-        yield forked(trial.recover) if isinstance(trial.subject, Folder) else trial.recover()
+        yield step
+
+
+def kills(trial: Trial):
+    if not isinstance(trial.subject, Folder):
+        return [trial.recover() for _ in _killed(trial)]
+    # This process must not open LevelDB while it still forks, so the folders wait until the end.
+    path = trial.subject.path
+    left = [path.rename(path.parent.with_name(f"killed-{step}")) for step in _killed(trial)]
+    versions = []
+    for folder in left:
+        shutil.rmtree(path)
+        folder.rename(path)
+        versions.append(trial.recover())
+    return versions
 
 
 def full_disks(trial: Trial):

@@ -14,13 +14,14 @@ import plyvel
 import psycopg
 
 from tests.support.execution.chain import two_members
-from tests.support.mirror.story import content, execute, opened, story
+from tests.support.mirror.story import execute, opened, story
 from twinledger.connectors import Reading
 from twinledger.connectors import store as outbox
 from twinledger.consensus import NodeId
 from twinledger.execution.step import genesis_block
 from twinledger.files.migration import Format, Migration
 from twinledger.mirror.database import migrations as tables
+from twinledger.mirror.database import schema
 from twinledger.storage.disk.database import Database
 from twinledger.storage.disk.failure import REBUILD_CHAIN
 from twinledger.storage.folder import migrations as folders
@@ -30,6 +31,12 @@ from twinledger.storage.folder.record import decode_folder
 STEPS = 2
 NOTE = "n" * 6000
 NOTES = 4
+_ALL_ROWS = [
+    str(table.select().order_by(*table.primary_key))
+    for name, table in schema.metadata.tables.items()
+    if name != "mirror"
+]
+"""As text, because SQLAlchemy would compile them again at each of hundreds of starts."""
 
 
 class Subject:
@@ -134,8 +141,8 @@ class Mirror(Subject):
         _add_notes(self.url)
 
     def start(self):
-        with opened(self.url) as (database, writer):
-            return writer.position(), content(database) | {"mirror": []}
+        with opened(self.url) as (database, writer), database.reading(None) as connection:
+            return writer.position(), [connection.exec_driver_sql(q).all() for q in _ALL_ROWS]
 
     def state(self):
         connect: Any = psycopg.connect if "://" in self.location else sqlite3.connect

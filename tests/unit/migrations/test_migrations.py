@@ -6,6 +6,7 @@ import subprocess
 import sys
 from contextlib import closing
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import psycopg
 import pytest
@@ -32,6 +33,8 @@ from twinledger.storage.folder.data_folder import DataFolder
 from twinledger.storage.folder.draft import Draft
 
 OWN_MOUNTS = ("unshare", "--map-root-user", "--mount")
+MEMORY = Path("/dev/shm")
+"""A kill leaves the same files here as on a disk, and thousands of syncs cost nothing."""
 KINDS = (*SUBJECTS, "postgresql")
 
 
@@ -96,7 +99,10 @@ def test_an_earlier_release_refuses_a_migrated_store_and_leaves_it_whole(request
 
 @pytest.mark.parametrize("kind", [*SUBJECTS, pytest.param("postgresql", marks=pytest.mark.full)])
 def test_a_kill_at_any_step_loses_nothing_and_the_next_start_goes_on(request, kind):
-    versions = versions_after("kills", *located(request, kind))
+    name, location = located(request, kind)
+    with TemporaryDirectory(dir=MEMORY if MEMORY.is_dir() else None) as folder:
+        location = location if kind == "postgresql" else f"{folder}/store/{kind}"
+        versions = versions_after("kills", name, location)
     assert versions == sorted(versions)
     assert set(versions) == set(range(STEPS + 1))
     assert len(versions) > 5 * STEPS
