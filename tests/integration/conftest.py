@@ -13,11 +13,25 @@ from twinledger.devnet.process import log_tail
 
 PORTS = range(10_000, 32_000)
 LASTING = frozenset({"plant", "rig", "served"})
-"""The fixtures whose nodes run until the session ends."""
+"""The fixtures whose nodes serve many files."""
 LONGEST = ("test_pages.py", "test_walks.py", "test_hostile_member.py")
 """The files that take longest with --full. Their tests share no nodes."""
 FAILURES = pytest.StashKey[Path]()
 """The file that tells how the nodes of the current test file have failed."""
+
+
+class Folder(pytest.Package):
+    """A folder that ends its fixtures of the scope `package`, although it has no `__init__.py`.
+
+    In a plain folder they last for the whole session, and an idle node takes 4% of a core.
+    """
+
+    def setup(self) -> None:
+        """Imports nothing."""
+
+
+def pytest_collect_directory(path: Path, parent: pytest.Collector) -> Folder:
+    return Folder.from_parent(parent, path=path)
 
 
 def pytest_itemcollected(item: pytest.Function) -> None:
@@ -31,7 +45,7 @@ def pytest_itemcollected(item: pytest.Function) -> None:
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
-    """Begins with the longest files, and ends with lasting nodes: each takes 4% of a core."""
+    """Begins with the longest files, and ends with those that share lasting nodes."""
     users = {item.path for item in items if LASTING.intersection(item.fixturenames)}
     late = {path for path in users if path.is_relative_to(Path(__file__).parent)}
     items.sort(key=lambda item: (item.path in late, item.path.name not in LONGEST))

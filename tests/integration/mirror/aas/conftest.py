@@ -10,7 +10,7 @@ from tests.support.servers.postgres import empty_database
 
 
 @pytest.fixture(
-    scope="session", params=["sqlite", pytest.param("postgresql", marks=pytest.mark.full)]
+    scope="package", params=["sqlite", pytest.param("postgresql", marks=pytest.mark.full)]
 )
 def plant(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory

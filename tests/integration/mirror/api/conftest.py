@@ -9,7 +9,7 @@ from tests.support.servers.postgres import empty_database
 
 
 @pytest.fixture(
-    scope="session", params=["sqlite", pytest.param("postgresql", marks=pytest.mark.full)]
+    scope="package", params=["sqlite", pytest.param("postgresql", marks=pytest.mark.full)]
 )
 def rig(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rig]:
     with rig_in(tmp_path_factory.mktemp("api"), empty_database(request, request.param)) as started:
