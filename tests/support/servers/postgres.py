@@ -51,7 +51,8 @@ class Postgres:
         self._process: subprocess.Popen[bytes] | None = None
         (self._folder / "password").write_text(PASSWORD)
         (self._folder / "password").chmod(0o644)
-        options = ["--no-sync", "--auth=password", "--pwfile=password", "--username=mirror"]
+        # With SCRAM, hashing the password would be half of what each connection costs.
+        options = ["--no-sync", "--auth=md5", "--pwfile=password", "--username=mirror"]
         initdb = self._spawn("initdb", *options, "--encoding=UTF8", "--locale=C", "data")
         assert initdb.wait() == 0, (self._folder / "log").read_text()
         # By default these versions write a new database twice: into its files and into the log.
