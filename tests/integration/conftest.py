@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.forking import Forker
+from tests.support.mirror.mirror_run import MirrorRun
 from twinledger.devnet.creation import PORTS_VARIABLE
 from twinledger.devnet.process import log_tail
 
@@ -68,11 +69,13 @@ def own_ports() -> Iterator[None]:
 def forked_nodes(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[None]:
-    """Spares the nodes of this process's devnets their imports, except with --soak."""
+    """Spares this process's nodes and mirrors their imports, except with --soak."""
     failures = request.config.stash[FAILURES] = tmp_path_factory.mktemp("nodes") / "failures"
     with closing(Forker(failures)) as forker, pytest.MonkeyPatch.context() as patch:
         if not request.config.getoption("--soak"):
-            patch.setattr("twinledger.devnet.process.start_detached", forker.start_detached)
+            for module in ("mirror", "process"):
+                patch.setattr(f"twinledger.devnet.{module}.start_detached", forker.start_detached)
+            patch.setattr(MirrorRun, "popen", forker.popen)
         yield
 
 

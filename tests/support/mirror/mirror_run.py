@@ -44,6 +44,9 @@ class MirrorRun:
         where: The options that name it in `mirror check` and `mirror status`.
     """
 
+    popen = subprocess.Popen
+    """tests/integration/conftest.py replaces it by a fork."""
+
     def __init__(
         self, layout: Layout, folder: Path, *options: object, database: str | None = None
     ) -> None:
@@ -64,7 +67,7 @@ class MirrorRun:
     def start(self) -> None:
         """Starts it, and returns when it has printed its address."""
         with self.log.open("a") as log:
-            self._process = subprocess.Popen(
+            self._process = self.popen(
                 [sys.executable, "-m", "twinledger.cli", "mirror", "run", *self._options],
                 # NiceGUI behaves differently if it sees pytest's variable.
                 env={name: text for name, text in os.environ.items() if "PYTEST" not in name},
