@@ -191,7 +191,8 @@ class ContentStore:
     def all_items(self, *, tidy: bool = True) -> Iterator[Listing]:
         """Yields all items, path by path. Without `tidy` it changes nothing."""
         with as_content_error("list content"):
-            for group in _GROUPS:
+            present = set(names_in(self._folder, self._keys_folder))  # a new store has no group
+            for group in filter(present.__contains__, _GROUPS):
                 for path_name in self._path_names(group):
                     yield from self._listings(path_name, tidy=tidy)
 
