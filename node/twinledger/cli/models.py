@@ -88,7 +88,7 @@ def check(paths: tuple[Path, ...]) -> None:
     ids = [each.id for each in parsed.models]
     if parsed.problems:
         _exit_with_problems(parsed.problems)
-    warn(parsed.omissions)
+    warn([*parsed.omissions, *parsed.protocol_1_omissions])
     print_answer(
         {"models": ids, "problems": [], **warnings_json([])},
         "\n".join([*ids, f"{plural(len(ids), 'model')}, no problems."]),

@@ -216,6 +216,9 @@ async def parse_documents(
     if parsed.problems:
         raise InvalidDocuments(parsed.problems)
     warn(parsed.omissions)
+    if parsed.protocol_1_omissions:
+        state = await reads.consortium(timeout_seconds, allow_uncertified=True)
+        warn(parsed.protocol_1_omissions if state.protocol_in_force == 1 else ())
     return parsed.models
 
 

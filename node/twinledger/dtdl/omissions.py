@@ -33,6 +33,10 @@ def omissions(elements: Sequence[Element]) -> Iterator[str]:
         listed = ", ".join(f"{name} ({count:,})" for name, count in types.most_common(_TYPES_MAX))
         more = f" and {len(types) - _TYPES_MAX:,} more" if len(types) > _TYPES_MAX else ""
         yield f"These types, and the keys that they add, are not stored: {listed}{more}."
+
+
+def protocol_1_omissions(elements: Sequence[Element]) -> Iterator[str]:
+    """Yields the further warnings for a ledger on which protocol 2 is not in force."""
     properties = [
         f"{each.literals['name']}.{_name(child)}"
         for each in elements

@@ -16,7 +16,7 @@ from twinledger.dtdl.elements import Element, ElementReader, Reference
 from twinledger.dtdl.language import DTDL_3
 from twinledger.dtdl.literals import as_list
 from twinledger.dtdl.messages import to_message
-from twinledger.dtdl.omissions import omissions
+from twinledger.dtdl.omissions import omissions, protocol_1_omissions
 from twinledger.dtdl.problems import (
     EnoughProblemsError,
     Position,
@@ -54,12 +54,14 @@ class Parsed:
         missing: The ids of the models that are needed, but neither in the documents nor known.
             A caller that can get them adds them to `known` and parses again.
         omissions: A warning for each kind of declaration that the ledger does not apply.
+        protocol_1_omissions: Further ones, which hold only before protocol 2.
     """
 
     models: tuple[Model, ...] = ()
     problems: tuple[Problem, ...] = ()
     missing: tuple[str, ...] = ()
     omissions: tuple[str, ...] = ()
+    protocol_1_omissions: tuple[str, ...] = ()
 
 
 def parse(documents: Mapping[str, bytes | str], known: Iterable[Model] = ()) -> Parsed:
@@ -86,7 +88,11 @@ def parse(documents: Mapping[str, bytes | str], known: Iterable[Model] = ()) -> 
         order = [] if report.problems else _compile(interfaces, definitions, report)
         if not report.problems:
             ordered = tuple(models[model_id] for model_id in order if model_id in models)
-            return Parsed(ordered, omissions=tuple(omissions(reader.elements)))
+            return Parsed(
+                ordered,
+                omissions=tuple(omissions(reader.elements)),
+                protocol_1_omissions=tuple(protocol_1_omissions(reader.elements)),
+            )
     return Parsed(problems=tuple(report.problems), missing=missing[:MODELS_MAX])
 
 

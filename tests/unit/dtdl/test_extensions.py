@@ -29,7 +29,8 @@ def test_each_kind_of_omission_is_listed_once_for_all_models() -> None:
     feeds = content("Relationship", "feeds", properties=[prop("medium")])
     contents = (*map(override, "abc"), note, feeds)
     documents = [interface(*contents, context=WILLOW, model_id=each) for each in (PUMP, MOTOR)]
-    overrides, notes, properties = parse_json(*documents).omissions
+    parsed = parse_json(*documents)
+    (overrides, notes), (properties,) = parsed.omissions, parsed.protocol_1_omissions
     assert overrides.startswith(f"A unit's override is not applied: a in {PUMP}, b in ")
     assert "and 3 more" in overrides
     assert notes.endswith(f"note in {PUMP}, note in {MOTOR}.")

@@ -9,7 +9,6 @@ import requests
 
 from tests.support.mirror.rig import restricted
 from tests.support.mirror.writing import Application
-from twinledger.client import LedgerWarning
 from twinledger.client import operations as op
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.ledger.roles import Role
@@ -196,8 +195,7 @@ def test_a_patch_of_plain_values_does_not_read_its_twin(erp, monkeypatch):
 
 
 def test_values_get_the_types_of_the_model(rig, erp):
-    with pytest.warns(LedgerWarning, match="only under protocol 2"):
-        rig.ledger.models.add(MODEL)
+    rig.ledger.models.add(MODEL)
     twin_id = erp.twin({"flow": 5, "motor": {"speed": 1}}, model=MODEL["@id"])
     erp.patch(twin_id, {"due": "2027-03-01T09:00+01:00", "mode": "Eco", "motor": {"speed": 2}})
     assert json.dumps(erp.reported(twin_id), sort_keys=True) == (
