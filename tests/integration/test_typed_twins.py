@@ -13,7 +13,19 @@ from tests.support.nodes.previewing import Site
 from tests.support.nodes.single_node import SingleNode
 from tests.support.twins.dtdl import content, interface, prop
 from tests.support.twins.typed_models import BOOSTER, MODELS, PUMP, VALVE, imported
-from twinledger.client import Code, LedgerError, SyncLedger, connect, operations, typed
+from twinledger.client import (
+    Code,
+    LedgerError,
+    LedgerWarning,
+    Permission,
+    SyncLedger,
+    connect,
+    connect_sync,
+    operations,
+    typed,
+)
+from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.client.typed import model_checks
 
 NOON = datetime(2026, 3, 1, 12, tzinfo=UTC)
 
@@ -111,6 +123,90 @@ def test_an_update_keeps_what_it_does_not_name(ledger: SyncLedger, plant: Any) -
     assert ledger.typed.get("kept", plant.Pump).reported == expected
 
 
+@pytest.mark.parametrize(
+    "stored",
+    [{"address": {"city": "Ulm", "floor": 1}}, {"address/city": "Ulm", "address/floor": 1}],
+)
+def test_an_update_keeps_the_other_fields_of_an_object_in_either_form(
+    ledger: SyncLedger, plant: Any, stored: Any
+) -> None:
+    ledger.twins.create(twin_id := f"object-{len(stored)}", model=PUMP, set=stored)
+    values = plant.Pump(address=plant.AssetAddress(floor=2))
+    assert typed.by_path(values) == {"address/floor": 2}
+    ledger.typed.update(twin_id, values)
+    address = ledger.typed.get(twin_id, plant.Pump).reported.address
+    assert address == plant.AssetAddress(city="Ulm", floor=2)
+
+
+def test_a_write_with_the_class_of_another_model_sends_nothing(
+    ledger: SyncLedger, plant: Any
+) -> None:
+    ledger.typed.create("guarded", plant.Pump(), desired=plant.Asset())
+    height = ledger.typed.update("guarded", plant.Asset(serial="1")).height
+    for call in (
+        lambda: ledger.typed.update("guarded", plant.Valve(flow=1.0)),
+        lambda: ledger.typed.update("guarded", plant.Pump(flow=1.0), desired=plant.Valve(flow=1.0)),
+        lambda: ledger.typed.update("guarded", plant.Motor(starts=1)),
+        lambda: ledger.typed.record("guarded", plant.Motor.rpm([(NOON, 1.0)])),
+        lambda: ledger.typed.relate("guarded", plant.Motor.drives("guarded")),
+        lambda: ledger.typed.create("mixed", plant.Pump(), desired=plant.Valve(flow=1.0)),
+    ):
+        with refused(Code.WRONG_CLASS):
+            call()
+    assert ledger.linearize() == height
+    with refused(Code.TWIN_NOT_FOUND):
+        ledger.typed.update("absent", plant.Pump(flow=1.0))
+
+
+def test_a_stream_reads_its_twin_once_and_still_notices_a_migration(
+    site: Site, ledger: SyncLedger, plant: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    read, twin_at = [], PlainReads.twin_at
+
+    async def counted(self: PlainReads, twin_id: str, *rest: Any) -> Any:
+        read.append(twin_id)
+        return await twin_at(self, twin_id, *rest)
+
+    monkeypatch.setattr(model_checks, "STREAM_SECONDS", 1e6)
+    ledger.models.add(interface(prop("flow"), model_id=(second := VALVE.replace(";1", ";2"))))
+    for twin_id in ("stream", "own"):
+        ledger.typed.create(twin_id, plant.Valve())
+    ledger.typed.update("own", plant.Valve(flow=1.0))
+    ledger.twins.migrate("own", second)
+    with refused(Code.WRONG_CLASS):
+        ledger.typed.update("own", plant.Valve(flow=2.0))
+    monkeypatch.setattr(PlainReads, "twin_at", counted)
+    for flow in range(5):
+        ledger.typed.update("stream", plant.Valve(flow=flow))
+    assert read == ["stream"]
+    with site.sync() as other:
+        other.twins.migrate("stream", second)
+    with pytest.warns(LedgerWarning, match=f"met a migration: stream has the model {second}"):
+        ledger.typed.update("stream", plant.Valve(flow=6.0))
+    with refused(Code.WRONG_CLASS):
+        ledger.typed.update("stream", plant.Valve(flow=7.0))
+
+
+def test_a_device_that_cannot_read_writes_with_one_warning(
+    site: Site, ledger: SyncLedger, plant: Any
+) -> None:
+    ledger.typed.create("blind", plant.Pump())
+    ledger.access.revoke("blind", f"identity:{site.device.name}", [Permission.READ])
+    with connect_sync(profile=site.profile, identity=site.device) as device:
+        device.catch_up()
+        with pytest.warns(LedgerWarning, match="its model could not be read"):
+            device.typed.update("blind", plant.Pump(flow=1.0))
+        device.typed.update("blind", plant.Pump(flow=2.0))  # a second warning would be an error
+    ledger.catch_up()
+    assert ledger.twins.get("blind").reported == {"flow": 2.0}
+
+
+def test_a_relationships_properties_cause_no_warning_under_protocol_2(ledger: SyncLedger) -> None:
+    feeds = content("Relationship", "feeds", properties=[prop("length")])
+    ledger.models.add(interface(feeds, model_id="dtmi:utility:typed:Pipe;1"))  # warnings are errors
+    assert ledger.models.get("dtmi:utility:typed:Pipe;1").model.contents[0].relationship.properties
+
+
 def test_a_subtype_is_read_as_its_parent_and_any_other_twin_is_an_error(
     ledger: SyncLedger, plant: Any
 ) -> None:
@@ -133,12 +229,17 @@ def test_a_subtype_is_read_as_its_parent_and_any_other_twin_is_an_error(
         assert ledger.twins.get(other).version == 1
 
 
-def test_a_private_value_is_typed_but_neither_printed_nor_published(
+def test_a_private_value_is_read_only_on_request_and_neither_printed_nor_published(
     ledger: SyncLedger, plant: Any
 ) -> None:
     ledger.typed.create("private", plant.Pump(price=4200), readers=[])
-    pump = ledger.typed.get("private", plant.Pump)
-    assert (repr(pump.reported.price), pump.twin.properties) == ("4200.0", ())
+    ledger.typed.update("private", plant.Pump(flow=1.0))
+    public = ledger.typed.get("private", plant.Pump).reported
+    assert public == plant.Pump(flow=1.0)
+    ledger.typed.create("copy", public)
+    assert ledger.twins.get("copy").reported == {"flow": 1.0}
+    pump = ledger.typed.get("private", plant.Pump, private=True)
+    assert (repr(pump.reported.price), len(pump.twin.properties)) == ("4200.0", 1)
     assert "4200" not in repr(pump) + pump._repr_html_()
     with refused(Code.PROPERTY_IS_PRIVATE):
         ledger.typed.update("private", replace(pump.reported, flow=2.0))

@@ -103,7 +103,7 @@ class Ledger:
         self.twins: Twins = Twins(session, sender, reads, self._past, self._opener)
         self.content: Contents = Contents(session, sender, reads, self._opener)
         self.models: Models = Models(sender, reads)
-        self.typed: TypedTwins = TypedTwins(self.twins, self.models, reads)
+        self.typed: TypedTwins = TypedTwins(session, self.twins, self.models, reads)
         sender.writer = self._writer = Writer(session, reads, self.models)
         self.rules: RuleRegistry = RuleRegistry(session, sender, reads, self.models)
         self.predictions: Predictions = Predictions(session, sender, reads)

@@ -1208,7 +1208,7 @@ class SyncTypedTwins:
         copies: Count = 0,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
-        """Sets the properties that are not None. An object is replaced, and a component is not.
+        """Sets the properties and fields that are not None. A list, map or geometry is replaced.
 
         See `TypedTwins.update`.
         """
@@ -1298,17 +1298,23 @@ class SyncTypedTwins:
         twin_id: TwinName,
         kind: Annotated[type[Shape], UNCHECKED],
         *,
+        private: bool = False,
         at: Moment | None = None,
         device_time: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TypedTwin[Shape]:
-        """Returns a twin as a generated class, such as `Pump`.
+        """Returns a twin as a generated class, such as `Pump`; `convert` explains `private`.
 
         See `TypedTwins.get`.
         """
         return self._thread.run(
             self._async.get(
-                twin_id, kind, at=at, device_time=device_time, timeout_seconds=timeout_seconds
+                twin_id,
+                kind,
+                private=private,
+                at=at,
+                device_time=device_time,
+                timeout_seconds=timeout_seconds,
             )
         )
 
@@ -1317,13 +1323,16 @@ class SyncTypedTwins:
         twin: Twin,
         kind: Annotated[type[Shape], UNCHECKED],
         *,
+        private: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TypedTwin[Shape]:
         """Returns a twin of `twins.list` or another read as a generated class.
 
         See `TypedTwins.convert`.
         """
-        return self._thread.run(self._async.convert(twin, kind, timeout_seconds=timeout_seconds))
+        return self._thread.run(
+            self._async.convert(twin, kind, private=private, timeout_seconds=timeout_seconds)
+        )
 
     def samples(
         self,

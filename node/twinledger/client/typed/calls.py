@@ -1,18 +1,21 @@
 """`ledger.typed`: the calls of `ledger.twins`, for the classes that `model generate` writes."""
 
+import dataclasses
 from collections.abc import Iterable, Sequence
 from datetime import datetime
-from typing import Annotated, Final, TypeVar
+from typing import Annotated, TypeVar
 
 from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import UNCHECKED, Count, FiniteSeconds, Seconds, Time
 from twinledger.arguments.names import TwinName
+from twinledger.client.connection.session import Session
 from twinledger.client.models import Models
 from twinledger.client.reading.past import Moment
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import Twin
 from twinledger.client.twins import Twins
+from twinledger.client.typed.model_checks import ModelChecks
 from twinledger.client.typed.parts import (
     Properties,
     TelemetryType,
@@ -27,12 +30,9 @@ from twinledger.client.typed.parts import (
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.twins.models.records import CHECKED_PREFIX
 
 Shape = TypeVar("Shape", bound=Properties)
 Payload = TypeVar("Payload")
-
-_LINEAGES_MAX: Final = 1024
 
 
 @checked_methods
@@ -40,16 +40,15 @@ class TypedTwins:
     """Twins as generated classes, available as `ledger.typed`.
 
     Each call does what the call of the same name in `ledger.twins` does, and has its options.
-    A read raises WRONG_CLASS unless the twin's model is that of the class, or extends it; another
-    version is another model. A write reads nothing, so the ledger checks it against the model that
-    the twin has.
+    It raises WRONG_CLASS unless the twin's model is that of the class, or extends it; another
+    version is another model. Two writes take effect with a `LedgerWarning` instead: one by an
+    identity that can read nothing of the twin, and one that a migration has just overtaken.
     """
 
-    def __init__(self, twins: Twins, models: Models, reads: Reads) -> None:
+    def __init__(self, session: Session, twins: Twins, models: Models, reads: Reads) -> None:
         self._twins = twins
-        self._models = models
         self._reads = reads
-        self._lineages: dict[str, set[str]] = {}
+        self._checks = ModelChecks(session, models)
 
     async def create(
         self,
@@ -63,6 +62,10 @@ class TypedTwins:
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Creates a twin of the model of `reported`, such as `Pump(flow=12.5)`."""
+        lineage = {getattr(each, "MODEL", "") for each in type(reported).__mro__}
+        if desired is not None and desired.MODEL not in lineage:
+            detail = f"{twin_id} would have the model {reported.MODEL}, not {desired.MODEL}"
+            raise LedgerError(Code.WRONG_CLASS, detail)
         return await self._twins.create(
             twin_id,
             model=reported.MODEL,
@@ -87,11 +90,13 @@ class TypedTwins:
         copies: Count = 0,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
-        """Sets the properties that are not None. An object is replaced, and a component is not.
+        """Sets the properties and fields that are not None. A list, map or geometry is replaced.
 
         To delete or increment a property, use `twins.update`.
         """
-        return await self._twins.update(
+        kinds = [type(each) for each in (reported, desired) if each is not None]
+        await self._checks.before_write(twin_id, kinds, timeout_seconds)
+        receipt = await self._twins.update(
             twin_id,
             set=by_path(reported) if reported else None,
             desired=by_path(desired) if desired else None,
@@ -102,6 +107,8 @@ class TypedTwins:
             copies=copies,
             timeout_seconds=timeout_seconds,
         )
+        await self._checks.after_write(twin_id, kinds, [receipt], timeout_seconds)
+        return receipt
 
     async def record(
         self,
@@ -114,9 +121,13 @@ class TypedTwins:
         samples = {each.name: each.samples for each in series}
         if len(samples) < len(series):
             raise LedgerError(Code.BAD_REQUEST, "give all samples of a series in one list")
-        return await self._twins.record(
+        kinds = [each.owner for each in series]
+        await self._checks.before_write(twin_id, kinds, timeout_seconds)
+        receipts = await self._twins.record(
             twin_id, samples, one_by_one=one_by_one, timeout_seconds=timeout_seconds
         )
+        await self._checks.after_write(twin_id, kinds, receipts, timeout_seconds)
+        return receipts
 
     async def relate(
         self,
@@ -129,7 +140,8 @@ class TypedTwins:
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Adds a relationship, such as `Pump.feeds("tank-1")`."""
-        return await self._twins.relate(
+        await self._checks.before_write(source_id, [link.owner], timeout_seconds)
+        receipt = await self._twins.relate(
             source_id,
             link.name,
             link.target_id,
@@ -139,6 +151,8 @@ class TypedTwins:
             replace=replace,
             timeout_seconds=timeout_seconds,
         )
+        await self._checks.after_write(source_id, [link.owner], [receipt], timeout_seconds)
+        return receipt
 
     async def command(
         self,
@@ -153,7 +167,7 @@ class TypedTwins:
         """Checks the twin's model, sends a request such as `Pump.stop()`, and waits for it."""
         _require(isinstance(request, TypedRequest), "request must be like Pump.stop()")
         twin = await self._reads.twin(twin_id, timeout_seconds)
-        await self._require_model(twin, request.command.owner, timeout_seconds)
+        await self._checks.require(twin.id, twin.model, [request.command.owner], timeout_seconds)
         outcome = await self._twins.command(
             twin_id,
             request.command.name,
@@ -170,24 +184,29 @@ class TypedTwins:
         twin_id: TwinName,
         kind: Annotated[type[Shape], UNCHECKED],
         *,
+        private: bool = False,
         at: Moment | None = None,
         device_time: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TypedTwin[Shape]:
-        """Returns a twin as a generated class, such as `Pump`."""
+        """Returns a twin as a generated class, such as `Pump`; `convert` explains `private`."""
         twin = await self._twins.get(
             twin_id, at=at, device_time=device_time, timeout_seconds=timeout_seconds
         )
-        return await self.convert(twin, kind, timeout_seconds=timeout_seconds)
+        return await self.convert(twin, kind, private=private, timeout_seconds=timeout_seconds)
 
     async def convert(
         self,
         twin: Twin,
         kind: Annotated[type[Shape], UNCHECKED],
         *,
+        private: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TypedTwin[Shape]:
         """Returns a twin of `twins.list` or another read as a generated class.
+
+        Private values are None unless `private` is True. They then look like the others, so
+        printing the result or writing it to another twin discloses them.
 
         Raises:
             LedgerError: WRONG_CLASS, also for a value that Python's type cannot hold, such as a
@@ -195,9 +214,10 @@ class TypedTwins:
         """
         is_class = isinstance(kind, type) and issubclass(kind, Properties)
         _require(is_class, "kind must be a model's generated class, like Pump")
-        await self._require_model(twin, kind, timeout_seconds)
-        reported = from_paths(kind, twin.reported, f"{twin.id}'s reported")
-        return TypedTwin(twin, reported, from_paths(kind, twin.desired, f"{twin.id}'s desired"))
+        await self._checks.require(twin.id, twin.model, [kind], timeout_seconds)
+        source = twin if private else dataclasses.replace(twin, opened=())
+        reported = from_paths(kind, source.reported, f"{twin.id}'s reported")
+        return TypedTwin(twin, reported, from_paths(kind, source.desired, f"{twin.id}'s desired"))
 
     async def samples(
         self,
@@ -208,33 +228,10 @@ class TypedTwins:
     ) -> list[tuple[datetime, Payload]]:
         """Returns the samples of a series such as `Pump.temperature`, with their times in UTC."""
         _require(isinstance(series, TelemetryType), "series must be like Pump.temperature")
-        await self._require_model(await self._reads.twin(twin_id, None), series.owner, None)
+        twin = await self._reads.twin(twin_id, None)
+        await self._checks.require(twin.id, twin.model, [series.owner], None)
         samples = await self._twins.samples(twin_id, series.name, start, end)
         return [(Timestamp(us).to_datetime(), series.read(value)) for us, value in samples]
-
-    async def _require_model(
-        self, twin: Twin, kind: type[Properties], timeout_seconds: float | None
-    ) -> None:
-        if twin.model == kind.MODEL or kind.MODEL in await self._lineage(twin, timeout_seconds):
-            return
-        actual = f"the model {twin.model}" if twin.model else "no model"
-        detail = f"{twin.id} has {actual}, and {kind.__name__} is for {kind.MODEL}"
-        raise LedgerError(Code.WRONG_CLASS, detail)
-
-    async def _lineage(self, twin: Twin, timeout_seconds: float | None) -> set[str]:
-        """Returns the ids of all models that a twin's model is or extends. They never change."""
-        if not twin.model.startswith(CHECKED_PREFIX):
-            return set()
-        if twin.model not in self._lineages:
-            records = await self._models.resolve(twin.model, timeout_seconds=timeout_seconds)
-            lineage = {twin.model}
-            for model_id, record in reversed(records.items()):  # each comes before its parents
-                if model_id in lineage:
-                    lineage.update(record.model.extends)
-            if len(self._lineages) >= _LINEAGES_MAX:
-                self._lineages.clear()
-            self._lineages[twin.model] = lineage
-        return self._lineages[twin.model]
 
 
 def _require(condition: bool, detail: str) -> None:

@@ -7,7 +7,7 @@ default value knows its name, so that ``Pump.motor.rpm`` is the series ``motor/r
 
 from collections.abc import Iterable, Mapping
 from copy import copy, deepcopy
-from dataclasses import dataclass
+from dataclasses import MISSING, dataclass, fields
 from typing import Any, ClassVar, Generic, Self, TypeVar, get_args
 
 from twinledger.arguments.forms import Time
@@ -15,7 +15,7 @@ from twinledger.client.commands import CommandOutcome, CommandStatus
 from twinledger.client.records.notebook import displays, twin_panel
 from twinledger.client.records.twins import Twin
 from twinledger.client.samples import Samples, samples_by_series
-from twinledger.client.typed.values import declared, from_ledger, to_ledger
+from twinledger.client.typed.values import Fields, declared, from_ledger, to_ledger
 from twinledger.client.wire import PropertyValue, Value
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import segment_name
@@ -40,16 +40,24 @@ class Properties:
 Shape_co = TypeVar("Shape_co", bound=Properties, covariant=True)
 
 
-def by_path(properties: Properties) -> dict[str, Value]:
-    """Returns the properties that are not None, for `set=` or `desired=` of any untyped call."""
+def by_path(properties: Properties | Fields) -> dict[str, Value]:
+    """Returns the properties that are not None, for `set=` or `desired=` of any untyped call.
+
+    Each field of an object gets a path, so that a write leaves the other fields alone.
+    """
     values: dict[str, Value] = {}
     for attribute, name, _ in declared(properties):
         value = getattr(properties, attribute)
-        if isinstance(value, Properties):
+        if isinstance(value, Properties | Fields) and not _is_geometry(value):
             values |= {f"{name}/{path}": item for path, item in by_path(value).items()}
         elif value is not None:
             values[name] = to_ledger(value)
     return values
+
+
+def _is_geometry(value: Properties | Fields) -> bool:
+    """Only a geometry has a required field. The ledger takes it as one value, without parts."""
+    return any(each.default is MISSING for each in fields(value))
 
 
 def from_paths(kind: type[Shape_co], values: Mapping[str, PropertyValue], top: str) -> Shape_co:
@@ -116,6 +124,7 @@ class _Part:
 class TypedSamples:
     """The samples of one series, for `ledger.typed.record`."""
 
+    owner: type[Properties]
     name: str
     samples: Samples
 
@@ -126,7 +135,7 @@ class TelemetryType(_Part, Generic[Item]):
     def __call__(self, pairs: Iterable[tuple[Time, Item]]) -> TypedSamples:
         """Returns pairs of a time and a value, to be recorded."""
         plain = ((time, to_ledger(value)) for time, value in pairs)
-        return TypedSamples(self.name, samples_by_series({self.name: plain})[self.name])
+        return TypedSamples(self.owner, self.name, samples_by_series({self.name: plain})[self.name])
 
     def read(self, value: PropertyValue) -> Item:
         """Returns a sample's value with its type, or raises WRONG_CLASS."""
@@ -201,6 +210,7 @@ class TypedOutcome(Generic[Answer]):
 class TypedLink:
     """A relationship with its target, for `ledger.typed.relate`."""
 
+    owner: type[Properties]
     name: str
     target_id: str
     properties: Any
@@ -213,7 +223,7 @@ class RelationshipType(_Part, Generic[Item]):
 
     def __call__(self, target_id: str, properties: Item | None = None) -> TypedLink:
         """Returns a relationship, to be added."""
-        return TypedLink(self.name, target_id, to_ledger(properties) or None)
+        return TypedLink(self.owner, self.name, target_id, to_ledger(properties) or None)
 
     def read(self, properties: Mapping[str, PropertyValue]) -> Item:
         """Returns a relationship's properties with their types, or raises WRONG_CLASS."""
@@ -226,8 +236,9 @@ class RelationshipType(_Part, Generic[Item]):
 class TypedTwin(Generic[Shape_co]):
     """A twin whose values have the types of its model.
 
-    A property is None if it is not set, or if this identity cannot read it; `twin.partial` and
-    `twin.opened` say which. The printed form has no values, because some may be private.
+    A property is None if it is not set, if this identity cannot read it, or if it is private and
+    was not asked for; `twin.partial` and `twin.opened` say which. The printed form has no values,
+    because some may be private.
 
     Attributes:
         twin: The untyped twin, with its version and the origin of each value.
