@@ -1,8 +1,8 @@
 """A ledger for the tests of an application: real nodes in its process, and a clock that can jump.
 
 Read in this order: `ledger` (`TestLedger`, which is all that users see), `folder` (its keys and
-files), `nodes` (runs them), `triggers` (does a mirror's work while the clock is advanced), and
-`plugin` (the pytest fixture).
+files), `nodes` (runs them), `triggers` (does a mirror's work while the clock is advanced),
+`lookahead` (finds when a condition changes), and `plugin` (the pytest fixture).
 
 Advancing changes one number, `skipped_us`, which the nodes and the clients in this process add to
 their clocks. Read tokens and the signatures of heads keep the real time. So a jump spoils no call

@@ -29,6 +29,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.names import IdentityName, MemberName
 from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror.triggers.schedule import Schedule
 from twinledger.testing import folder
 from twinledger.testing.nodes import Nodes
 from twinledger.testing.triggers import Advance
@@ -46,8 +47,9 @@ class TestLedger:
 
     Args:
         members: The members' names.
-        protocol: The protocol version in force. Rules with time, approvals and corrections need 2;
-            under 1 they raise PROTOCOL_TOO_OLD.
+        protocol: The protocol version in force. Under 1, approvals, corrections and rules with
+            `for` raise PROTOCOL_TOO_OLD. A rule that only reads `now` is added with a warning, and
+            only a write fires it.
 
     Attributes:
         members: The members that it began with.
@@ -96,6 +98,7 @@ class TestLedger:
         self._identities = {admin.name: admin for admin in admins}
         self._clients: dict[str, SyncLedger] = {}
         self._senders: dict[str, Ledger] = {}
+        self._schedule = Schedule(None)
         self._profile, configurations = folder.create(self._folder, admins, stack)
         self._thread, self._nodes = stack.enter_context(LoopThread()), Nodes()
         stack.enter_context(self._thread.enter(self._nodes.running(configurations)))
@@ -177,19 +180,25 @@ class TestLedger:
 
     @checked
     def advance(
-        self, *, days: float = 0, hours: float = 0, minutes: float = 0, seconds: float = 0
+        self,
+        span: timedelta = timedelta(),
+        *,
+        days: float = 0,
+        hours: float = 0,
+        minutes: float = 0,
+        seconds: float = 0,
     ) -> None:
-        """Moves the clock forward, and triggers each rule at the time at which it is due.
+        """Moves the clock forward, and triggers each rule when a mirror of its twin's owner would.
 
         Commands, approvals, proposals and identities expire as usual. Without arguments it only
         does what is due now, such as the rest of a rule's action on each related twin.
 
         Raises:
             Rejected: the ledger refuses a trigger, as it would refuse a mirror's.
-            LedgerError: BAD_REQUEST for a negative span, one beyond 100 years in all, or one with
-                more than 10,000 moments at which a rule may be due.
+            LedgerError: BAD_REQUEST for a negative span, one beyond 100 years in all, or one in
+                which rules need more than 20,000 stops or 600,000 comparisons minute by minute.
         """
-        span_s = ((days * 24 + hours) * 60 + minutes) * 60 + seconds
+        span_s = ((days * 24 + hours) * 60 + minutes) * 60 + seconds + span.total_seconds()
         if not 0 <= span_s * 1e6 < math.inf:
             raise LedgerError(Code.BAD_REQUEST, f"the clock cannot advance by {span_s:g} s")
         with self._lock:
@@ -209,7 +218,13 @@ class TestLedger:
         if nodes.skipped_us + end_us - nodes.now_us > folder.DAYS_MAX * DAY_US:
             detail = f"the clock advances by at most {folder.DAYS_MAX:,} days in all"
             raise LedgerError(Code.BAD_REQUEST, detail)
-        Advance(nodes, end_us, lambda to: self._thread.run(nodes.skip_to(to)), self._submit).run()
+        Advance(
+            nodes,
+            self._schedule,
+            end_us,
+            lambda to: self._thread.run(nodes.skip_to(to)),
+            self._submit,
+        ).run()
         # Proofs and other processes know only block time. There is no proposal 0, so this makes a
         # block and changes nothing.
         with suppress(Rejected):

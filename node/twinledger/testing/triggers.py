@@ -1,132 +1,133 @@
 """Lets time pass, and stops at each moment at which a mirror would trigger a rule.
 
-A mirror's `Outlooks` decide when that is, here on a node's own state.
+A mirror's `Outlooks` and `Schedule` decide when that is, here on a node's own state.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from twinledger.client import Rejected
 from twinledger.client.operations import trigger_rule
 from twinledger.consortium.members import load_consortium
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US
+from twinledger.ledger.limits import DAY_US, MINUTE_US, SECOND_US
 from twinledger.ledger.receipt import Receipt
-from twinledger.mirror.triggers.outlook import Outlook, Outlooks
-from twinledger.mirror.triggers.schedule import BATCH_MAX
+from twinledger.mirror.triggers.outlook import Outlooks
+from twinledger.mirror.triggers.schedule import BATCH_MAX, Entry, Schedule
 from twinledger.storage.chain.store import ChainSnapshot
+from twinledger.testing.lookahead import COMPARISONS_MAX, Lookahead
 from twinledger.testing.nodes import Nodes
 from twinledger.twins.state_keys import TWINS
 from twinledger.v1.operation_pb2 import Operation
 
-STOPS_MAX = 10_000
-"""The most moments at which one advance stops."""
+STOPS_MAX = 20_000
+"""The most jumps and transactions of one advance."""
 
-_TOGETHER_US: Final = 1_000_000
-"""Rules that are due within this time share a block. A mirror is no more punctual."""
-_REST_US: Final = 10_000_000
-"""The pause before a trigger is repeated that the ledger found not due."""
+_TOGETHER_US: Final = SECOND_US // 4
+"""A stop is so much late, so that twins which are due about then share a block."""
 
 
 class Advance:
-    """One passage of time, up to `end_us`."""
+    """One passage of time, up to `end_us`. The schedule outlives it, with its limits on repeats."""
 
     def __init__(
         self,
         nodes: Nodes,
+        schedule: Schedule,
         end_us: int,
         skip_to: Callable[[int], object],
         submit: Callable[[Sequence[Operation]], object],
     ) -> None:
-        self._nodes, self._end_us = nodes, end_us
+        self._nodes, self._schedule = nodes, schedule
         self._skip_to, self._submit = skip_to, submit
-        self._outlooks: dict[str, list[Outlook]] = {}
-        """Those of each twin that has any."""
-        self._resting: dict[tuple[str, str], int] = {}
-        """By twin and rule, the earliest time for another trigger."""
+        self._ahead = Lookahead(end_us)
         self._height = 0
         self._batch_max = BATCH_MAX
+        self._lately = ""
+        """The rule and the twin of the last stop."""
 
     def run(self) -> None:
-        """Returns at `end_us` or a little later, with nothing due.
+        """Returns at `end_us` or a little later, when a mirror would have nothing to send.
 
         Raises:
             Rejected: the ledger refuses a trigger that is due.
-            LedgerError: BAD_REQUEST after `STOPS_MAX` moments.
+            LedgerError: BAD_REQUEST after `STOPS_MAX` moments, or beyond `COMPARISONS_MAX`.
         """
         self._pass_time()
-        self._skip_to(self._end_us)
+        self._skip_to(self._ahead.end_us)
         # Again for all twins: a grant that has begun or expired meanwhile changed none of them.
         self._pass_time()
 
     def _pass_time(self) -> None:
-        self._look(everywhere=True)
-        for _ in range(STOPS_MAX):
-            if not (planned := self._planned()):
-                return
-            first_us = planned[0][0]
-            self._skip_to(max(at_us for at_us, *_ in planned if at_us <= first_us + _TOGETHER_US))
-            now_us = self._look()
-            if due := [(twin, rule) for at_us, twin, rule in self._planned() if at_us <= now_us]:
-                self._trigger(due[: self._batch_max])
-                self._look()
-        _, twin_id, rule = planned[0]
+        schedule, stops, now_us = self._schedule, 0, self._look(everywhere=True)
+        while stops <= STOPS_MAX:
+            end_us = self._ahead.end_us
+            if batch := schedule.next_batch(self._batch_max, now_us):
+                self._trigger(batch)
+            else:
+                # Entries that are ready and not in a batch wait for the end of a pause.
+                wake_us = now_us + SECOND_US if schedule.has_ready else schedule.wake_us
+                if wake_us is None or wake_us > end_us:
+                    return
+                self._skip_to(min(wake_us + _TOGETHER_US, end_us))
+            stops, now_us = stops + 1, self._look()
         detail = (
-            f"rules need a look at more than {STOPS_MAX:,} moments, lately {rule} for {twin_id};"
+            f"rules need a look at more than {STOPS_MAX:,} moments, lately {self._lately};"
             " advance the test ledger by less"
         )
         raise LedgerError(Code.BAD_REQUEST, detail)
 
-    def _planned(self) -> list[tuple[int, str, str]]:
-        """Returns the times, twins and rules that may be due before the end, earliest first."""
-        planned = (
-            (max(each.at_us, self._resting.get((twin_id, each.rule), 0)), twin_id, each.rule)
-            for twin_id, outlooks in self._outlooks.items()
-            for each in outlooks
-            if each.at_us is not None
-        )
-        return sorted(each for each in planned if each[0] <= self._end_us)
-
     def _look(self, *, everywhere: bool = False) -> int:
         """Renews the outlooks that new blocks or the time may have changed; returns that time."""
+        schedule, ahead = self._schedule, self._ahead
         with self._nodes.snapshot() as state:
             height, agreed = state.applied_height or 0, load_consortium(state)
             now_us = max(self._nodes.now_us, state.header(height).time_us)
-            self._end_us = max(self._end_us, now_us)  # the clock also runs by itself
-            horizon_us = self._end_us - now_us + HOUR_US
-            outlooks = Outlooks(state, agreed, height, now_us, horizon_us)
-            for twin_id in _all_twins(state) if everywhere else self._stale(state, now_us):
-                self._outlooks.pop(twin_id, None)
-                if of_twin := outlooks.of_twin(twin_id):
-                    self._outlooks[twin_id] = of_twin
+            ahead.end_us = max(ahead.end_us, now_us)  # the clock also runs by itself
+            schedule.members = [each.name for each in agreed.members]
+            outlooks = Outlooks(state, agreed, height, now_us, ahead.next_change_us)
+            stale = _all_twins(state) if everywhere else self._changed(state)
+            for entry in schedule.woken(height, now_us):
+                stale.add(entry.twin_id)
+                self._lately = f"{entry.outlook.rule} for {entry.twin_id}"
+            for twin_id in sorted(stale):
+                schedule.put(twin_id, outlooks.of_twin(twin_id), height, now_us)
+                if ahead.is_too_far:
+                    raise _too_far(twin_id)
         self._height, self._batch_max = height, min(BATCH_MAX, agreed.limits.max_operations)
         return now_us
 
-    def _stale(self, state: ChainSnapshot, now_us: int) -> set[str]:
-        """Returns the twins that have changed, read one that has, or may be due."""
+    def _changed(self, state: ChainSnapshot) -> set[str]:
+        """Returns the twins that have changed since the last look, or read one that has."""
         heights = range(self._height + 1, (state.applied_height or 0) + 1)
         receipts = (Receipt.decode(raw) for height in heights for raw in state.receipts(height))
         changed = {event.subject for each in receipts for event in each.events if event.version}
-        return changed | {
-            twin_id
-            for twin_id, outlooks in self._outlooks.items()
-            for each in outlooks
-            if changed.intersection(each.targets) or (each.at_us or now_us + 1) <= now_us
-        }
+        readers = (entry for each in changed for entry in self._schedule.pop_readers(each))
+        return changed | {each.twin_id for each in readers}
 
-    def _trigger(self, due: Sequence[tuple[str, str]]) -> None:
+    def _trigger(self, batch: Sequence[Entry]) -> None:
+        nodes, first = self._nodes, batch[0]
         try:
-            self._submit([trigger_rule(rule, twin_id) for twin_id, rule in due])
-        except Rejected as rejection:
-            if rejection.code is Code.RULE_NOT_DUE:
-                self._resting |= dict.fromkeys(due, self._nodes.now_us + _REST_US)
-            elif len(due) > 1:  # together they may cost more than a transaction may
-                self._trigger(due[: len(due) // 2])
-                self._trigger(due[len(due) // 2 :])
-            else:
-                rejection.add_note(f"The test ledger triggered {due[0][1]} for {due[0][0]}.")
+            self._submit([trigger_rule(each.outlook.rule, each.twin_id) for each in batch])
+        except Rejected as error:
+            if error.code is not Code.RULE_NOT_DUE and len(batch) == 1:
+                error.add_note(
+                    f"The test ledger triggered {first.outlook.rule} for {first.twin_id}."
+                )
                 raise
+            self._schedule.note_rejected(batch, error, nodes.height, nodes.now_us)
+        else:
+            self._schedule.note_committed(batch, nodes.height, nodes.now_us)
 
 
-def _all_twins(state: ChainSnapshot) -> Iterable[str]:
-    return [key.removeprefix(TWINS).decode() for key, _ in state.scan(TWINS)]
+def _all_twins(state: ChainSnapshot) -> set[str]:
+    return {key.removeprefix(TWINS).decode() for key, _ in state.scan(TWINS)}
+
+
+def _too_far(twin_id: str) -> LedgerError:
+    detail = (
+        f"a rule of {twin_id} must be compared each minute, as when `now` is in `exists`, `all` or"
+        f" `string`. One advance does that for {COMPARISONS_MAX * MINUTE_US // DAY_US} days, summed"
+        " over all twins; advance the test ledger by less"
+    )
+    return LedgerError(Code.BAD_REQUEST, detail)

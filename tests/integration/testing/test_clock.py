@@ -7,6 +7,7 @@ from datetime import timedelta
 
 import pytest
 
+from tests.support.twins.dtdl import content, interface, prop
 from twinledger.client import (
     ApprovalStatus,
     Code,
@@ -21,7 +22,7 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.wire import microseconds
-from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
+from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
 from twinledger.testing import TestLedger, triggers
 
 SLACK_US = MINUTE_US
@@ -48,7 +49,7 @@ def test_rules_that_wait_for_each_other_fire_each_at_its_time_within_one_year(al
     maker.twins.create("order", set={"state": "open", "due": alone.now + timedelta(days=100)})
     add_rule(maker, "order", 'when state == "open" && now > due then set state = "late"')
     add_rule(maker, "order", 'when state == "late" for 2h then set state = "void"')
-    alone.advance(days=99)
+    alone.advance(timedelta(days=99))
     assert effect_times_us(maker, "order") == []
     alone.advance(days=365)
     expected_us = [due_us, due_us + 2 * HOUR_US]
@@ -148,6 +149,48 @@ def test_the_clock_advances_after_the_first_admin_has_changed_its_key():
         assert time_us == pytest.approx(microseconds(ledger.now), abs=SLACK_US)
 
 
+def test_rules_that_undo_each_other_are_slowed_as_by_a_mirror_also_across_advances():
+    with TestLedger(["maker"]) as ledger:
+        maker = ledger.client()
+        maker.twins.create("lamp", set={"on": True})
+        add_rule(maker, "lamp", "when on for 2s then set on = false")
+        add_rule(maker, "lamp", "when !on for 2s then set on = true ")
+        for _ in range(10):
+            ledger.advance(seconds=6)
+        times_us = effect_times_us(maker, "lamp")[::2]
+    # Without the limit of one trigger in ten seconds, these would be eight seconds apart.
+    assert len(times_us) >= 3
+    assert times_us[2] - times_us[0] >= 20 * SECOND_US
+
+
+def test_a_condition_that_a_mirror_compares_each_minute_needs_few_stops(monkeypatch):
+    monkeypatch.setattr(triggers, "STOPS_MAX", 40)
+    with TestLedger(["maker"]) as ledger:
+        maker, due = ledger.client(), ledger.now + timedelta(days=10)
+        maker.twins.create("bill", set={"late": False, "dues": [due]})
+        add_rule(maker, "bill", "when dues.exists(d, now > d) then set late = true")
+        with pytest.raises(LedgerError, match="a rule of bill must be compared each minute"):
+            ledger.advance(days=500)
+        assert ledger.now < due - timedelta(days=9)
+        ledger.advance(days=14)
+        assert effect_times_us(maker, "bill") == pytest.approx([microseconds(due)], abs=SLACK_US)
+
+
+def test_under_protocol_1_a_model_and_a_rule_warn_and_time_alone_fires_nothing():
+    with TestLedger(["maker"], protocol=1) as ledger:
+        maker = ledger.client()
+        maker.twins.create("bill", set={"late": False, "due": ledger.now + timedelta(days=1)})
+        with pytest.raises(LedgerError, match="PROTOCOL_TOO_OLD"):
+            add_rule(maker, "bill", "when !late for 1h then set late = true")
+        feeds = content("Relationship", "feeds", properties=[prop("length")])
+        with pytest.warns(LedgerWarning, match="stores only under protocol 2"):
+            maker.models.add(interface(feeds, model_id="dtmi:maker:Pipe;1"))
+        with pytest.warns(LedgerWarning, match="time alone fires no rule"):
+            add_rule(maker, "bill", "when now > due then set late = true")
+        ledger.advance(days=2)
+        assert maker.twins.get("bill").reported["late"] is False
+
+
 def test_a_rule_that_is_due_too_often_ends_the_advance_with_its_name(monkeypatch):
     monkeypatch.setattr(triggers, "STOPS_MAX", 5)
     with TestLedger(["maker"]) as ledger:
@@ -158,7 +201,7 @@ def test_a_rule_that_is_due_too_often_ends_the_advance_with_its_name(monkeypatch
             ledger.advance(days=1)
 
 
-def test_a_refused_batch_is_halved_and_a_refused_trigger_is_raised(alone, monkeypatch):
+def test_a_refused_trigger_is_raised(alone, monkeypatch):
     maker, submit = alone.client(), alone._submit
     for twin_id in ("door", "gate"):
         maker.twins.create(twin_id, set={"open": True, "due": alone.now + timedelta(days=1)})
@@ -182,6 +225,7 @@ def test_a_refused_batch_is_halved_and_a_refused_trigger_is_raised(alone, monkey
         (lambda ledger: ledger.advance(days=float("inf")), "cannot advance by inf s"),
         (lambda ledger: ledger.advance(days=40_000), "at most 36,500 days"),
         (lambda ledger: ledger.advance(days="1"), "days"),
+        (lambda ledger: ledger.advance(60), "timedelta"),
         (lambda ledger: ledger.advance_to(ledger.now - timedelta(hours=1)), "cannot go back"),
         (lambda ledger: ledger.advance_to(ledger.now.replace(tzinfo=None)), "time zone"),
     ],

@@ -1,5 +1,6 @@
 """Decides when the rules of one twin need a trigger, by taking their turns as the ledger would."""
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
@@ -13,15 +14,16 @@ from twinledger.execution.rules.turn import Bound, Turn
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import Overlay, StateView
 from twinledger.ledger.transaction import TransactionId
-from twinledger.mirror.triggers.deadlines import HORIZON_US, next_change_us
+from twinledger.mirror.triggers.deadlines import next_change_us
 from twinledger.twins import tallies
 from twinledger.twins.fleets import charged_access
 from twinledger.twins.reading import find_twin
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.rules import records
 from twinledger.twins.rules.binding import binding_rules
-from twinledger.twins.rules.deciding import transaction_budget
+from twinledger.twins.rules.deciding import Budget, Read, transaction_budget
 from twinledger.twins.rules.definitions import Definition, Second
+from twinledger.twins.rules.expressions import Node
 from twinledger.twins.rules.moments import at_rest
 from twinledger.twins.rules.progress import FanOut, find_fan_out
 from twinledger.twins.rules.watching import due_us
@@ -72,10 +74,10 @@ class Outlooks:
         agreed: Consortium,
         height: int,
         now_us: int,
-        horizon_us: int = HORIZON_US,
+        next_change: Callable[[Node, Read, int, Budget], int] = next_change_us,
     ) -> None:
-        """A condition that reads `now` is searched for a change within `horizon_us`."""
-        self._horizon_us = horizon_us
+        """`next_change` says when to look again at a condition that reads `now`."""
+        self._next_change = next_change
         self._state, self._own = state, OwnState(state)
         self._before = Overlay(self._own)
         self._book = RuleBook(agreed)
@@ -122,7 +124,7 @@ class Outlooks:
             outlook.at_us = due_us(second, run, turn.written_us(False) if second.silent else 0)
         if (condition := rule.definition.expression).reads_now:
             read = at_rest(Inputs(state, twin, access, rule, budget).read, budget)
-            change_us = next_change_us(condition, read, now_us, budget, self._horizon_us)
+            change_us = self._next_change(condition, read, now_us, budget)
             outlook.at_us = min(outlook.at_us or change_us, change_us)
         elif second.silent and outlook.at_us is not None and rule.definition.fan_out is None:
             outlook.heeds_samples = False  # they can only put a silence off

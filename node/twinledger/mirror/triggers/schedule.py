@@ -79,8 +79,8 @@ class Schedule:
         crowded: The owners of the twins for which there was no room.
     """
 
-    def __init__(self, member: str, entries_max: int = ENTRIES_MAX) -> None:
-        """`member` runs this mirror."""
+    def __init__(self, member: str | None, entries_max: int = ENTRIES_MAX) -> None:
+        """`member` runs this mirror. With None it acts as the mirror of each twin's owner."""
         self.members: Sequence[str] = ()
         self.due: OrderedDict[Entry, None] = OrderedDict()
         self.failing: dict[Entry, LedgerError] = {}
@@ -188,6 +188,8 @@ class Schedule:
     def _delay_us(self, owner: str) -> int:
         """Returns how long this mirror leaves a trigger to the owner and the members after it."""
         members = self.members
+        if self._member is None:
+            return 0
         if owner not in members or self._member not in members:
             return _STAGGER_US_MAX
         rank = (members.index(self._member) - members.index(owner)) % len(members)
