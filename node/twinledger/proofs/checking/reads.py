@@ -11,6 +11,7 @@ from itertools import pairwise
 from typing import Any
 
 from twinledger.ledger import names
+from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import Checkpoint
@@ -157,8 +158,11 @@ def check_readable(claim: Claim) -> None:
                 raw for it in claim.blocks for each in it.transactions for raw in each.effects
             ]
         elif isinstance(claim, StateClaim):
-            for record in models_in(claim):
-                read_model(record.model)
+            for record, each in zip(models_in(claim), claim.values, strict=False):
+                # Protobuf also takes None, or 1 for True, which the ledger never writes.
+                fields: Any = decode(each.value or b"")
+                if read_model(record.model).encoded != encode(fields["definition"]):
+                    raise LedgerError(Code.PROOF_STATE, "the record of a model")
         for raw in effects:
             EffectRecord.decode(raw).operation()
 
