@@ -371,11 +371,8 @@ def _details(proven: Proven) -> Iterator[str]:
 
 
 def _leaf_line(twin: dict[str, Any], leaf: dict[str, Any]) -> str:
-    if "key" not in leaf and leaf.keys() >= {
-        "section",
-        "path",
-        "value",
-    }:  # a property; further kinds have "key"
+    is_property = "key" not in leaf and leaf.keys() >= {"section", "path", "value"}
+    if is_property:
         return f"{twin['id']} {leaf['section']}/{leaf['path']} = {_json_text(leaf['value'])}"
     return f"{twin['id']} {_json_text({key: leaf[key] for key in leaf if key != 'origin'})}"
 
