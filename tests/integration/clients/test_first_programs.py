@@ -3,6 +3,8 @@
 import shlex
 from pathlib import Path
 
+import pytest
+
 from tests.support.cli.pages import COMMANDS, OUTPUT, Block, blocks_of, terminal_in
 from tests.support.clients.drivers import HERE, go_sources, typescript_project
 from tests.support.clients.toolchains import ROOT, go_module, npm_package, run
@@ -23,10 +25,12 @@ def type_page(client: Path, file: str, folder: Path) -> None:
         terminal.type(each for each in rest if each.language in (COMMANDS, OUTPUT))
 
 
+@pytest.mark.full
 def test_the_go_page_works_with_the_module_by_its_path(tmp_path: Path):
     type_page(go_module(), "main.go", tmp_path)
 
 
+@pytest.mark.full
 def test_the_typescript_page_works_with_a_packed_archive_and_its_types(tmp_path: Path):
     package = npm_package()
     type_page(package, "main.mjs", tmp_path)

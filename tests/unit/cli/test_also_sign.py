@@ -8,7 +8,7 @@ WITHOUT_TRANSACTIONS = """
     access explain, access list, block get, consortium evidence list, consortium evidence show,
     consortium join, consortium plan, consortium profile, consortium proposals,
     consortium recover, consortium show, content status, export, genesis, identity list, keygen,
-    mirror, model check, model export,
+    mirror, model check, model export, model generate,
     model list, model prove, model show, model tree, node audit, node backup,
     node drain, node drill, node init, node restore, node run, node shut-out, node status,
     node check, node setup,

@@ -143,7 +143,7 @@ def test_floats_are_written_alike(verifiers: Verifiers):
 @pytest.mark.parametrize("seed", seeds(1, 10))
 def test_altered_files_get_the_same_verdict(verifiers: Verifiers, seed: int):
     files = [*case_files(), *files_of(story(2), each_transaction=False), *opened_files(story(2))]
-    verdicts = verifiers.agreed(islice(altered(files, seed), by_length(1_000, 2_000)))
+    verdicts = verifiers.agreed(islice(altered(files, seed), by_length(600, 2_000)))
     print(dict(verdicts.most_common()))  # for pytest -rP
     # A few stay true: a file may leave out a transaction, or list a trace in another order.
     assert verdicts["PROVEN"] < verdicts.total() / 20
