@@ -1,11 +1,12 @@
 """Measures the stream of each language's client beside that of the Python SDK.
 
-    scripts/bench clients --transactions 20000 --rounds 6
+    scripts/bench clients --transactions 5000 --rounds 21
 
 The clients take turns on the same three nodes, each in a process of its own, and each round begins
-with another one, because the ledger grows. All do the same through their public interfaces: build,
-sign and stream updates of 256 random bytes to the leader, which is their own member's node, with
-the same number in flight. A turn ends when the followers have executed everything.
+with another one, because the ledger grows. Turns are short, as the machine's speed varies. All do
+the same through their public interfaces: build, sign and stream updates of 256 random bytes to the
+leader, which is their own member's node, with the same number in flight. A turn ends when the
+followers have executed everything.
 
 The nodes share the machine with the client. Once the cores are busy, a rate therefore shows the CPU
 time that nodes and client take together, and the client's own time shows what it could do alone.
@@ -76,7 +77,7 @@ async def _run(folder: Path, count: int, rounds: int, window: int) -> dict[str, 
             clients = _connect(nodes, folder, stack)
             turns: dict[str, list[Turn]] = {each.driver.language: [] for each in clients}
             for client in clients:  # warms up; Node.js compiles what runs often
-                await _turn(nodes, client, count // 4 + 1, window)
+                await _turn(nodes, client, 2 * count, window)
             for _ in range(rounds):
                 for client in clients:
                     turns[client.driver.language].append(await _turn(nodes, client, count, window))
@@ -101,8 +102,8 @@ _POSITIVE = click.IntRange(min=1)
 
 
 @click.command(context_settings={"show_default": True})
-@click.option("--transactions", default=20_000, type=_POSITIVE, help="How many each turn sends.")
-@click.option("--rounds", default=6, type=_POSITIVE, help="The turns of each client.")
+@click.option("--transactions", default=5_000, type=_POSITIVE, help="How many each turn sends.")
+@click.option("--rounds", default=21, type=_POSITIVE, help="The turns of each client.")
 @click.option("--in-flight", default=WINDOW, type=_POSITIVE, help="The most that await an answer.")
 def main(transactions: int, rounds: int, in_flight: int) -> None:
     """Prints the rate of the streams in Go and TypeScript, beside that of the Python SDK."""
