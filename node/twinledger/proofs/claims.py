@@ -268,6 +268,61 @@ class TransactionsClaim:
     blocks: tuple[BlockOutcomes, ...]
 
 
+@dataclass(frozen=True, slots=True)
+class BlockState:
+    """Some twins and state values after a block, as in PartsClaim and StateClaim."""
+
+    block: BlockProof
+    twins: tuple[PartProof, ...]
+    values: tuple[ValueProof, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class ReceiptProof:
+    """The receipt of a committed transaction, under its block's receipts root.
+
+    Attributes:
+        receipt: The receipt's leaf.
+        path: Its inclusion path.
+        sides: As in TransactionClaim.
+        transaction: The transaction that it names. None hides it, so that a rule's alarm can be
+            shown without the batch of readings that caused it.
+        effects: Those of the receipt's canonical effects that are disclosed, in order.
+    """
+
+    receipt: bytes
+    path: bytes
+    sides: int
+    transaction: DisclosedTransaction | None
+    effects: tuple[bytes, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class BlockReceipts:
+    """Some receipts of a block, in block order. If there are none, only the block is proven."""
+
+    block: BlockProof
+    receipts: tuple[ReceiptProof, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class CaseClaim:
+    """The evidence for a case: what a sender chose to show of one twin and those related to it.
+
+    It holds nothing that cannot be verified, so no title and no period that the sender asked for.
+
+    Attributes:
+        id: The twin that the case is about. At least one of the states has it.
+        states: Heights ascending. Only the last has values: models, totals and corrections.
+        blocks: Heights ascending.
+    """
+
+    kind: ClassVar[str] = "case"
+    id: str
+    states: tuple[BlockState, ...]
+    blocks: tuple[BlockReceipts, ...]
+
+
 Claim = (
     HeadClaim
     | TwinClaim
