@@ -1,5 +1,6 @@
 """A progress bar on standard error, if that is a terminal."""
 
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
@@ -7,10 +8,11 @@ import click
 
 
 @contextmanager
-def progress_bar() -> Iterator[Callable[[str, int, int], None]]:
+def progress_bar(line_seconds: float | None = None) -> Iterator[Callable[[str, int, int], None]]:
     """Yields a function that takes a stage's name, the number done and the total (0 if unknown).
 
     Without a terminal only the stages that wait are printed, each once, to explain the silence.
+    With `line_seconds`, a line also says how far the work is whenever that much time has passed.
     """
     from rich import progress  # slow to import, and not part of the base installation
     from rich.console import Console
@@ -27,7 +29,10 @@ def progress_bar() -> Iterator[Callable[[str, int, int], None]]:
     )
     current: dict[str, progress.TaskID] = {}
 
+    printed_at = time.monotonic()
+
     def show(stage: str, done: int, total: int) -> None:
+        nonlocal printed_at
         if stage not in current:
             for task in current.values():
                 bar.remove_task(task)
@@ -37,6 +42,10 @@ def progress_bar() -> Iterator[Callable[[str, int, int], None]]:
                 click.echo(f"{stage}.", err=True)
         count = f"{done:,} of {total:,}" if total else f"{done:,}" if done else ""
         bar.update(current[stage], completed=done, count=count)
+        is_due = line_seconds is not None and time.monotonic() >= printed_at + line_seconds
+        if is_due and count and not console.is_terminal:
+            click.echo(f"{stage}: {count}.", err=True)
+            printed_at = time.monotonic()
 
     with bar:
         yield show

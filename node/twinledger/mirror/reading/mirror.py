@@ -63,6 +63,7 @@ class Mirror:
         now_us: Returns the time at which identities and rules expire.
         submissions: The turns at passing a transaction to the node, and waiting for its outcome.
         large_writes: The turns at a plain write with much JSON.
+        jobs: The turns at long work on the archive, which `past.jobs` runs.
         exports: The turns at sending a whole list as a file.
         downloads: The turns at passing a file on from the node.
         streams: The turns at keeping a live stream open.
@@ -83,6 +84,7 @@ class Mirror:
         self._node_reads = turns("proofs", 2, 1)
         self.submissions = turns("transactions", 64, 32)
         self.large_writes = turns("large writes", 4, 2)
+        self.jobs = turns("proofs of the past", 2, 1, waiting_s=60)
         self.exports = turns("exports", 8, 4)
         self.downloads = turns("downloads", 4, 2)
         self.streams = turns("live streams", 128, 32, waiting_s=0)

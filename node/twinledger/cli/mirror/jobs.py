@@ -1,0 +1,37 @@
+"""Runs long work on a mirror's database from the command line, and shows how far it is."""
+
+import time
+from collections.abc import Callable
+from typing import Final, TypeVar
+
+from twinledger.cli.exchange.progress import progress_bar
+from twinledger.cli.mirror.asking import mirror_reader
+from twinledger.cli.mirror.options import Files
+from twinledger.cli.shell.connection import Connection
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.following.status_file import read_running
+from twinledger.mirror.past.jobs import Progress
+from twinledger.mirror.reading.view import View
+
+Answer = TypeVar("Answer")
+
+_LINE_SECONDS: Final = 3.0
+_POLL_SECONDS: Final = 0.5
+
+
+def run_job(
+    connection: Connection, files: Files, work: Callable[[View, Progress], Answer]
+) -> Answer:
+    """Returns ``work(view, progress)`` with the user's rights, however long that takes.
+
+    While a running mirror is replaying a height that the work needs, the work is started again.
+    """
+    with mirror_reader(connection, files) as reader, progress_bar(_LINE_SECONDS) as progress:
+        while True:
+            try:
+                return reader.ask(work, progress)
+            except LedgerError as error:
+                if error.code is not Code.MIRROR_NOT_READY or read_running(files.folder) is None:
+                    raise
+                progress("Waiting for the mirror to replay its old blocks", 0, 0)
+                time.sleep(_POLL_SECONDS)

@@ -1,0 +1,1 @@
+"""Proofs of any past height, from the mirror's own tables."""
