@@ -53,7 +53,7 @@ def read_settings(
     except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
         raise LedgerError(Code.CONFIG_INVALID, f"{path}: {error}") from error
     except ValidationError as error:
-        raise LedgerError(Code.CONFIG_INVALID, f"{path}: {_sentences(error, variables)}") from error
+        raise LedgerError(Code.CONFIG_INVALID, f"{path}: {sentences(error, variables)}") from error
 
 
 def setting_variables(prefix: str = NODE_PREFIX) -> dict[str, str]:
@@ -117,8 +117,9 @@ def _override(content: dict[str, Any], variable: str, text: str) -> None:
         raise LedgerError(Code.CONFIG_INVALID, detail)
 
 
-def _sentences(error: ValidationError, variables: Mapping[str, str]) -> str:
-    sentences = []
+def sentences(error: ValidationError, variables: Mapping[str, str] = _NONE) -> str:
+    """Names each wrong setting and its fault, but not its value, which may be a secret."""
+    faults = []
     for fault in error.errors():
         key, text = ".".join(map(str, fault["loc"])), fault["msg"].removeprefix("Value error, ")
         if fault["type"] == "extra_forbidden":
@@ -126,10 +127,10 @@ def _sentences(error: ValidationError, variables: Mapping[str, str]) -> str:
         elif fault["type"] == "tuple_type":
             is_table = isinstance(fault["input"], dict)
             text = f"write [[{key}]], with two brackets" if is_table else "it must be a list"
-        sentences.append(
+        faults.append(
             f"{key}{_variables_setting(fault['loc'], variables)}: {text}" if key else text
         )
-    return "; ".join(sentences)
+    return "; ".join(faults)
 
 
 def _variables_setting(location: Sequence[object], variables: Mapping[str, str]) -> str:

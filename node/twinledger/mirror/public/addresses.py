@@ -1,0 +1,89 @@
+"""The address of a twin's page: ``BASE/p/TWIN/CODE``.
+
+CODE is a MAC of the twin's id, so an address cannot be guessed from the id or from other addresses.
+Addresses are printed on labels that last for years: the way they are made must never change.
+
+TWIN is the id as the ledger stores it, so an own name is in its escaped form. No character of an id
+needs quoting in a path, and none begins with a dot.
+"""
+
+import base64
+import hmac
+import re
+from ipaddress import ip_address
+from typing import Final
+from urllib.parse import urlsplit
+
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.untrusted import excerpt
+
+PREFIX: Final = "/p/"
+_DOMAIN: Final = b"twinledger public page 1\0"
+_CODE_BYTES: Final = 10
+"""80 bits, which are 16 letters and digits. A guess costs a request."""
+_URL_LENGTH_MAX: Final = 200
+_URL: Final = re.compile(
+    r"(?P<scheme>https?)://(?P<host>[^/:\[\]]+|\[[^/]+\])(?::(?P<port>[0-9]+))?"
+    r"(?P<path>(?:/[a-z0-9][a-z0-9._~-]*)*)/?",
+    re.IGNORECASE | re.ASCII,
+)
+_DEFAULT_PORTS: Final = {"http": "80", "https": "443"}
+
+
+def code_of(secret: bytes, twin_id: TwinId) -> str:
+    """Returns the last step of a twin's address."""
+    mac = hmac.digest(secret, _DOMAIN + twin_id.encode(), "sha256")
+    return base64.b32encode(mac[:_CODE_BYTES]).decode().lower()
+
+
+def path_of(secret: bytes, twin_id: TwinId) -> str:
+    """Returns ``/p/TWIN/CODE``."""
+    return f"{PREFIX}{twin_id}/{code_of(secret, twin_id)}"
+
+
+def twin_at(secret: bytes, twin: str, code: str) -> TwinId | None:
+    """Returns the twin if these two decoded steps of a path are its address, or else None.
+
+    They may be any text. The time taken does not depend on how much of the code is right. The code
+    may be in upper case, since people type it from a damaged label.
+    """
+    try:
+        twin_id = names.twin_id(twin)
+    except LedgerError:
+        return None
+    is_right = code.isascii() and hmac.compare_digest(code.lower(), code_of(secret, twin_id))
+    return twin_id if is_right else None
+
+
+def base_url(text: str) -> str:
+    """Returns the beginning of all addresses without a last slash, or raises CONFIG_INVALID."""
+    parts = _URL.fullmatch(text) if len(text) <= _URL_LENGTH_MAX else None
+    if parts:
+        scheme, host = parts["scheme"].lower(), parts["host"].lower()
+        port = parts["port"] or _DEFAULT_PORTS[scheme]
+        if names.is_address(f"{host}:{port}") and (host[0] != "[" or _is_ip(host[1:-1])):
+            authority = host if port == _DEFAULT_PORTS[scheme] else f"{host}:{port}"
+            return f"{scheme}://{authority}{parts['path']}"
+    detail = (
+        f"the address {excerpt(text)} is not like https://products.example.com: it has at most"
+        f" {_URL_LENGTH_MAX} characters, no user or query, and only letters, digits and . _ ~ -"
+    )
+    raise LedgerError(Code.CONFIG_INVALID, detail)
+
+
+def is_local(url: str) -> bool:
+    """Returns whether a base URL means the machine of whoever opens it."""
+    host = urlsplit(url).hostname or ""
+    if _is_ip(host):
+        return ip_address(host).is_loopback or ip_address(host).is_unspecified
+    return f".{host}".endswith(".localhost")
+
+
+def _is_ip(host: str) -> bool:
+    try:
+        ip_address(host)
+    except ValueError:
+        return False
+    return True
