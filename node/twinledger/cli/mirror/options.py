@@ -1,10 +1,15 @@
-"""The options that name a mirror's ledger, its folder and its database."""
+"""The options that name a mirror's ledger, its folder and its database.
+
+Commands that seldom need a mirror have them too, so its code is imported only when it is used.
+"""
+
+from __future__ import annotations
 
 import functools
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 from click.core import ParameterSource
@@ -15,9 +20,10 @@ from twinledger.cli.shell.output import print_warnings
 from twinledger.credentials.profile import Profile
 from twinledger.files.settings import MIRROR_PREFIX, setting_variables, spelling_warnings
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.database.connecting import Database
-from twinledger.mirror.database.position import identify
-from twinledger.mirror.following.link import Source
+
+if TYPE_CHECKING:
+    from twinledger.mirror.database.connecting import Database
+    from twinledger.mirror.following.link import Source
 
 DATABASE_VARIABLE: Final = "TWINLEDGER_MIRROR_DATABASE"
 DEFAULT_FOLDER: Final = "mirror"
@@ -75,9 +81,12 @@ def require_known_variables() -> None:
 
 def mirror_options(command: Callable[..., Any]) -> Callable[..., Any]:
     """Adds the connection options, `--dir` and `--database`; the command also gets `files`."""
+    return with_variables(verified_connection_options(files_options(command)))
 
-    @with_variables
-    @verified_connection_options
+
+def files_options(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Adds `--dir` and `--database` to a command that gets `connection`; it also gets `files`."""
+
     @folder_option
     @click.option(
         "--database",
@@ -101,6 +110,8 @@ def mirror_options(command: Callable[..., Any]) -> Callable[..., Any]:
 
 def source_of(connection: Connection) -> Source:
     """Returns the ledger that a mirror follows; raises MIRROR_NOT_ALLOWED without an identity."""
+    from twinledger.mirror.following.link import Source
+
     target, file = connection.target, connection.profile_file
     if target.identity is None or file is None:
         raise LedgerError(Code.MIRROR_NOT_ALLOWED, "the profile names no key")
@@ -112,6 +123,8 @@ def source_of(connection: Connection) -> Source:
 
 def require_mirror(database: Database, chain_id: bytes) -> None:
     """Raises unless the database answers, and a mirror of this chain has run on it."""
+    from twinledger.mirror.database.position import identify
+
     try:
         with database.reading(any_version=True) as snapshot:
             stored_chain = identify(snapshot, database.name, any_version=True)

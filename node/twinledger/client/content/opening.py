@@ -218,12 +218,23 @@ async def opened_proof(proof: Proof, opener: Opener, seconds: float | None) -> P
     Raises:
         LedgerError: CONTENT_NOT_FOUND; BAD_CONTENT; the reason why it cannot be read.
     """
+    content = proven_content(proof)
+    holders = frozenset(content.present_holders)
+    return with_opened(proof, await opener.open_one(content.reference, holders, seconds))
+
+
+def proven_content(proof: Proof) -> Content:
+    """Returns the record of the private value or file in a proof, or raises CONTENT_NOT_FOUND."""
     content = content_of(proof.proven.disclosed)
     if content is None:
         path = proof.proven.claim.facts["key"].partition("/")[2]
         raise LedgerError(Code.CONTENT_NOT_FOUND, path)
-    reference = content.reference
-    opened = await opener.open_one(reference, frozenset(content.present_holders), seconds)
+    return content
+
+
+def with_opened(proof: Proof, opened: OpenedContent) -> Proof:
+    """Adds a holder's answer to the proof of its record, or raises BAD_CONTENT."""
+    reference = opened.reference
     value = [] if reference.is_file else [canonical.encode(opened.value)]
     try:
         return with_opening(proof, [opened.header, *value])

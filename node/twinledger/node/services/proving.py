@@ -11,10 +11,10 @@ from twinledger.node.calls.authentication import Caller, visibility_of
 from twinledger.node.calls.readers import read_each
 from twinledger.node.certifying.heads import Heads
 from twinledger.node.services import older_clients
-from twinledger.node.services.permitted_claims import PermittedClaims
 from twinledger.node.services.updates import stored_updates
 from twinledger.proofs.building.builder import Builder, too_large
 from twinledger.proofs.building.change_paths import ChangePaths
+from twinledger.proofs.building.permitted_claims import PermittedClaims
 from twinledger.proofs.bundle import MAX_BYTES, encode_claim
 from twinledger.proofs.claims import Claim
 from twinledger.proofs.visibility import BlockContent, ProofVisibility

@@ -1,4 +1,4 @@
-"""Builds the claims that callers request, as far as each caller may have them."""
+"""Builds the claims that callers request, as far as each may have them, in nodes and mirrors."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -7,7 +7,6 @@ from typing import Any, Final
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
-from twinledger.node.calls.methods import page_size
 from twinledger.proofs.building import reads as read_builder
 from twinledger.proofs.building.builder import Builder
 from twinledger.proofs.building.histories import history_claim, transaction_claim
@@ -16,6 +15,7 @@ from twinledger.proofs.visibility import MAX_ASKED, ProofVisibility
 from twinledger.v1 import ledger_service_pb2 as pb
 
 TRANSACTION_ID_BYTES: Final = 32
+_UPDATES_BY_DEFAULT: Final = 100
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,7 +29,7 @@ class PermittedClaims:
         """Returns the claim of a kind, which is named like its field in ProveRequest.
 
         Raises:
-            LedgerError: as `Proving.prove` does.
+            LedgerError: BAD_REQUEST, ACCESS_DENIED, or the builder's.
         """
         return _MAKERS[kind](self, request)
 
@@ -124,13 +124,15 @@ class PermittedClaims:
 
     def updates(self, request: pb.UpdatesClaim) -> Claim:
         """Returns the claim of those transactions of a twin's updates that the caller may see."""
-        twin_id, size = self._twin(request.twin_id), page_size(request.page_size)
+        twin_id = self._twin(request.twin_id)
+        if request.page_size > MAX_ASKED:
+            raise LedgerError(Code.BAD_REQUEST, f"page_size is at most {MAX_ASKED}")
         is_visible = self.visibility.shows_transaction
         return read_builder.updates_claim(
             self.builder,
             twin_id,
             request.after_version,
-            size,
+            request.page_size or _UPDATES_BY_DEFAULT,
             is_visible,
             self.visibility.shows_effect,
         )
