@@ -335,6 +335,7 @@ Claim = (
     | StateClaim
     | PartsClaim
     | TransactionsClaim
+    | CaseClaim
 )
 CLAIMS: dict[str, type[Claim]] = {
     each.kind: each
@@ -350,5 +351,6 @@ CLAIMS: dict[str, type[Claim]] = {
         StateClaim,
         PartsClaim,
         TransactionsClaim,
+        CaseClaim,
     )
 }

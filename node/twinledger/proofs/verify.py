@@ -23,6 +23,7 @@ from twinledger.proofs.bundle import (
     RecoveryProof,
 )
 from twinledger.proofs.checking import recovery as recovery_checks
+from twinledger.proofs.checking.case import check_case
 from twinledger.proofs.checking.history import check_history
 from twinledger.proofs.checking.reads import (
     check_block,
@@ -62,6 +63,7 @@ _CHECKS: Final[dict[str, Callable[[Any, Checkpoint], CheckedClaim]]] = {
     "state": check_state,
     "parts": check_parts,
     "transactions": check_transactions,
+    "case": check_case,
 }
 _ORIGIN: Final = re.compile(r"twinledger/([0-9a-f]{64})(?:/epoch-[0-9]+)?")
 

@@ -76,9 +76,9 @@ def check_state(claim: StateClaim, head: Checkpoint) -> CheckedClaim:
     """Checks the claim of state values, which may be the totals of a series."""
     header = check_included(head, claim.block)
     with errors_as(Code.PROOF_STATE):
-        _check_ascending([each.key for each in claim.values])
+        check_ascending([each.key for each in claim.values])
         for each in claim.values:
-            _check_value(header, each)
+            check_value(header, each)
         totals = totals_in(claim)
     statements = [
         f"{_after(header)} the state had {'nothing' if each.value is None else 'this'}"
@@ -105,8 +105,8 @@ def check_parts(claim: PartsClaim, head: Checkpoint) -> CheckedClaim:
     """Checks the claim of twins' records and some of their properties and relationships."""
     header = check_included(head, claim.block)
     with errors_as(Code.PROOF_STATE):
-        _check_ascending([each.id.encode() for each in claim.twins])
-    twins = [_checked_part(header, each) for each in claim.twins]
+        check_ascending([each.id.encode() for each in claim.twins])
+    twins = [checked_part(header, each) for each in claim.twins]
     statements = tuple(
         f"{_after(header)} twin {twin['id']} was at version {twin['version']} and had, among"
         f" others perhaps, what this file shows."
@@ -121,7 +121,7 @@ def check_transactions(claim: TransactionsClaim, head: Checkpoint) -> CheckedCla
     with errors_as(Code.PROOF_TRANSACTION):
         if not headers:
             raise LedgerError(Code.PROOF_TRANSACTION, "it shows no block")
-        _check_ascending([header.height for header in headers])
+        check_ascending([header.height for header in headers])
     outcomes = [
         outcome
         for header, each in zip(headers, claim.blocks, strict=True)
@@ -167,7 +167,8 @@ def check_readable(claim: Claim) -> None:
             EffectRecord.decode(raw).operation()
 
 
-def _check_value(header: BlockHeader, disclosed: ValueProof) -> None:
+def check_value(header: BlockHeader, disclosed: ValueProof) -> None:
+    """Checks a state value, or its absence, under a block's state root."""
     state_leaf_kind(disclosed.key, Code.PROOF_STATE)
     proof = StateProof.decode(disclosed.proof)
     if disclosed.value is None:
@@ -176,14 +177,15 @@ def _check_value(header: BlockHeader, disclosed: ValueProof) -> None:
         verify_presence(header.state_root, disclosed.key, disclosed.value, proof)
 
 
-def _checked_part(header: BlockHeader, disclosed: PartProof) -> dict[str, Any]:
+def checked_part(header: BlockHeader, disclosed: PartProof) -> dict[str, Any]:
+    """Checks a twin's record and some of its leaves, and returns them as JSON."""
     with errors_as(Code.PROOF_STATE):
         twin_id = names.twin_id(disclosed.id)
         proof = StateProof.decode(disclosed.proof)
         verify_presence(header.state_root, twin_key(twin_id), disclosed.record, proof)
         twin = TwinRecord.decode(twin_id, disclosed.record)
     with errors_as(Code.PROOF_PROPERTY):
-        _check_ascending([each.leaf.key for each in disclosed.leaves])
+        check_ascending([each.leaf.key for each in disclosed.leaves])
         for each in disclosed.leaves:
             leaf = leaves.twin_leaf(each.leaf)
             verify_leaf(twin.property_root, leaf, StateProof.decode(each.proof))
@@ -193,7 +195,7 @@ def _checked_part(header: BlockHeader, disclosed: PartProof) -> dict[str, Any]:
 def _checked_outcomes(header: BlockHeader, disclosed: BlockOutcomes) -> list[dict[str, Any]]:
     checked = [check_outcome(header, each) for each in disclosed.transactions]
     with errors_as(Code.PROOF_TRANSACTION):
-        _check_ascending(
+        check_ascending(
             [
                 position_of(e.sides, len(e.receipt_path) // _HASH_BYTES)
                 for e in disclosed.transactions
@@ -205,7 +207,8 @@ def _checked_outcomes(header: BlockHeader, disclosed: BlockOutcomes) -> list[dic
     ]
 
 
-def _check_ascending(keys: Iterable[Any]) -> None:
+def check_ascending(keys: Iterable[Any]) -> None:
+    """Raises PROOF_INVALID unless the keys ascend strictly."""
     if not all(one < other for one, other in pairwise(keys)):
         raise LedgerError(Code.PROOF_INVALID, "its entries are out of order or duplicated")
 

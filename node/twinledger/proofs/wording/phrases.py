@@ -7,7 +7,7 @@ sentence is a double quote, so a reader and a program both see where such a text
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Final
 
@@ -67,6 +67,12 @@ def listing(phrases: Iterable[str]) -> str:
     """Returns phrases as `a, b and c`."""
     items = list(phrases)
     return " and ".join(filter(None, [", ".join(items[:-1]), *items[-1:]]))
+
+
+def some(phrases: Sequence[str], most: int = 5) -> str:
+    """Returns the first phrases as `a, b and 7 more`."""
+    rest = len(phrases) - most
+    return listing([*phrases[:most], f"{rest:,} more"] if rest > 0 else phrases)
 
 
 def noun(count: int, one: str, many: str = "") -> str:

@@ -11,24 +11,23 @@ from typing import Any, Final, TypeAlias
 from twinledger.ledger.canonical import decode
 from twinledger.ledger.errors import invariant
 from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.json_form import value_from_json
 from twinledger.ledger.receipt import Event, EventKind, Receipt, firings
 from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.proofs import claims, signed_transactions
 from twinledger.proofs.wording.approvals import approval_in, approval_sentences, execution_sentences
+from twinledger.proofs.wording.case import case_summary
 from twinledger.proofs.wording.leaves import LEAF_WORDS, LeafWords, count_leaves, words_at
 from twinledger.proofs.wording.operations import describe
 from twinledger.proofs.wording.phrases import (
     day,
-    for_reason,
     listing,
     moment,
     name,
     names,
     plural,
-    rounded,
     value,
 )
+from twinledger.proofs.wording.totals import totals_sentences
 from twinledger.twins import state_kinds
 from twinledger.twins.effects import EffectRecord
 from twinledger.twins.models import ModelRecord, read_model
@@ -314,65 +313,12 @@ def _state(claim: claims.StateClaim, header: BlockHeader, facts: Facts) -> Itera
         yield from approval_sentences(approval, header, facts.get("approval"))
         return
     if "totals" in facts:
-        yield from _totals(header, facts)
+        yield from totals_sentences(header, facts)
         return
     count = plural(len(facts["values"]), "name")
     yield f"This file shows the ledger's internal records under {count} as of {_when(header)}."
     for key, record in facts["values"].items():
         yield f"The ledger held {'no' if record is None else 'a'} record under {name(key)}."
-
-
-def _totals(header: BlockHeader, facts: Facts) -> Iterator[str]:
-    totals = facts["totals"]
-    samples = plural(totals["count"], "sample")
-    yield (
-        f"On {_when(header)} the ledger had recorded exactly {samples}"
-        f" of {name(totals['twin'])}'s {name(totals['series'])} dated from"
-        f" {moment(totals['from_us'])} until before {moment(totals['to_us'])}{_figures(totals)}."
-        f" {_corrected(totals)}"
-    )
-    if file := facts.get("samples"):
-        outside = plural(file["outside"], "sample")
-        yield (
-            f"For these dates the file {name(file['name'])} holds exactly the recorded samples."
-            + (f" NOT CHECKED: its {outside} with other dates." if file["outside"] else "")
-        )
-        yield from file.get("remarks", ())
-    for record in totals["correction_records"]:
-        origin = record["origin"]
-        who = f"On {moment(origin['block_time_us'])} {names(origin['authors'])}"
-        changes = "; and ".join(map(_sample_change, record["changes"]))
-        yield f"{who} {changes}, {for_reason(record['reason'])}."
-
-
-def _corrected(totals: Facts) -> str:
-    if not totals["corrections"]:
-        return "No sample was corrected."
-    samples = plural(totals["corrections"], "sample was", "samples were")
-    text = f"{samples} CORRECTED or withdrawn, and these are the figures afterwards."
-    if hidden := totals["corrections_not_detailed"]:
-        text += f" This file has no details of {hidden:,} of them."
-    return text
-
-
-def _sample_change(change: Facts) -> str:
-    sample = f"the sample dated {moment(change['time_us'])}"
-    old, new = (value(value_from_json(change[each])) for each in ("old", "new"))
-    if change["withdrawn"]:
-        return f"withdrew {sample}, which was {old}"
-    return f"corrected {sample} from {old} to {new}"
-
-
-def _figures(totals: Facts) -> str:
-    if not totals["numbers"]:
-        return ""
-    part = (
-        "" if totals["numbers"] == totals["count"] else f"of the {totals['numbers']} with numbers, "
-    )
-    return (
-        f": {part}minimum {value(totals['min'])}, maximum {value(totals['max'])},"
-        f" sum {rounded(totals['sum'])}, mean {rounded(totals['mean'])}"
-    )
 
 
 def _models(records: list[ModelRecord], header: BlockHeader) -> Iterator[str]:
@@ -406,5 +352,6 @@ _SUMMARIES: Final[dict[str, Callable[[Any, BlockHeader, Facts], Iterable[str]]]]
     "state": _state,
     "parts": _parts,
     "transactions": _transactions,
+    "case": lambda _claim, _header, facts: case_summary(facts),
 }
 invariant(_SUMMARIES.keys() == claims.CLAIMS.keys(), "every kind of claim has a summary")
