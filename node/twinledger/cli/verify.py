@@ -1,6 +1,7 @@
 """`twinledger verify`: check a proof bundle, offline. It needs none of the package's extras."""
 
 import json
+import sys
 import time
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -63,11 +64,14 @@ _OF_VALID_PROOFS: Final = (
 """The failures after which the proof is still evidence: against a recovery, a list or a file."""
 _FAILED: Final = "The check failed: a file may be damaged, altered, or not a proof at all."
 _NO_VERDICT: Final = "Do not rely on this file. That does not show that what it claims is false."
+_TERMINAL_LINES_MAX: Final = 60
+"""More lines of 100 columns after the limits would push the overview out of a terminal's sight."""
 
 
 @exampled_command(
     example="""
 twinledger verify pump-7.proof --chain-id 64HEX
+twinledger verify pump-7.proof --chain-id 64HEX --brief
 twinledger verify pump-7.proof --chain-id 64HEX --html pump-7.html
 twinledger verify pump-7.proof --trusted-head head.proof --json
 twinledger verify receipt.proof --chain-id 64HEX --recovery recovery.json
@@ -110,6 +114,7 @@ twinledger verify manual.proof --chain-id 64HEX --file manual.pdf
     metavar="OUT",
     help="Also write a page to print. If the check fails, an earlier page there is removed.",
 )
+@click.option("--brief", is_flag=True, help="End the text after what this does not prove.")
 @click.option("--text", is_flag=True, help="Read each value of --samples as a text, such as 0071.")
 @click.option(
     "--drop-repeats",
@@ -126,13 +131,15 @@ def verify(
     samples: BinaryIO | None,
     attached: BinaryIO | None,
     page: Path | None,
+    brief: bool,
     text: bool,
     drop_repeats: bool,
     mapping: TableMapping,
 ) -> None:
     """Checks a proof file and says what it proves, who signed, and what it does not prove.
 
-    Needs no network. Exits 0 if the claim is proven, otherwise 1 with an error code.
+    Needs no network. Exits 0 if the claim is proven, otherwise 1 with an error code. It begins with
+    an overview of half a page. On a terminal, long details are left out; a file or a pipe gets all.
 
     You need the chain id: 64 digits and letters that identify the ledger. Get it from the
     companies that run the ledger, for example from their contract; `twinledger genesis show`
@@ -165,7 +172,7 @@ def verify(
     if wants_json():
         print_json(proven.as_json())
     else:
-        _print(proven)
+        _print(proven, brief=brief)
 
 
 def _chain_id(text: str) -> bytes:
@@ -328,16 +335,30 @@ def _page_errors(page: Path) -> Iterator[None]:
         raise click.BadParameter(f"{page}: {error.strerror}", param_hint="--html") from error
 
 
-def _print(proven: Proven) -> None:
+def _print(proven: Proven, *, brief: bool) -> None:
     width = max(len(member) for member, _ in proven.signatures)
     signatures = [f"{member:<{width}}  {words}" for member, words in proven.signatures]
-    sections = (
-        _section("PROVEN", proven.summary),
+    overview = proven.overview
+    sections = [
+        _section("PROVEN", overview),
         _section("WHO SIGNED", [*signatures, proven.quorum_sentence]),
         _section("WHAT THIS DOES NOT PROVE", proven.not_proven),
-        _section("TECHNICAL DETAILS", _details(proven)),
-    )
+    ]
+    if not brief:
+        sections.append(_in_full(proven, overview))
     click.echo("\n\n".join(sections))
+
+
+def _in_full(proven: Proven, overview: tuple[str, ...]) -> str:
+    """Returns the sections after the limits, or only their size if they would flood a terminal."""
+    text = _section("TECHNICAL DETAILS", _details(proven))
+    if (summary := proven.summary) != overview:
+        text = f"{_section('THE STATEMENT IN FULL', summary)}\n\n{text}"
+    lines = text.split("\n")
+    if sys.stdout.isatty() and sum(1 + len(each) // 100 for each in lines) > _TERMINAL_LINES_MAX:
+        advice = "To read them, send the output to a file or a pager, or add --html FILE."
+        return _section("DETAILS", [f"{plural(len(lines), 'more line')} are not shown. {advice}"])
+    return text
 
 
 def _section(title: str, lines: Iterable[str]) -> str:

@@ -17,8 +17,6 @@ BEGINNING: Final = "<!doctype html>\n<!-- Written by twinledger verify. -->\n"
 """Every page begins with this, so that the command can tell its own pages from other files."""
 
 _HEADLINE_CHARACTERS_MAX: Final = 240
-_SENTENCES_AT_TOP_MAX: Final = 8
-"""A longer list goes to the end, so that signers and limits stay on the first sheet."""
 # No green and no tick: the proven statement may be that something was rejected.
 _STYLE: Final = """
 @page { size: A4; margin: 16mm 20mm 18mm;
@@ -85,14 +83,13 @@ class Inputs:
 
 def render(proven: Proven, inputs: Inputs, details: Sequence[str], now_us: int) -> str:
     """Returns the page for a proof that was verified at this time, with its technical details."""
-    headline, signed, *rest = proven.summary
+    summary, overview = proven.summary, proven.overview
+    headline, signed, *rest = overview
     style = _STYLE.replace("FINGERPRINT", inputs.proof.sha256)
     size = ' class="long"' if len(headline) > _HEADLINE_CHARACTERS_MAX else ""
     technical = "\n".join(f"<li>{_text(line)}</li>" for line in details)
-    top, end = _list(rest), ""
-    if len(rest) > _SENTENCES_AT_TOP_MAX:
-        top = "<p>The statement continues below, under <i>The statement in full</i>.</p>"
-        end = f"<h2>The statement in full</h2>\n{_list(rest)}\n"
+    # At the end, so that signers and limits stay on the first sheet.
+    end = "" if summary == overview else f"<h2>The statement in full</h2>\n{_list(summary)}\n"
     return f"""{BEGINNING}<html lang="en">
 <head>
 <meta charset="utf-8">
@@ -106,7 +103,7 @@ def render(proven: Proven, inputs: Inputs, details: Sequence[str], now_us: int) 
 <span>Checked on {moment(now_us)} with twinledger {_text(version("twinledger"))}</span></header>
 <h1{size}>{_sentence(headline)}</h1>
 <p>{_sentence(signed)}</p>
-{top}
+{_list(rest)}
 <p class="note">The ledger is a record that several companies keep together. A twin is its entry for
 one physical thing. A name of the form company/name is a signing key that this company registered.
 Text in quotation marks is quoted from the ledger.</p>

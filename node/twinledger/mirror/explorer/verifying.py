@@ -7,7 +7,6 @@ from nicegui import ui
 from twinledger.client.proofs import Proof
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.explorer import elements, words
 from twinledger.mirror.explorer.claims import Checked, Claim
 from twinledger.mirror.explorer.dialogs import Dialog
@@ -16,8 +15,6 @@ from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.web.headers import file_name
 from twinledger.proofs.wording.phrases import without_escapes
 
-_SENTENCES_MAX: Final = 6
-_SENTENCE_MAX: Final = 1_000
 _LIMITS_STATED: Final = 2
 
 
@@ -77,7 +74,8 @@ def _proven(visit: Visit, claim: Claim, checked: Checked, *, brief: bool) -> Non
         Tag("h2", *(("attention", "Proven in part") if checked.gap else ("proven", "Proven")))
         with elements.note("checked "):
             visit.age(words.now_us())
-    main, signed, *others = proven.summary
+    overview = proven.overview
+    main, signed, *_ = overview
     before, stressed, after = claim.subject.rpartition(claim.stressed or claim.subject)
     if checked.gap:  # so the page's own sentence must not stand here
         Tag("p", "name", f"The proof does not show {checked.gap}.")
@@ -87,9 +85,9 @@ def _proven(visit: Visit, claim: Claim, checked: Checked, *, brief: bool) -> Non
             elements.text(after)
     # Only the proof's own sentence has a name's escape, which tells look-alikes apart.
     brief_enough = brief and not checked.gap and without_escapes(main) == main
-    sentences = [signed] if brief_enough else [main, signed, *others[:_SENTENCES_MAX]]
+    sentences = [signed] if brief_enough else overview
     for sentence in sentences:  # apart, or "version 6." and "4 of the 4" would read as 6.4
-        Tag("p", "exact", shortened(sentence, _SENTENCE_MAX))
+        Tag("p", "exact", sentence)
     if checked.remark:
         Tag("p", text=checked.remark)
     stated = 1 if brief else _LIMITS_STATED
@@ -104,7 +102,7 @@ def _proven(visit: Visit, claim: Claim, checked: Checked, *, brief: bool) -> Non
         for member, signature in proven.signatures:
             elements.note(f"{member}: {signature}")
         elements.note(proven.quorum_sentence)
-    _next_steps(visit, claim, checked.proof, whole=brief or len(others) <= _SENTENCES_MAX)
+    _next_steps(visit, claim, checked.proof, whole=brief or overview == proven.summary)
 
 
 def _next_steps(visit: Visit, claim: Claim, proof: Proof, *, whole: bool) -> None:

@@ -11,6 +11,7 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.claims import Claim
+from twinledger.proofs.wording.overviews import overview
 from twinledger.proofs.wording.phrases import moment, name, plural
 from twinledger.proofs.wording.summaries import summarize
 
@@ -90,6 +91,11 @@ class Proven:
         return (main, signed, *others)
 
     @property
+    def overview(self) -> tuple[str, ...]:
+        """The claim in half a page at most. It is the summary, if that is so short."""
+        return overview(self.summary, self.disclosed, self.claim.facts)
+
+    @property
     def signatures(self) -> tuple[tuple[str, str], ...]:
         """Each member that could sign, with plain words on whether it did."""
         words = {
@@ -148,10 +154,11 @@ class Proven:
 
     def as_json(self) -> dict[str, Any]:
         """Returns the result as a JSON object."""
-        head = self.certificate.checkpoint
+        head, summary = self.certificate.checkpoint, self.summary
         return {
             "proven": True,
-            "summary": list(self.summary),
+            "overview": list(overview(summary, self.disclosed, self.claim.facts)),
+            "summary": list(summary),
             "kind": self.kind,
             "chain_id": self.chain_id.hex(),
             "head": {"origin": head.origin, "size": head.size, "root": head.root.hex()},

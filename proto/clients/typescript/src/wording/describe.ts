@@ -12,6 +12,7 @@ import { memberOf } from "../core/names.js";
 import type { Proven, VerifiedFile } from "../verify/result.js";
 import { legible, legibleQuote, moment, timeText } from "./formats.js";
 import { limits } from "./limits.js";
+import { overviewOf } from "./overviews.js";
 import { name, plural, withOwnNames } from "./phrases.js";
 import { statements, values } from "./statements.js";
 import { summarize } from "./summaries.js";
@@ -21,7 +22,9 @@ import { summarize } from "./summaries.js";
  * ledger: in a web page, insert it as text and never as HTML.
  */
 export interface Description {
-  /** The claim: the main sentence, which stands alone; how many signed; then the others. */
+  /** The claim in half a page at most. It is the very array `summary`, if that is so short. */
+  readonly overview: readonly string[];
+  /** The claim in full: the main sentence, which stands alone; how many signed; then the others. */
   readonly summary: readonly string[];
   /** Each company that could sign, with words on whether it did. */
   readonly signatures: readonly { readonly company: string; readonly words: string }[];
@@ -74,6 +77,7 @@ const FAILURES: Partial<Record<Code, readonly string[]>> = {
  */
 export function describe(file: VerifiedFile): Description {
   const summary = Array.from(summarySentences(file), legible);
+  const overview = overviewOf(summary, file.proven.claim);
   const signatures = signaturesOf(file.proven);
   const quorumSentence = quorumOf(file.proven);
   const notProven = [...limits(file)];
@@ -81,12 +85,13 @@ export function describe(file: VerifiedFile): Description {
   const width = Math.max(...signatures.map(({ company }) => company.length));
   const table = signatures.map(({ company, words }) => `${company.padEnd(width)}  ${words}`);
   const text = [
-    section("PROVEN", summary),
+    section("PROVEN", overview),
     section("WHO SIGNED", [...table, quorumSentence]),
     section("WHAT THIS DOES NOT PROVE", notProven),
+    ...(overview === summary ? [] : [section("THE STATEMENT IN FULL", summary)]),
     section("TECHNICAL DETAILS", details),
   ].join("\n\n");
-  return { summary, signatures, quorumSentence, notProven, details, text };
+  return { overview, summary, signatures, quorumSentence, notProven, details, text };
 }
 
 /** Returns what it means that verifying a file threw this error. */

@@ -1,0 +1,266 @@
+/**
+ * The overview: a proof's meaning in half a page, however much the file holds.
+ *
+ * A short summary is its own overview. A long history is counted instead of listed. Of any other
+ * long summary the overview has the beginning and the warnings, and counts the warnings that do not
+ * fit. The sentences keep their order, because many refer to the one before.
+ */
+
+import { create } from "@bufbuild/protobuf";
+import { natural } from "../core/bytes.js";
+import { type Operation, OperationSchema } from "../v1/operation_pb.js";
+import type { CheckedClaim, CheckedHistory, Leaf, TwinRecord, Update } from "../verify/result.js";
+import { day, grouped, moment } from "./formats.js";
+import { byKind } from "./leaves.js";
+import { done } from "./operations.js";
+import { grouping, listing, name, names, plural, value } from "./phrases.js";
+
+const SENTENCES_MAX = 12;
+const CHARACTERS_MAX = 1_500;
+const MAIN_MAX = 500;
+const OTHER_MAX = 300;
+const CUT = " [...]";
+const LISTED_MAX = 4;
+
+/** A kind of sentence that must not go unnoticed. */
+interface Warning {
+  /** Finds it outside quotes. It has several words, so no name can imitate it. */
+  readonly pattern: RegExp;
+  /** Names it where it is only counted. */
+  readonly label: string;
+  /** Set if it is not understood without the sentence before it. */
+  readonly needsContext?: true;
+}
+
+const RESTART = /^The companies once restarted/;
+const WARNINGS: readonly Warning[] = [
+  { pattern: RESTART, label: "a restart of the ledger" },
+  { pattern: /ledger REJECTED a request/, label: "a REJECTED request" },
+  { pattern: /^One entry did not count/, label: "an entry that did not count" },
+  { pattern: /and changed nothing; the transaction stands/, label: "a rule that FAILED" },
+  { pattern: /could NOT be executed then/, label: "an approval NOT executed" },
+  { pattern: /UTC ([^ ]+ ){1,2}DECLINED for /, label: "a party that DECLINED" },
+  { pattern: /but that did NOT count/, label: "an answer that did NOT count" },
+  { pattern: /^Their signatures are not/, label: "signatures left out" },
+  { pattern: /NOT (CHECKED|COUNTED): /, label: "samples NOT CHECKED" },
+  { pattern: /was retired and (replaced by|belonged to) /, label: "a retired twin" },
+  { pattern: /^This file does not show /, label: "models left out" },
+  {
+    pattern: /CORRECTED or withdrawn|(corrected|withdrew) the sample /,
+    label: "CORRECTED samples",
+    needsContext: true,
+  },
+  { pattern: /its content is not in this file/, label: "content left out", needsContext: true },
+];
+
+const KINDS = new Map<Operation["kind"]["case"], readonly [one: string, many: string]>([
+  ["createTwin", ["creation", "creations"]],
+  ["updateTwin", ["update of values", "updates of values"]],
+  ["record", ["recording of samples", "recordings of samples"]],
+  ["correctSamples", ["correction", "corrections"]],
+  ["raiseEvent", ["alarm", "alarms"]],
+  ["closeAlarm", ["closing of alarms", "closings of alarms"]],
+  ["relate", ["new link", "new links"]],
+  ["unrelate", ["removed link", "removed links"]],
+  ["sendCommand", ["command", "commands"]],
+  ["answerCommand", ["answer to a command", "answers to commands"]],
+  ["transferTwin", ["transfer", "transfers"]],
+  ["putContent", ["private value or file", "private values or files"]],
+]);
+
+/** Returns half a page on a claim, given its summary, whose characters are legible. */
+export function overviewOf(summary: readonly string[], claim: CheckedClaim): readonly string[] {
+  if (fits(summary)) return summary;
+  const [main = "", signed = "", third = ""] = summary;
+  const opening = [shortened(main, MAIN_MAX), signed];
+  if (claim.kind !== "history") return excerpt(opening, summary);
+  if (RESTART.test(third)) opening.push(third);
+  const end = closing(summary.length, [], []);
+  const ranked = Array.from(history(claim), ([rank, sentence], index) => ({
+    rank,
+    index,
+    sentence: shortened(sentence, OTHER_MAX),
+  }));
+  const kept = new Map<number, string>();
+  for (const { index, sentence } of ranked.sort((one, other) => one.rank - other.rank)) {
+    if (fits([...opening, ...kept.values(), sentence, end])) kept.set(index, sentence);
+  }
+  return [...opening, ...inOrder(kept), end];
+}
+
+function fits(sentences: readonly string[]): boolean {
+  return sentences.length <= SENTENCES_MAX && sentences.join("").length <= CHARACTERS_MAX;
+}
+
+function inOrder(kept: ReadonlyMap<number, string>): string[] {
+  return [...kept].sort(([one], [other]) => one - other).map(([, sentence]) => sentence);
+}
+
+/** Cuts a long sentence between words: half a number or an open quote would mislead. */
+function shortened(sentence: string, lengthMax: number): string {
+  if (sentence.length <= lengthMax) return sentence;
+  let end = 0;
+  for (const { 0: match, index } of sentence.matchAll(/"[^"]*"| /g)) {
+    if (index > lengthMax - CUT.length) break;
+    if (match === " ") end = index;
+  }
+  return sentence.slice(0, end) + CUT;
+}
+
+function warningsIn(sentence: string): Warning[] {
+  const ownWords = sentence.replace(/"[^"]*"/g, '""');
+  return WARNINGS.filter(({ pattern }) => pattern.test(ownWords));
+}
+
+function closing(count: number, all: readonly Warning[], visible: readonly Warning[]): string {
+  const labels = WARNINGS.flatMap((kind) => {
+    const among = (some: readonly Warning[]) => some.filter((each) => each === kind).length;
+    const unseen = among(all) - among(visible);
+    return unseen > 0 ? [`${kind.label} (${grouped(unseen)})`] : [];
+  });
+  const more = labels.length ? `, with WARNINGS that are not shown here: ${listing(labels)}` : "";
+  return `This is an overview. The statement in full has ${grouped(count)} sentences${more}.`;
+}
+
+function excerpt(opening: readonly string[], summary: readonly string[]): string[] {
+  const all = summary.map((sentence, index) => ({ sentence, index, kinds: warningsIn(sentence) }));
+  const warnings = all.flatMap(({ kinds }) => kinds);
+  const longestClosing = closing(summary.length, warnings, []);
+  const others = all.slice(opening.length);
+  const alone = others.filter(({ kinds }) => kinds.some((kind) => !kind.needsContext));
+  let kept = new Map<number, string>();
+  for (const candidates of [alone, others]) {
+    for (const { sentence, index } of candidates) {
+      const more = new Map(kept).set(index, shortened(sentence, OTHER_MAX));
+      if (!fits([...opening, ...more.values(), longestClosing])) break;
+      kept = more;
+    }
+  }
+  const sentences = [...opening, ...inOrder(kept)];
+  return [...sentences, closing(summary.length, warnings, sentences.flatMap(warningsIn))];
+}
+
+// Histories.
+
+/** An update whose content is in the file. */
+interface Change {
+  readonly version: bigint;
+  readonly timeUs: bigint;
+  readonly who: string;
+  readonly operation: Operation;
+}
+
+type Alarm = Change & { readonly event: string };
+
+/** Yields the sentences in the order of reading, each with its rank: 0 is kept first. */
+function* history({ twin, leaves, updates }: CheckedHistory): Generator<[number, string]> {
+  const changes = updates.flatMap(changeOf);
+  if (changes.length < updates.length) {
+    const leftOut = `The ${plural(updates.length - changes.length, "change")} LEFT OUT`;
+    yield [0, `${leftOut} may hold alarms, corrections or transfers that are not counted here.`];
+  }
+  const [first, last] = [updates[0], updates.at(-1)].map((each) => each && day(each.blockTimeUs));
+  const span = first === last ? `All were on ${first}` : `They date from ${first} to ${last}`;
+  yield [3, `${span}${kinds(changes)}.`];
+  if (changes.length) yield [6, `Who made them: ${authors(changes)}.`];
+  yield [1, owners(twin, changes)];
+  if (twin.successorId) {
+    yield [0, `It was replaced by ${name(twin.successorId)}, whose history is not in this file.`];
+  }
+  const alarms = changes.flatMap((change): Alarm[] => {
+    const { kind } = change.operation;
+    return kind.case === "raiseEvent" ? [{ ...change, event: kind.value.name }] : [];
+  });
+  yield [0, `This file shows ${alarmCount(alarms, changes)}, and ${corrections(changes)}.`];
+  // One of each name, so that an alarm which repeats does not hide the others.
+  const byName = [...grouping(alarms.toReversed(), ({ event }) => event).values()];
+  for (const [index, rank] of [2, 4, 7].entries()) {
+    const [newest, ...older] = byName[index] ?? [];
+    if (!newest) break;
+    const label = older.length ? `Newest of ${grouped(older.length + 1)} such alarms` : "Alarm";
+    yield [rank, `${label}: on ${moment(newest.timeUs)} ${newest.who} ${done(newest.operation)}.`];
+  }
+  const values = newestValues(leaves);
+  if (values) yield [5, `The values written last: ${values}.`];
+}
+
+function changeOf({ version, blockTimeUs, transaction, effect, operation }: Update): Change[] {
+  const source = transaction ?? effect;
+  if (!source) return [];
+  let who = names(source.authors);
+  if (!transaction) who = effect?.approval ? `${who} (by an approval)` : `the rule ${who}`;
+  return [{ version, timeUs: blockTimeUs, who, operation: operation ?? create(OperationSchema) }];
+}
+
+/** Returns the most frequent keys with their counts, and how many of `total` they do not cover. */
+function mostCommon<K>(keys: readonly K[], total: number): [[K, number][], number] {
+  const counts = new Map<K, number>();
+  for (const key of keys) counts.set(key, (counts.get(key) ?? 0) + 1);
+  const most = [...counts].sort(([, one], [, other]) => other - one).slice(0, LISTED_MAX);
+  return [most, most.reduce((left, [, count]) => left - count, total)];
+}
+
+function kinds(changes: readonly Change[]): string {
+  const nouns = changes.map((it) => KINDS.get(it.operation.kind.case)).filter((it) => !!it);
+  const [most, others] = mostCommon(nouns, changes.length);
+  const phrases = most.map(([noun, count]) => plural(count, ...noun));
+  if (others) phrases.push(plural(others, "other change"));
+  return phrases.length ? `: ${listing(phrases)}` : "";
+}
+
+function authors(changes: readonly Change[]): string {
+  const [most, others] = mostCommon(
+    changes.map(({ who }) => who),
+    changes.length,
+  );
+  if (others) most.push(["others", others]);
+  return most.map(([who, count]) => `${who} (${grouped(count)})`).join("; ");
+}
+
+function owners({ retired, owner }: TwinRecord, changes: readonly Change[]): string {
+  const sentence = `After these changes the twin${retired ? " was retired and" : ""} belonged to ${name(owner)}.`;
+  const transfers = changes.flatMap(({ operation: { kind }, timeUs }) =>
+    kind.case === "transferTwin" ? [`to ${name(kind.value.newOwner)} on ${day(timeUs)}`] : [],
+  );
+  if (!transfers.length) return sentence;
+  return `${sentence} Its transfers, newest first: ${firstFew(transfers.reverse())}.`;
+}
+
+function alarmCount(alarms: readonly Alarm[], changes: readonly Change[]): string {
+  if (!alarms.length) return "no alarm";
+  const through = new Map<string, bigint>();
+  for (const { kind } of changes.map((each) => each.operation)) {
+    if (kind.case !== "closeAlarm") continue;
+    const { name: event, throughVersion } = kind.value;
+    if (throughVersion > (through.get(event) ?? 0n)) through.set(event, throughVersion);
+  }
+  const closed = alarms.filter(({ event, version }) => version <= (through.get(event) ?? 0n));
+  const events = plural(new Set(alarms.map(({ event }) => event)).size, "name");
+  return `${plural(alarms.length, "alarm")} (raised events) of ${events}, ${grouped(closed.length)} of them closed`;
+}
+
+function corrections(changes: readonly Change[]): string {
+  const count = changes.reduce(
+    (sum, { operation: { kind } }) =>
+      sum + (kind.case === "correctSamples" ? kind.value.changes.length : 0),
+    0,
+  );
+  return count ? `${plural(count, "sample")} CORRECTED or withdrawn` : "no corrected sample";
+}
+
+function newestValues(leaves: readonly Leaf[]): string {
+  const newestFirst = byKind(leaves).sort((a, b) => natural(b.origin.height, a.origin.height));
+  return firstFew(
+    newestFirst.flatMap((leaf) => {
+      if (leaf.kind === "series")
+        return [`the latest sample of ${name(leaf.name)} = ${value(leaf.value)}`];
+      const isReported = leaf.kind === "property" && leaf.section === "reported";
+      return isReported ? [`${name(leaf.path)} = ${value(leaf.value)}`] : [];
+    }),
+  );
+}
+
+function firstFew(phrases: readonly string[]): string {
+  const more = phrases.length > LISTED_MAX ? [`${grouped(phrases.length - LISTED_MAX)} more`] : [];
+  return listing([...phrases.slice(0, LISTED_MAX), ...more]);
+}
