@@ -430,9 +430,13 @@ def answer_command(
 
 
 @checked
-def raise_event(twin_id: TwinName, name: PathName, value: Value = None) -> Operation:
+def raise_event(
+    twin_id: TwinName, name: PathName, value: Value = None, *, observed_at: Time | None = None
+) -> Operation:
     """Adds an event to a twin's history, where watches see it. It changes nothing else."""
-    event = operation_pb2.RaiseEvent(twin_id=twin_id, name=name)
+    event = operation_pb2.RaiseEvent(
+        twin_id=twin_id, name=name, observed_at_us=_optional_us(observed_at)
+    )
     if value is not None:
         event.value.CopyFrom(_value(value, "value"))
     return Operation(raise_event=event)

@@ -465,10 +465,11 @@ class Twins:
         name: PathName,
         value: Value = None,
         *,
+        observed_at: Time | None = None,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Adds an event to a twin's history, where watches see it, as a rule's `raise` does."""
-        operation = operations.raise_event(twin_id, name, value)
+        operation = operations.raise_event(twin_id, name, value, observed_at=observed_at)
         return await self._sender.commit(operation, timeout_seconds)
 
     async def close_alarm(

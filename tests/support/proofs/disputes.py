@@ -10,6 +10,7 @@ from tests.support.ledger.wire import batch, create, record, relate, set_, trans
 from tests.support.proofs.files import Ledger, ProofFile
 from tests.support.twins import build
 from twinledger.client import operations
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.building.histories import BlockTrees
@@ -101,8 +102,8 @@ def dispute() -> Dispute:
     ledger = Dispute()
     upgraded(ledger)
     ledger.commit("model", operations.register_model(_model()), create("other"))
-    rule = 'when telemetry.heat > 60 then create "Order" related by concerns with status = "open" raise hot'
-    adopt(ledger, rule, scope=f'model "{PACK}"')
+    order = 'create "Order" related by concerns with status = "open"'
+    adopt(ledger, f"when telemetry.heat > 60 then {order} raise hot", scope=f'model "{PACK}"')
     values = set_("soh", 100.0), set_("co2", 4107.0), set_("price", 9999.5)
     ledger.commit("made", create("pack-7", *values, model=PACK))
     ledger.commit("cell", create("cell-1", set_("soh", 99)), relate("pack-7", "contains", "cell-1"))
@@ -118,8 +119,8 @@ def dispute() -> Dispute:
     change = SampleChange(times[22], 2100.0, 21.0)
     ledger.commit("slip", *correcting("pack-7", "heat", [(times[22], 2100.0)], change))
     ledger.commit("burnt", update("pack-7", set_("soh", 83.0), set_("note", MARKUP)), days=30)
-    early = operations.raise_event("pack-7", "smoke", MARKUP)
-    early.raise_event.observed_at_us = MARCH_US + 30 * HOUR_US
+    smoke_us = MARCH_US + 30 * HOUR_US
+    early = operations.raise_event("pack-7", "smoke", MARKUP, observed_at=Timestamp(smoke_us))
     ledger.commit("dated back", early, update("other", set_("secret", "habanero")))
     assert approving(ledger, asked(ledger, transfer("pack-7", "maker")), MAKER).committed
     ledger.heights["sold"] = ledger.size - 1

@@ -539,6 +539,7 @@ class SyncTwins:
         name: PathName,
         value: Value = None,
         *,
+        observed_at: Time | None = None,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Adds an event to a twin's history, where watches see it, as a rule's `raise` does.
@@ -546,7 +547,9 @@ class SyncTwins:
         See `Twins.raise_event`.
         """
         return self._thread.run(
-            self._async.raise_event(twin_id, name, value, timeout_seconds=timeout_seconds)
+            self._async.raise_event(
+                twin_id, name, value, observed_at=observed_at, timeout_seconds=timeout_seconds
+            )
         )
 
     def close_alarm(

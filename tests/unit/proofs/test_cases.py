@@ -1,0 +1,196 @@
+"""The evidence for a case: what is derived from it, and what a sender cannot make it say."""
+
+from dataclasses import replace
+
+import pytest
+
+from tests.support.proofs.disputes import PACK, dispute, dispute_files, fair_case
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US
+from twinledger.proofs.building.reads import state_claim
+from twinledger.proofs.verify import verify
+
+SOH = {"pack-7": ["reported/soh"]}
+
+
+def proven(claim):
+    file = dispute().file("", claim)
+    return verify(file.raw, file.chain_id)
+
+
+def facts(claim):
+    return proven(claim).claim.facts
+
+
+def refusal(claim):
+    with pytest.raises(LedgerError) as caught:
+        proven(claim)
+    return caught.value.code
+
+
+def entries(claim, kind):
+    return [each for each in facts(claim)["timeline"] if each["kind"] == kind]
+
+
+def test_the_summary_says_that_a_warning_came_before_the_failure_and_who_says_so():
+    headline, signed, alarm, fire, *_ = proven(fair_case()).summary
+
+    assert "They include 1 alarm." in headline
+    assert signed == "2 of the 2 companies signed this ledger state."
+    assert alarm == (
+        "Dated 2 March 2026 at 01:00:00 UTC: the rule utility/rule@1 of the company utility raised"
+        " the event hot on pack-7 (recorded on 27 November 2026 at 00:00:00 UTC)."
+    )
+    assert fire.endswith(
+        "That is 10 hours and 12 minutes after the alarm hot, which was recorded first."
+    )
+
+
+def test_a_warning_that_was_dated_back_is_told_from_one_that_came_in_time():
+    ledger = dispute()
+    claim = ledger.case({ledger.size - 1: SOH}, signed=["fire", "dated back"])
+
+    _, _, alarm, fire, *_ = proven(claim).summary
+
+    assert alarm.endswith("It reached the ledger LATER than an entry with a later date.")
+    assert "after the alarm smoke, which was NOT recorded first." in fire
+
+
+def test_a_file_without_alarms_does_not_pass_for_proof_that_there_were_none():
+    ledger = dispute()
+    result = proven(ledger.case({ledger.size - 1: SOH}, signed=["fire"]))
+
+    assert "no alarm, which does not prove that there was none" in result.summary[0]
+    assert result.not_proven[0].startswith("That nothing else happened.")
+
+
+def test_a_rules_alarm_is_shown_without_the_transaction_that_caused_it():
+    file = dispute().file("", fair_case())
+
+    assert [each["name"] for each in entries(fair_case(), "alarm")] == ["hot"]
+    assert b"tabasco" not in file.raw
+
+
+@pytest.mark.parametrize(
+    ("before", "values", "complete"),
+    [(["worn", "burnt"], [100.0, 91.0, 83.0], True), (["worn"], [100.0, 83.0], False)],
+)
+def test_a_course_is_complete_only_if_no_value_can_be_missing(before, values, complete):
+    ledger = dispute()
+    heights = [*(ledger.heights[each] - 1 for each in before), ledger.size - 1]
+    claim = ledger.case(dict.fromkeys(heights, SOH))
+
+    (course,) = facts(claim)["values"]
+
+    assert [each["value"] for each in course["points"]] == values
+    assert course["complete"] is complete
+    assert ("Others may lie between" in proven(claim).summary[2]) is not complete
+
+
+def test_a_value_held_until_the_next_block_only_if_the_file_has_that_block():
+    ledger = dispute()
+    made = ledger.heights["made"]
+
+    def held_us(*headers):
+        (course,) = facts(ledger.case({made: SOH}, headers=headers))["values"]
+        (point,) = course["points"]
+        return point["until_us"] - point["origin"]["block_time_us"]
+
+    assert (held_us(), held_us(made + 2)) == (0, 0)
+    assert held_us(made + 1) // DAY_US == 1
+
+
+def test_names_and_units_come_only_from_a_model_in_the_file():
+    ledger = dispute()
+    with_model = facts(ledger.case({ledger.size - 1: SOH}, [f"model/{PACK}".encode()]))
+    without = facts(ledger.case({ledger.size - 1: SOH}))
+
+    meanings = [
+        (it["values"][0]["label"], it["values"][0]["points"][0]["unit"])
+        for it in (with_model, without)
+    ]
+    assert meanings == [("State of health", "percent"), ("", "")]
+
+
+def test_totals_count_the_corrected_samples_and_the_timeline_has_the_correction():
+    heat, incident = facts(fair_case())["series"]
+    (correction,) = entries(fair_case(), "correction")
+
+    assert (heat["count"], heat["max"], heat["corrections"], incident["count"]) == (25, 71.5, 1, 1)
+    assert "from 2100.0 to 21.0" in correction["text"]
+
+
+def test_a_sample_says_when_the_file_cannot_show_that_it_still_stands():
+    ledger = dispute()
+    fire, newest = ledger.heights["fire"], ledger.size - 1
+
+    def corrected(height, values, block):
+        claim = ledger.case({height: SOH}, values, signed=[block])
+        return [each["corrected"] for each in entries(claim, "sample")]
+
+    assert corrected(newest, ledger.totals("incident"), "fire") == [False]
+    assert corrected(newest, [], "fire") == [None]
+    assert corrected(fire - 1, ledger.totals("incident"), "fire") == [None]
+
+
+def test_a_file_names_the_values_that_came_along_in_a_transaction():
+    ledger = dispute()
+    discloses = facts(ledger.case({ledger.size - 1: SOH}, signed=["dated back"]))["discloses"]
+
+    assert "1 FURTHER value in those operations: other's secret." in discloses
+    assert "Of pack-7, with who wrote each value and when, 1 entry: soh." in discloses
+
+
+def test_the_summary_of_a_large_case_stays_short_and_keeps_its_alarms():
+    (file,) = [each for each in dispute_files() if each.name == "whole case"]
+    summary = verify(file.raw, file.chain_id).summary
+
+    assert len(summary) <= 20
+    assert sum(" raised the event " in each for each in summary) == 2
+    assert "by approval 1, transferred the twin pack-7 to maker." in " ".join(summary)
+
+
+def test_the_case_is_as_new_as_its_newest_block_so_that_a_recovery_cannot_hide_a_cut():
+    ledger = dispute()
+    claim = ledger.case({ledger.heights["made"]: SOH}, signed=["fire"])
+
+    assert proven(claim).claim.header.height == ledger.heights["fire"]
+
+
+def test_a_case_with_misplaced_records_is_refused():
+    ledger, fair = dispute(), fair_case()
+    *earlier, last = fair.states
+    height = ledger.heights["burnt"] + 1
+
+    def with_values(keys):
+        values = state_claim(ledger.builder(), keys, height).values
+        return replace(fair, states=(*earlier, replace(last, values=values)))
+
+    days = ledger.totals("incident", 72)
+    claims = [
+        replace(fair, id="other"),
+        replace(fair, states=()),
+        replace(fair, states=(*earlier[::-1], last)),
+        replace(fair, states=(replace(earlier[0], values=last.values), last)),
+        with_values([b"twin/other"]),
+        with_values([b"model/dtmi:utility:None;1"]),
+        with_values([days[0], days[2]]),
+        with_values(ledger.totals("heat")[-1:]),
+    ]
+    assert [refusal(each) for each in claims] == [Code.PROOF_STATE] * len(claims)
+
+
+def test_a_case_with_misplaced_receipts_is_refused():
+    fair = fair_case()
+    hot, fire = fair.blocks
+    (alarm,), (sample,) = hot.receipts, fire.receipts
+    blocks = [
+        (fire, hot),
+        (replace(hot, receipts=(alarm, alarm)),),
+        (replace(hot, receipts=(sample,)),),
+        (replace(hot, receipts=(replace(alarm, transaction=sample.transaction),)),),
+        (replace(hot, receipts=(replace(alarm, effects=()),)),),
+        (replace(fire, receipts=(replace(sample, effects=alarm.effects),)),),
+    ]
+    codes = [refusal(replace(fair, blocks=each)) for each in blocks]
+    assert codes == [Code.PROOF_TRANSACTION] * len(blocks)
