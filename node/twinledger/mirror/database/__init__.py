@@ -5,5 +5,6 @@ their columns), `connecting` with `failures` (SQLite or PostgreSQL), `position` 
 readers). Then `blocks` (the input) and `writing`, which gets its rows from `deriving`, completes
 them with `stored_changes`, and stores them with `state_tables`, `series_ids`,
 `corrected_samples`, `alarm_tables` and `bulk`. Last `checking` with `findings`; it shares `roots`
-with the writer. `subtrees` keeps the hashes that tiles need.
+with the writer. `subtrees` keeps the hashes that tiles need, and `versions` the records of past
+heights.
 """

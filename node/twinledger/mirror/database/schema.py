@@ -3,6 +3,7 @@
 There are three groups:
 
 * `records` is the agreed state byte for byte, from which the state root can be recomputed.
+  `record_versions` has that of each height in `version_ranges`.
 * State tables are derived from records alone, and always show the mirror's height.
 * History tables are derived from blocks. They only grow, except when a recovery cuts blocks off,
   a correction changes the value in a row of `sample_rows`, or an alarm is closed.
@@ -102,6 +103,15 @@ mirror: Final = _table(
 )
 
 records: Final = _table("records", _key("key", LargeBinary), _required("value", LargeBinary))
+record_versions: Final = _table(
+    "record_versions",
+    _key("key", LargeBinary),
+    _key("height", BigInteger),
+    Column("value", LargeBinary),  # NULL if the block deleted the record
+)
+version_ranges: Final = _table(
+    "version_ranges", _key("first_height", BigInteger), _required("last_height", BigInteger)
+)
 
 # State tables.
 
@@ -610,6 +620,7 @@ ADDED_IN: Final = {
     **dict.fromkeys((approvals, approval_seats, approval_twins, approval_attempts), 8),
     **dict.fromkeys((corrections, replaced_samples), 8),
     **dict.fromkeys((alarms, alarm_closings, alarm_counts, followed_rules, rule_runs, fan_outs), 9),
+    **dict.fromkeys((record_versions, version_ranges), 10),
 }
 """The first version of each table that a database of release 1.0.0 lacks."""
 NULL_BEFORE: Final = {

@@ -31,6 +31,7 @@ from twinledger.mirror.database.roots import Roots, scratch_database
 from twinledger.mirror.database.series_ids import store_samples
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.database.stored_changes import StoredPast, complete_changes
+from twinledger.mirror.database.versions import storing as versions
 from twinledger.mirror.database.views import VIEWS, view_definition
 from twinledger.twins.series.corrections import CORRECTIONS
 
@@ -143,7 +144,22 @@ class Writer:
             _complete(connection)
             undo_corrections(connection, -1)  # those of a damaged state may have been applied
             apply_corrections(connection, -1)
+            versions.store_state(connection, height)
             _set(connection, height=height)
+            return read_position(connection)
+
+    def store_replayed(self, blocks: Sequence[versions.ReplayedBlock]) -> Position:
+        """Covers the first heights of a gap with the writes of its blocks, which were verified.
+
+        Blocks beyond the gap are ignored. When it closes, the ranges around it become one.
+
+        Raises:
+            LedgerError: BLOCK_OUT_OF_ORDER unless they are consecutive stored blocks at the start
+                of a gap. After a cut they may not be.
+        """
+        with self._transaction() as connection:
+            if blocks:
+                versions.store_replayed(connection, blocks)
             return read_position(connection)
 
     def cut(self, height: int) -> Position:
@@ -163,7 +179,7 @@ class Writer:
         """Empties all tables, history too."""
         with self._transaction() as connection:
             state_tables.empty_state(connection)
-            for table in schema.HISTORY_TABLES:
+            for table in (*schema.HISTORY_TABLES, schema.record_versions, schema.version_ranges):
                 connection.execute(delete(table))
             _set(connection, **_EMPTY)
             return read_position(connection)
@@ -321,6 +337,7 @@ def _store(connection: Connection, position: Position, blocks: Sequence[Certifie
     bulk.insert(connection, schema.approval_attempts, history.approval_attempts)
     store_alarms(connection, history.alarms, history.alarm_closings)
     bulk.insert(connection, schema.changes, list(changes.rows.values()))
+    versions.store_appended(connection, blocks)
     has_state = position.height is not None or position.newest is None
     has_state = has_state and all(block.writes is not None for block in blocks)
     counts = schema.mirror.c
@@ -353,6 +370,7 @@ def _cut(connection: Connection, height: int) -> None:
     for table in schema.HISTORY_TABLES:
         connection.execute(delete(table).where(table.c.height > height))
     connection.execute(delete(schema.changes).where(schema.changes.c.copied_at_height > height))
+    versions.cut(connection, height)
     reopen_alarms(connection)
     state_tables.empty_state(connection)
     blocks = schema.blocks.c

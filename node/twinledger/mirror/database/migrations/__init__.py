@@ -10,29 +10,33 @@ from typing import Final
 from sqlalchemy import Connection
 
 from twinledger.files.migration import Format, Migration, Progress
-from twinledger.mirror.database.migrations import v7, v8, v9
+from twinledger.mirror.database.migrations import v7, v8, v9, v10
 
-_PREVIOUS: Final = 8
+_PREVIOUS: Final = 9
 
 
-def _to_version_9(connection: Connection, progress: Progress) -> None:
+def _to_version_10(connection: Connection, progress: Progress) -> None:
     version = connection.exec_driver_sql("SELECT schema_version FROM mirror").scalar_one()
-    if version < _PREVIOUS - 1:
+    if version < _PREVIOUS - 2:
         v7.migrate(connection, progress)
-    if version < _PREVIOUS:
+    if version < _PREVIOUS - 1:
         v8.migrate(connection)
-    v9.migrate(connection, progress)
+    if version < _PREVIOUS:
+        v9.migrate(connection, progress)
+    v10.migrate(connection)
 
 
-_TO_VERSION_9: Final = Migration("series get ids, and the tables know protocol 2", _to_version_9)
-FORMAT: Final = Format[Connection](oldest=5, migrations=(_TO_VERSION_9,) * 4)
+_TO_VERSION_10: Final = Migration(
+    "series get ids, the tables know protocol 2, and records keep their versions", _to_version_10
+)
+FORMAT: Final = Format[Connection](oldest=5, migrations=(_TO_VERSION_10,) * 5)
 """Add a migration with every change of `schema` or `views`."""
 
 
 def migrated_as(version: int) -> int:
     """Returns the version from which `FORMAT` migrates a database.
 
-    No release has version 6, 7 or 8. So 5 goes to 9 in one transaction, and release 1.0.0 still
-    opens a database whose migration has failed.
+    No release has a version from 6 to 9. So 5 goes to 10 in one transaction, and release 1.0.0
+    still opens a database whose migration has failed.
     """
     return max(version, _PREVIOUS)

@@ -15,8 +15,13 @@ from twinledger.ledger.untrusted import printable
 
 _DETAIL_LENGTH_MAX: Final = 1_000
 _HAS_DEPENDENTS: Final = "2BP01"
-_SQLITE: Final = {"name": "TEXT", "double": "DOUBLE", "end": " WITHOUT ROWID"}
-_POSTGRESQL: Final = {"name": 'TEXT COLLATE "C"', "double": "DOUBLE PRECISION", "end": ""}
+_SQLITE: Final = {"name": "TEXT", "double": "DOUBLE", "bytes": "BLOB", "end": " WITHOUT ROWID"}
+_POSTGRESQL: Final = {
+    "name": 'TEXT COLLATE "C"',
+    "double": "DOUBLE PRECISION",
+    "bytes": "BYTEA",
+    "end": "",
+}
 _LOST_WITH_A_TABLE: Final = """
     SELECT 'the trigger ' || tgname FROM pg_trigger
         WHERE tgrelid = to_regclass(:name) AND NOT tgisinternal
@@ -57,7 +62,7 @@ def run(connection: Connection, statement: str) -> None:
 
 
 def create(connection: Connection, template: str) -> None:
-    """Runs a definition with the database's words for ``{name}``, ``{double}`` and ``{end}``."""
+    """Runs a definition with the database's ``{name}``, ``{double}``, ``{bytes}`` and ``{end}``."""
     run(connection, template.format(**_SQLITE if _is_sqlite(connection) else _POSTGRESQL))
 
 

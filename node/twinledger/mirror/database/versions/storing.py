@@ -1,0 +1,109 @@
+"""Stores versions, and keeps the covered ranges true. Each call is part of a transaction."""
+
+from collections.abc import Sequence
+from itertools import takewhile
+from typing import Final, NamedTuple
+
+from sqlalchemy import BigInteger, Connection, delete, insert, literal, select, update
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.header import BlockHeader
+from twinledger.mirror.database import bulk, subtrees
+from twinledger.mirror.database.blocks import CertifiedBlock
+from twinledger.mirror.database.deriving.changes import Writes
+from twinledger.mirror.database.schema import record_versions, records, version_ranges
+from twinledger.mirror.database.versions.lookups import covered_ranges, gaps, key_pages, values_at
+
+_RANGE: Final = version_ranges.c
+
+
+class ReplayedBlock(NamedTuple):
+    """A block, and the records that it changed, where None deletes."""
+
+    header: BlockHeader
+    writes: Writes
+
+
+def store_appended(connection: Connection, blocks: Sequence[CertifiedBlock]) -> None:
+    """Stores the writes of new blocks, as long as each follows a covered height."""
+    complete = takewhile(lambda block: block.writes is not None, blocks)
+    if writes := [block.writes or {} for block in complete]:
+        _extend(connection, blocks[0].header.height, writes)
+
+
+def store_replayed(connection: Connection, blocks: Sequence[ReplayedBlock]) -> None:
+    """Stores the writes of consecutive blocks at the start of a gap; ignores those beyond it."""
+    first = blocks[0].header.height
+    gap = next((each for each in gaps(connection) if each.start == first), range(0))
+    blocks = blocks[: len(gap)]
+    stored = subtrees.headers(connection, range(first, first + len(blocks)))
+    if not gap or stored != [block.header.encode() for block in blocks]:
+        detail = f"the replayed blocks from {first} on are not those at the start of a gap"
+        raise LedgerError(Code.BLOCK_OUT_OF_ORDER, detail)
+    _extend(connection, first, [block.writes for block in blocks])
+    _join_at(connection, first + len(blocks))
+
+
+def store_state(connection: Connection, height: int) -> None:
+    """Stores `records` as the state of the newest height, in place of what was known of that."""
+    if any(height in each for each in covered_ranges(connection)):
+        cut(connection, height - 1)
+    state = select(records.c.key, literal(height, BigInteger), records.c.value)
+    connection.execute(insert(record_versions).from_select(list(record_versions.columns), state))
+    connection.execute(insert(version_ranges).values(first_height=height, last_height=height))
+    _join_at(connection, height)
+
+
+def cut(connection: Connection, height: int) -> None:
+    """Removes all that is known of the heights above one."""
+    connection.execute(delete(record_versions).where(record_versions.c.height > height))
+    connection.execute(delete(version_ranges).where(_RANGE.first_height > height))
+    connection.execute(
+        update(version_ranges).where(_RANGE.last_height > height).values(last_height=height)
+    )
+
+
+def _extend(connection: Connection, first: int, writes: Sequence[Writes]) -> None:
+    """Stores the writes of blocks from a height on, unless the height before it is not covered."""
+    last = first + len(writes) - 1
+    if first == 0:  # the first block writes the whole state
+        connection.execute(insert(version_ranges).values(first_height=0, last_height=last))
+    else:
+        extension = (
+            update(version_ranges).where(_RANGE.last_height == first - 1).values(last_height=last)
+        )
+        if not connection.execute(extension).rowcount:
+            return
+    rows = [
+        (key, height, raw)
+        for height, of_block in enumerate(writes, first)
+        for key, raw in of_block.items()
+    ]
+    rows.sort()  # neighbours in the order of keys share pages
+    bulk.insert(connection, record_versions, rows)
+
+
+def _join_at(connection: Connection, height: int) -> None:
+    """Joins the range that begins at a height to one that ends just before it, if both exist.
+
+    The whole state with which it began shrinks to what its first block changed.
+    """
+    covered = covered_ranges(connection)
+    lower = next((each for each in covered if each.stop == height), None)
+    upper = next((each for each in covered if each.start == height), None)
+    if lower is None or upper is None:
+        return
+    for keys in key_pages(connection):
+        before = values_at(connection, keys, lower, height - 1)
+        after = values_at(connection, keys, upper, height)
+        existing = [key for key in keys if before[key] is not None]
+        unchanged = [(key, height) for key in existing if after[key] == before[key]]
+        deleted = [(key, height, None) for key in existing if after[key] is None]
+        bulk.delete(connection, record_versions, unchanged)
+        bulk.insert(connection, record_versions, deleted)
+    connection.execute(delete(version_ranges).where(_RANGE.first_height == height))
+    connection.execute(
+        update(version_ranges)
+        .where(_RANGE.first_height == lower.start)
+        .values(last_height=upper[-1])
+    )
