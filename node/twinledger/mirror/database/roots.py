@@ -6,7 +6,7 @@ file sorts them. It holds only hashes and ids, and vanishes with the process.
 
 import sqlite3
 from collections.abc import Iterable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing
 from itertools import groupby
 from operator import itemgetter
 from typing import Final
@@ -24,13 +24,17 @@ SCRATCH_NAME: Final = "the folder for temporary files"
 _PATH_BITS: Final = 256
 
 
-@contextmanager
-def scratch_database() -> Iterator[sqlite3.Connection]:
-    """Yields an empty database in the folder for temporary files."""
-    with closing(sqlite3.connect("")) as scratch:
-        scratch.execute("PRAGMA journal_mode = OFF")
-        scratch.execute("PRAGMA temp_store = FILE")
-        yield scratch
+def open_scratch() -> sqlite3.Connection:
+    """Returns an empty database in the folder for temporary files. Any thread may close it."""
+    scratch = sqlite3.connect("", check_same_thread=False)
+    scratch.execute("PRAGMA journal_mode = OFF")
+    scratch.execute("PRAGMA temp_store = FILE")
+    return scratch
+
+
+def scratch_database() -> closing[sqlite3.Connection]:
+    """Returns such a database for a `with`."""
+    return closing(open_scratch())
 
 
 class Roots:

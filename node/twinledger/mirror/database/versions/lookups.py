@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Connection, func, select
 
-from twinledger.mirror.database.connecting import is_sqlite
+from twinledger.mirror.database.connecting import driver_of, is_sqlite, refuse_when_late
 from twinledger.mirror.database.schema import blocks, version_ranges
 
 PAGE_KEYS: Final = 500
@@ -114,4 +114,6 @@ def _for_keys(
 
 def _rows(connection: Connection, query: str, parameters: tuple[Any, ...]) -> Sequence[Any]:
     statement = query if is_sqlite(connection) else query.replace("?", "%s")
-    return connection.exec_driver_sql(statement, parameters).all()
+    refuse_when_late(connection)
+    rows: list[Any] = driver_of(connection).execute(statement, parameters).fetchall()
+    return rows

@@ -1,0 +1,325 @@
+"""The mirror's tables as the chain from which the node's own builders make claims.
+
+No value gets a proof before the tree of its height has the root in that block's header. So a
+damaged table gives an error, and never a wrong claim. No rights apply here.
+"""
+
+from collections.abc import Iterator, Sequence
+from functools import cached_property
+from itertools import groupby
+from operator import itemgetter
+from typing import Final, NamedTuple
+
+from sqlalchemy import select
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.receipt import Receipt, receipts_match
+from twinledger.ledger.trees import history_tree
+from twinledger.ledger.trees.merkle import node_hash, tree_hash
+from twinledger.ledger.trees.state_proof import End, StateProof
+from twinledger.ledger.trees.state_prover import prove
+from twinledger.ledger.trees.state_tree_page import Branch
+from twinledger.mirror.database import schema, subtrees
+from twinledger.mirror.database.blocks import Body
+from twinledger.mirror.database.versions.lookups import PastState, covered_ranges, gaps
+from twinledger.mirror.past.trees import Progress, Trees
+from twinledger.mirror.reading.view import View
+from twinledger.twins.records import TwinRecord
+from twinledger.twins.state_keys import twin_key
+from twinledger.twins.state_kinds import (
+    LeafPosition,
+    leaf_record_key,
+    leaf_records,
+    state_leaf_kind,
+    twin_leaf,
+    twin_leaves,
+)
+from twinledger.twins.tree import TwinLeaf, leaf_change, prove_leaf
+from twinledger.twins.tree_proof import property_root, verify_leaf
+
+_LEVELS_IN_A_TILE: Final = subtrees.WIDTH.bit_length() - 1
+
+
+class ProvenValue(NamedTuple):
+    """The value of a key of the state, or None if it is absent, with its proof."""
+
+    value: bytes | None
+    proof: StateProof
+
+
+class ProvenTwin(NamedTuple):
+    """A twin's record with its proof, and every leaf of its own tree, by key."""
+
+    twin: ProvenValue
+    leaves: tuple[TwinLeaf, ...]
+
+
+class ProvenLeaf(NamedTuple):
+    """A twin's record, and one leaf or none with its proof; that is None if there is no twin."""
+
+    twin: ProvenValue
+    leaf: TwinLeaf | None
+    proof: StateProof | None
+
+
+class Location(NamedTuple):
+    """The location of a transaction."""
+
+    height: int
+    transaction_index: int
+
+
+class UpdateLocation(NamedTuple):
+    """The location of an update, with the id of its transaction or of the rule's effect."""
+
+    version: int
+    height: int
+    transaction_index: int
+    operation_index: int
+    history_id: bytes
+
+
+def no_progress(_work: str, _done: int, _total: int) -> None:
+    """Shows nothing, and never cancels."""
+
+
+def uncovered(view: View, height: int) -> LedgerError:
+    """Returns the error for a height whose state the mirror cannot put together."""
+    gap = next(each for each in gaps(view.connection) if height in each)
+    blocks = schema.blocks.c
+    lacking = blocks.height.between(gap.start, height), blocks.transactions.is_(None)
+    if view.scalar(select(blocks.height).where(*lacking).limit(1)) is None:
+        reason = f"it is still replaying its blocks, and block {gap.start} is next"
+    else:
+        reason = "blocks up to it were pruned before the mirror read them"
+    detail = f"the mirror lacks the state of block {height}: {reason}"
+    return LedgerError(Code.PRUNED, f"{detail}. The next one that it has is of block {gap.stop}")
+
+
+class ArchiveChain:
+    """A `ProvenChain` over one view, for one thread. It keeps the trees that it has built.
+
+    A method that takes a height raises HEIGHT_NOT_REACHED, the error of `uncovered` if it needs a
+    state that the mirror lacks, and DATABASE_DAMAGED for rows that differ from their header.
+    """
+
+    def __init__(self, view: View, progress: Progress = no_progress) -> None:
+        """`progress` is called while trees are built, and may raise to cancel that."""
+        self._view, self._progress = view, progress
+        self._state_roots: dict[int, Branch] = {}
+        self._twin_roots: dict[bytes, Branch] = {}
+        self._history_hashes: dict[history_tree.SubtreeId, bytes] = {}
+        self._last_body: tuple[int, Body] | None = None
+
+    @property
+    def size(self) -> int:
+        """The number of blocks."""
+        return self._view.newest_height + 1
+
+    @cached_property
+    def _trees(self) -> Trees:
+        return Trees(self._view.connection, self._progress)
+
+    @cached_property
+    def _covered(self) -> list[range]:
+        return covered_ranges(self._view.connection)
+
+    # The state, without proofs.
+
+    def covers(self, height: int) -> bool:
+        """Returns whether the mirror can put the state of a height together."""
+        return any(height in each for each in self._covered)
+
+    def state_at(self, height: int) -> PastState:
+        """Returns the state after a block. It builds no tree, so nothing in it is verified."""
+        return PastState(self._view.connection, self._range_of(height), height)
+
+    def get(self, key: bytes, height: int) -> bytes | None:
+        """Returns the unverified value of any key after a block, or None."""
+        return self.state_at(height).get(key)
+
+    def scan(self, prefix: bytes, height: int) -> Iterator[tuple[bytes, bytes]]:
+        """Yields the unverified records whose keys begin with a prefix, ascending."""
+        return self.state_at(height).scan(prefix)
+
+    # The state, with proofs.
+
+    def state(self, key: bytes, height: int) -> ProvenValue:
+        """Proves a value after a block; raises BAD_REQUEST unless it is of the state tree."""
+        state_leaf_kind(key, Code.BAD_REQUEST)
+        proof = prove(self._trees, self._state_root(height), key)
+        return ProvenValue(self.get(key, height) if proof.end is End.LEAF else None, proof)
+
+    def twin(self, twin_id: TwinId, height: int) -> ProvenTwin:
+        """Proves a whole twin after a block."""
+        twin = self.state(twin_key(twin_id), height)
+        if twin.value is None:
+            return ProvenTwin(twin, ())
+        leaves = tuple(sorted(twin_leaves(self.state_at(height).scan, twin_id).values()))
+        if property_root(leaves) != TwinRecord.decode(twin_id, twin.value).property_root:
+            raise _mismatch(f"the records of {twin_id}", height)
+        return ProvenTwin(twin, leaves)
+
+    def twin_property(self, twin_id: TwinId, key: bytes, height: int) -> ProvenLeaf:
+        """Proves a leaf of a twin's tree, or its absence; raises BAD_REQUEST for no such kind."""
+        record_key = leaf_record_key(LeafPosition(twin_id, key), Code.BAD_REQUEST)
+        twin = self.state(twin_key(twin_id), height)
+        if twin.value is None:
+            return ProvenLeaf(twin, None, None)
+        root = self._twin_root(TwinRecord.decode(twin_id, twin.value), height)
+        proof = prove_leaf(self._trees, TwinId(""), root, key)  # `Trees` puts no id into pages
+        if proof.end is not End.LEAF:
+            return ProvenLeaf(twin, None, proof)
+        leaf = twin_leaf(key, self.get(record_key, height) or b"")
+        try:  # the tree may have been built from the rows of another height
+            verify_leaf(root.hash, leaf, proof)
+        except LedgerError:
+            raise _mismatch(f"the records of {twin_id}", height) from None
+        return ProvenLeaf(twin, leaf, proof)
+
+    def _state_root(self, height: int) -> Branch:
+        if height not in self._state_roots:
+            root = self._trees.state_tree(self._range_of(height), height)
+            if root.hash != self.header(height).state_root:
+                raise _mismatch("the records", height)
+            self._state_roots[height] = root
+        return self._state_roots[height]
+
+    def _twin_root(self, twin: TwinRecord, height: int) -> Branch:
+        if twin.property_root not in self._twin_roots:
+            records = leaf_records(self.state_at(height).scan, twin.twin_id)
+            root = self._trees.twin_tree(leaf_change(*twin_leaf(*each)) for each in records)
+            if root.hash != twin.property_root:
+                raise _mismatch(f"the records of {twin.twin_id}", height)
+            self._twin_roots[root.hash] = root
+        return self._twin_roots[twin.property_root]
+
+    def _range_of(self, height: int) -> range:
+        self._require_sizes(height, height + 1)
+        for each in self._covered:
+            if height in each:
+                return each
+        raise uncovered(self._view, height)
+
+    # Headers and their tree.
+
+    def header(self, height: int) -> BlockHeader:
+        """Returns a block's header."""
+        return BlockHeader.decode(self.header_bytes(height))
+
+    def header_bytes(self, height: int) -> bytes:
+        """Returns a block's header as it was hashed."""
+        self._require_sizes(height, height + 1)
+        headers = subtrees.headers(self._view.connection, range(height, height + 1))
+        if not headers:
+            raise LedgerError(Code.DATABASE_DAMAGED, f"block {height} is missing")
+        return headers[0]
+
+    def history_hash(self, subtree: history_tree.SubtreeId) -> bytes:
+        """Returns the hash over a complete subtree of headers."""
+        if subtree not in self._history_hashes:
+            stored_level, levels_above = divmod(subtree.level, _LEVELS_IN_A_TILE)
+            numbers = range(subtree.number << levels_above, subtree.number + 1 << levels_above)
+            hashes = subtrees.hashes(self._view.connection, stored_level, numbers)
+            if len(hashes) != len(numbers):
+                raise LedgerError(Code.DATABASE_DAMAGED, "rows of blocks or subtrees are missing")
+            while len(hashes) > 1:
+                hashes = list(map(node_hash, hashes[::2], hashes[1::2]))
+            self._history_hashes[subtree] = hashes[0]
+        return self._history_hashes[subtree]
+
+    def history_root(self, size: int) -> bytes:
+        """Returns the root of the history tree at a size."""
+        self._require_sizes(0, size)
+        return history_tree.root(self, size)
+
+    def inclusion(self, height: int, size: int) -> tuple[bytes, ...]:
+        """Returns the inclusion path of a header in the head of a size."""
+        self._require_sizes(height, size)
+        return history_tree.inclusion_proof(self, height, size)
+
+    def consistency(self, first: int, second: int) -> tuple[bytes, ...]:
+        """Returns the consistency path between two sizes."""
+        self._require_sizes(first - 1, second)
+        return history_tree.consistency_proof(self, first, second)
+
+    def _require_sizes(self, height: int, size: int) -> None:
+        """Raises unless the mirror has a tree of a size, and that has a leaf for the height."""
+        if size > self.size:
+            detail = f"block {size - 1}; the mirror's newest is {self.size - 1}"
+            raise LedgerError(Code.HEIGHT_NOT_REACHED, detail)
+        if not 0 <= height < size:
+            raise LedgerError(Code.BAD_REQUEST, f"block {height} is not among the first {size}")
+
+    # Bodies.
+
+    def transactions(self, height: int) -> Sequence[bytes]:
+        """Returns a block's transactions, or raises PRUNED."""
+        return self._body(height).transactions
+
+    def receipts(self, height: int) -> Sequence[bytes]:
+        """Returns a block's receipts, or raises PRUNED."""
+        return self._body(height).receipts
+
+    def updates(self, twin_id: str, after_version: int, limit: int) -> Sequence[UpdateLocation]:
+        """Returns the locations of a twin's updates after a version; PRUNED if it lacks one."""
+        update, twins = schema.updates.c, schema.twins.c
+        newest = self._view.scalar(select(twins.version).where(twins.twin_id == twin_id)) or 0
+        count = min(limit, newest - after_version)
+        if count <= 0:
+            return ()
+        versions = update.version.between(after_version + 1, after_version + count)
+        columns = (update.version, update.height, update.transaction_index, update.operation_index)
+        query = select(*columns).where(update.twin_id == twin_id, versions)
+        rows = self._view.rows(query.order_by(update.version))
+        if len(rows) < count:
+            detail = f"the mirror lacks updates of {twin_id} before block {self._view.history_from}"
+            raise LedgerError(Code.PRUNED, detail)
+        locations = []
+        for (height, index), of_transaction in groupby(rows, itemgetter(1, 2)):
+            receipt = self._receipt(height, index)
+            for version, _, _, operation in of_transaction:
+                history_id = receipt.events[operation].effect or receipt.transaction_id
+                locations.append(UpdateLocation(version, height, index, operation, history_id))
+        return locations
+
+    def location(self, transaction_id: bytes) -> Location | None:
+        """Returns the location of the transaction that consumed an id, if the mirror has it."""
+        stored = schema.transactions.c
+        query = select(stored.height, stored.transaction_index)
+        row = self._view.row(query.where(stored.transaction_id == transaction_id.hex()))
+        return None if row is None else Location(*row)
+
+    def _receipt(self, height: int, index: int) -> Receipt:
+        stored = schema.transactions.c
+        position = stored.height == height, stored.transaction_index == index
+        raw = self._view.scalar(select(stored.receipt).where(*position))
+        if raw is None:
+            raise _mismatch("the transactions", height)
+        return Receipt.decode(raw)
+
+    def _body(self, height: int) -> Body:
+        if self._last_body is None or self._last_body[0] != height:
+            self._last_body = height, self._read_body(height)
+        return self._last_body[1]
+
+    def _read_body(self, height: int) -> Body:
+        header, stored, blocks = self.header(height), schema.transactions.c, schema.blocks.c
+        query = select(stored.signed, stored.receipt).where(stored.height == height)
+        rows = self._view.rows(query.order_by(stored.transaction_index))
+        count = select(blocks.transactions).where(blocks.height == height)
+        if not rows and self._view.scalar(count) is None:
+            raise LedgerError(Code.PRUNED, f"block {height} was pruned before the mirror read it")
+        body = Body(tuple([row.signed for row in rows]), tuple([row.receipt for row in rows]))
+        if tree_hash(body.transactions) != header.transactions_root or not receipts_match(
+            body.receipts, header.receipts_root
+        ):
+            raise _mismatch("the transactions", height)
+        return body
+
+
+def _mismatch(subject: str, height: int) -> LedgerError:
+    detail = f"{subject} that it has for block {height} are not those that the members signed"
+    return LedgerError(Code.DATABASE_DAMAGED, detail)
