@@ -1,6 +1,6 @@
 """The shared parts of the commands that write a proof: options, request and output."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -9,8 +9,8 @@ import click
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.options import FILE
-from twinledger.cli.shell.output import print_json, wants_json
-from twinledger.client import Ledger, Proof, Question, TrustedHead
+from twinledger.cli.shell.output import print_json, print_warnings, wants_json, warnings_json
+from twinledger.client import Proof, Question, TrustedHead
 from twinledger.ledger.catalogue.steps import Step
 
 
@@ -32,33 +32,29 @@ def proof_options(command: Callable[..., Any]) -> Callable[..., Any]:
     return command
 
 
-def write_proof(
-    question: Question | Callable[[Ledger, TrustedHead | None], Awaitable[Proof]],
-    head: Path | None,
-    out: Path,
-    connection: Connection,
-) -> None:
+def write_proof(question: Question, head: Path | None, out: Path, connection: Connection) -> None:
     """Requests a proof, verifies it, writes it, and prints what it proves.
-
-    `question` may be a function that requests the proof, if that takes several questions.
 
     Raises:
         LedgerError: no node can prove it, or the proof is invalid.
         click.FileError: the file cannot be written.
     """
     trusted = None if head is None else TrustedHead.load(head)
+    proof = connection.run(lambda ledger: ledger.prove(question, trusted=trusted))
+    deliver_proof(proof, head, out, connection)
 
-    async def work(ledger: Ledger) -> Proof:
-        if isinstance(question, Question):
-            return await ledger.prove(question, trusted=trusted)
-        return await question(ledger, trusted)
 
-    proof = connection.run(work)
+def deliver_proof(
+    proof: Proof, head: Path | None, out: Path, connection: Connection, warnings: Sequence[str] = ()
+) -> None:
+    """Writes a verified proof, and prints what it proves."""
     save_proof(proof, out)
     if wants_json():
-        print_json({**proof.proven.as_json(), "file": str(out), "bytes": len(proof.raw)})
+        written = {"file": str(out), "bytes": len(proof.raw)}
+        print_json(proof.proven.as_json() | written | (warnings_json(warnings) if warnings else {}))
     else:
         print_proof(proof, out, connection, head)
+        print_warnings(warnings)
 
 
 def print_proof(proof: Proof, out: Path, connection: Connection, head: Path | None = None) -> None:

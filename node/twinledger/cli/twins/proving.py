@@ -1,21 +1,37 @@
 """`twinledger twin prove`: write a file that proves a claim about a twin."""
 
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
+from typing import Final
 
 import click
 
+from twinledger.cli.mirror.options import Files, files_options, with_variables
+from twinledger.cli.mirror.proving import prove_at_any_age
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.proving import proof_options, write_proof
+from twinledger.cli.shell.output import time_text
+from twinledger.cli.shell.proving import deliver_proof, proof_options
 from twinledger.cli.twins.reading import at_option
-from twinledger.client import Code, Ledger, LedgerError, Proof, Timestamp, TrustedHead, proofs
+from twinledger.client import (
+    Code,
+    LedgerError,
+    Proof,
+    Question,
+    Timestamp,
+    TrustedHead,
+    proofs,
+)
 from twinledger.ledger.content.reference import FILE
 from twinledger.ledger.escapes import escape_key, escape_path
+from twinledger.ledger.limits import MINUTE_US
 from twinledger.ledger.names import Section
 from twinledger.twins.content.records import content_leaf_key
 from twinledger.twins.state_kinds import TABLE
+
+_NOTABLY_OLDER_US: Final = 10 * MINUTE_US
 
 
 @exampled_command(
@@ -58,6 +74,8 @@ twinledger twin prove pump-9 --absent --out none.proof --devnet D
     help="Prove that it had no update between the blocks of these two numbers.",
 )
 @proof_options
+@with_variables
+@files_options
 def prove(
     twin_id: str,
     path: str | None,
@@ -70,12 +88,16 @@ def prove(
     head: Path | None,
     out: Path,
     connection: Connection,
+    files: Files,
 ) -> None:
     """Writes a file that proves to anyone what the ledger says about a twin.
 
     By default it proves the whole twin, as of the newest block that enough members have signed. The
     proof is checked before it is written. Anyone can check the file again with `twinledger verify`,
     offline and without trusting the node that made it.
+
+    The nodes prove only recent blocks. An older one is proven from your member's mirror, which
+    --dir or --database names; a trial ledger's is found without them.
     """
     if sum((absent, history, trace, bool(silent), path is not None, file_name is not None)) > 1:
         raise click.UsageError("a proof is of one claim: leave the other options out")
@@ -95,33 +117,52 @@ def prove(
     elif file_name is not None:
         question = proofs.content(twin_id, f"{FILE}/{file_name}", at=height)
     elif path is not None:
-        request = partial(_prove_property, twin_id, path, height)
-        write_proof(request, head, out, connection)
-        return
+        question = proofs.twin_property(twin_id, _key_of(path), at=height)
     else:
         question = proofs.twin(twin_id, at=height)
-    write_proof(question, head, out, connection)
+    trusted = None if head is None else TrustedHead.load(head)
+    proof = prove_at_any_age(partial(_answer, question), trusted, connection, files)
+    deliver_proof(proof, head, out, connection, _warn_of_older_block(twin_id, proof, at))
 
 
-async def _prove_property(
-    twin_id: str, path: str, height: int | None, ledger: Ledger, trusted: TrustedHead | None
-) -> Proof:
-    """Proves a key of a twin; or, if no public value is there, the private value at that path."""
+def _key_of(path: str) -> str:
     prefixes = tuple(prefix.decode() for prefix in TABLE.by_leaf_prefix)
-    key = escape_key(path) if path.startswith(prefixes) else f"reported/{escape_path(path)}"
+    return escape_key(path) if path.startswith(prefixes) else f"reported/{escape_path(path)}"
 
-    async def is_private() -> bool:
+
+def _answer(question: Question, ask: Callable[[Question], Proof]) -> Proof:
+    """Proves a question; for a key that has no public value, the private value at that path."""
+    if question.kind != "property" or question.opens:
+        return ask(question)
+    twin_id, key, height = (question.fields[name] for name in ("twin_id", "key", "height"))
+
+    def is_private() -> bool:
         if key.partition("/")[0] not in tuple(Section):
             return False
-        record = await ledger.prove(proofs.parts({twin_id: [content_leaf_key(key)]}, at=height))
+        record = ask(proofs.parts({twin_id: [content_leaf_key(key)]}, at=height))
         return any(twin["contents"] for twin in record.proven.claim.facts["twins"])
 
     try:
-        proof = await ledger.prove(proofs.twin_property(twin_id, key, at=height), trusted=trusted)
-        if proof.proven.claim.facts["leaf"] is not None or not await is_private():
+        proof = ask(question)
+        if proof.proven.claim.facts["leaf"] is not None or not is_private():
             return proof
     except LedgerError as error:
         # A caller who may not read everything is often refused the proof of an absence.
-        if error.code is not Code.ACCESS_DENIED or not await is_private():
+        if error.code is not Code.ACCESS_DENIED or not is_private():
             raise
-    return await ledger.prove(proofs.content(twin_id, key, at=height), trusted=trusted)
+    return ask(proofs.content(twin_id, key, at=height))
+
+
+def _warn_of_older_block(twin_id: str, proof: Proof, at: int | Timestamp | None) -> list[str]:
+    """Warns if the ledger was idle, so that the file's date is not the one asked for."""
+    header = proof.proven.claim.header
+    if not isinstance(at, Timestamp) or at.us - header.time_us < _NOTABLY_OLDER_US:
+        return []
+    asked = time_text(at.us)
+    warning = (
+        f"the file speaks of {time_text(header.time_us)}, the time of the last block before"
+        f" {asked}. It does not prove that nothing followed until then"
+    )
+    if proof.proven.certificate.checkpoint.height == header.height:
+        return [f"{warning}, which needs a later block."]
+    return [f"{warning}; a file of evidence up to that time does."]

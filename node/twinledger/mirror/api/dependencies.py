@@ -1,19 +1,22 @@
 """Runs a route's queries as its principal, and declares the parameters that routes share."""
 
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from inspect import Parameter, Signature
 from typing import Annotated, Any, Concatenate, Final, ParamSpec, TypeVar
 
 from fastapi import Depends, Path, Query, Request
 from fastapi.dependencies.models import Dependant
+from starlette.requests import ClientDisconnect
 
 from twinledger.client.typed_times import block_time
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path, escape_twin_id
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror.past import jobs
 from twinledger.mirror.reading import chain
 from twinledger.mirror.reading.filtering import filters
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter, time_of
@@ -79,10 +82,11 @@ class ApiRequest:
         **kwargs: Arguments.kwargs,
     ) -> Answer:
         """Like `ask`, for the height or time in the request's parameter `at`."""
-        height = await self._height(at)
+        height = await self.height(at)
         return await self.mirror.ask_at(self.identity, height, query, *args, **kwargs)
 
-    async def _height(self, at: str | None) -> int | None:
+    async def height(self, at: str | None) -> int | None:
+        """Returns the height that the request's parameter `at` names, if there is one."""
         number = time_of("at", at)
         if at is None or number is None or at.removeprefix("-").isdecimal():
             return number
@@ -102,12 +106,19 @@ async def read_body(request: Request, bytes_max: Mapping[str, int]) -> tuple[str
     return media_type, bytes(content)
 
 
-async def _api_request(request: Request) -> ApiRequest:
+async def _api_request(request: Request) -> AsyncIterator[ApiRequest]:
     # A misspelt parameter must not be ignored: the answer would be to another query.
     for name, _ in _undeclared(request):
         raise LedgerError(Code.BAD_REQUEST, _unknown(request, name))
     _check_times(request)
-    return ApiRequest(request)
+    with jobs.watched(partial(_require_connected, request)):
+        yield ApiRequest(request)
+
+
+async def _require_connected(request: Request, _stage: jobs.Stage) -> None:
+    """Ends a job whose client has left; the server would let the route run on."""
+    if await request.is_disconnected():
+        raise ClientDisconnect
 
 
 async def _filtering(request: Request) -> ApiRequest:

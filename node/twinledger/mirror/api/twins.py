@@ -4,12 +4,12 @@ import asyncio
 from collections.abc import Sequence
 from functools import partial
 from operator import attrgetter
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Final, Literal
 
 from fastapi import APIRouter, Path, Query, Response
 
 from twinledger.client.proofs import Proof
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.json_form import to_json, value_to_json
 from twinledger.mirror.api.dependencies import (
     FILTERS,
@@ -32,6 +32,7 @@ from twinledger.mirror.api.responses import (
     warnings_header,
 )
 from twinledger.mirror.api.tables import OWN_NAME, Column, Kind, fields, time_columns
+from twinledger.mirror.past.advice import not_in_archive
 from twinledger.mirror.proofs import proving, response_verification
 from twinledger.mirror.reading import (
     contents,
@@ -144,12 +145,14 @@ async def get_twin(
 ) -> Response:
     """Returns all that you may read of a twin. Its `ETag` is its version.
 
-    A proof covers its own fields, values and outgoing relationships, at a height that the node
-    still keeps. It does not cover incoming relationships, units and rules.
+    A proof covers its own fields, values and outgoing relationships, but not incoming ones, units
+    and rules. That of an old height may take a minute.
     """
     if options.wanted and time is not None:
         detail = "no block holds a whole twin by its devices' clocks; use at, or prove one value"
         raise LedgerError(Code.BAD_REQUEST, detail)
+    if options.wanted:
+        at = str(await _provable_height(asker, at)) if at else None
     whole = await asker.ask_at(at, twins.get, twin, time_us=time_of("time", time))
     prove = partial(proving.prove_twin, asker.mirror, asker.identity, twin, whole.height)
 
@@ -171,12 +174,21 @@ async def get_value(
     path: ValuePath,
     at: At = None,
     time: Time = None,
+    claim: Annotated[
+        Literal["property"] | None,
+        Query(description="Prove that it was the value at `at`, and disclose no other value."),
+    ] = None,
 ) -> Response:
     """Returns one property, a field of it, or the last sample of a series.
 
-    The proof of a current value discloses nothing else. That of an earlier one is the transaction
-    that wrote it. A private value is there for its readers, without a proof.
+    The proof of a current value discloses nothing else. That of an earlier one is usually the
+    transaction that wrote it, unless you ask for `claim=property`, which may take a minute. A
+    private value is there for its readers, without a proof.
     """
+    if claim and (time is not None or not options.wanted):
+        raise LedgerError(Code.BAD_REQUEST, "claim goes with proof or format, and not with time")
+    height = await _provable_height(asker, at) if claim or (at and options.wanted) else None
+    at = at if height is None else str(height)
     keys, time_us = filters.keys_of(path), time_of("time", time)
     value = await asker.ask_at(at, details.one_value, twin, keys, time_us=time_us)
     value = value or await asker.ask_at(at, path_values.of_twin, twin, path, time_us)
@@ -192,11 +204,26 @@ async def get_value(
         return await json_answer(await _private_value(asker, value))
 
     async def prove() -> Proof:
-        return (
-            await response_verification.for_value(asker.mirror, asker.identity, twin, value)
-        ).proof
+        asked = (asker.mirror, asker.identity, twin, value)
+        if claim and height is not None:
+            return (await response_verification.for_value_at(*asked, height)).proof
+        return (await response_verification.for_value(*asked)).proof
 
     return await options.answer(value, f"{twin}-{path}", prove)
+
+
+async def _provable_height(asker: ApiRequest, at: str | None) -> int:
+    """Returns the height of `at`, or the newest. For a missing one, PRUNED names who has it."""
+    height = await asker.height(at)
+
+    def check(view: View) -> int:
+        if height is None:
+            return view.height
+        with suppress_codes(Code.PRUNED):
+            return view.at(height).height
+        raise not_in_archive(view, height)
+
+    return await asker.ask(check)
 
 
 async def _private_value(asker: ApiRequest, record: Content) -> Value:

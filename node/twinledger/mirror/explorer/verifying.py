@@ -1,5 +1,6 @@
 """Verify: gets a proof, checks it, and says in sentences what it proves and what it does not."""
 
+from collections.abc import Callable
 from typing import Final
 
 from nicegui import ui
@@ -12,6 +13,7 @@ from twinledger.mirror.explorer.claims import Checked, Claim
 from twinledger.mirror.explorer.dialogs import Dialog
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.visit import Visit
+from twinledger.mirror.past import jobs
 from twinledger.mirror.web.headers import file_name
 from twinledger.proofs.wording.phrases import without_escapes
 
@@ -26,7 +28,8 @@ def button(visit: Visit, claim: Claim, label: str = "Verify", classes: str = "bu
 
 
 async def _open(visit: Visit, claim: Claim) -> None:
-    await explain(visit, claim, dialog(visit, "Verification"))
+    window = Dialog(visit.overlay, "Verification")
+    await explain(visit, claim, window.body, is_open=lambda: window.is_open)
 
 
 def dialog(visit: Visit, label: str) -> Tag:
@@ -34,12 +37,20 @@ def dialog(visit: Visit, label: str) -> Tag:
     return Dialog(visit.overlay, label).body
 
 
-async def explain(visit: Visit, claim: Claim, box: Tag, *, brief: bool = False) -> None:
+async def explain(
+    visit: Visit,
+    claim: Claim,
+    box: Tag,
+    *,
+    brief: bool = False,
+    is_open: Callable[[], bool] = lambda: True,
+) -> None:
     """Checks a claim and fills a box with the result. `brief` is for a narrow card."""
     with box.clear():
-        elements.loading("the proof, and checking it")
+        watcher = show_progress("the proof, and checking it", is_open)
     try:
-        checked = await claim.check()
+        with jobs.watched(watcher):
+            checked = await claim.check()
     except LedgerError as error:
         if not box.is_deleted:
             with box.clear():
@@ -49,6 +60,25 @@ async def explain(visit: Visit, claim: Claim, box: Tag, *, brief: bool = False) 
     if not box.is_deleted:
         with box.clear():
             _proven(visit, claim, checked, brief=brief)
+
+
+def show_progress(subject: str, is_open: Callable[[], bool]) -> jobs.Watcher:
+    """Adds a line that says what is loading. Returns the watcher that shows a job's progress there.
+
+    The watcher ends the job once the line is gone, or its dialog is closed.
+    """
+    line = elements.loading(subject)
+    bar = Tag("progress", "job", aria_label="Progress")
+    bar.set_visibility(False)
+
+    async def watch(stage: jobs.Stage) -> None:
+        if line.is_deleted or not is_open():
+            raise LedgerError(Code.STOPPING, "nobody waits for this proof any more")
+        line.write(f"{stage.name}…")  # without the count, which a screen reader would repeat
+        bar.set(value=stage.fraction)
+        bar.set_visibility(True)
+
+    return watch
 
 
 def _failure(claim: Claim, error: LedgerError) -> None:

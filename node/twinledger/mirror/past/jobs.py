@@ -8,9 +8,10 @@ state, so the limit on their number also bounds their memory.
 import asyncio
 import threading
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import Future
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
+from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import partial
 from typing import Final, TypeVar
@@ -47,6 +48,17 @@ class Stage:
 
 Watcher = Callable[[Stage], Awaitable[None]]
 """It is awaited in the event loop a few times a second while a job waits or runs. It may raise."""
+_watcher: Final = ContextVar[Watcher | None]("watcher", default=None)
+
+
+@contextmanager
+def watched(watcher: Watcher) -> Iterator[None]:
+    """Sets the watcher of all jobs that this task begins, for a caller that does not begin them."""
+    token = _watcher.set(watcher)
+    try:
+        yield
+    finally:
+        _watcher.reset(token)
 
 
 async def run(
@@ -61,7 +73,7 @@ async def run(
         LedgerError: OVERLOADED; QUESTION_TOO_SLOW; an error of `View.open`; or the work's own,
             which is MIRROR_NOT_READY while the mirror is replaying a height that it needs.
     """
-    job = _Job()
+    job, watcher = _Job(), watcher or _watcher.get()
     running = asyncio.create_task(job.run(mirror, identity, work))
     try:
         while not (await asyncio.wait([running], timeout=_WATCH_SECONDS))[0]:

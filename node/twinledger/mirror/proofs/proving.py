@@ -1,46 +1,44 @@
-"""Fetches proofs from the node, for an identity that may read less than the mirror.
+"""Chooses and checks proofs for an identity that may read less than the mirror.
 
-The mirror has no Merkle trees, so its node builds every proof, which the SDK then verifies.
-The node would prove anything to the mirror. So each proof passes two more checks here:
+`fetching` gets a verified proof of anything, from the node or from the archive. So each proof
+passes two more checks here:
 
 * `proofs.visibility`, the node's own rules, decides whether the asking identity may have it.
 * `comparing` makes sure that it proves what the mirror's tables say.
 
-Every function raises these errors besides those of `Mirror.ask`: ACCESS_DENIED; PRUNED if the node
-no longer has what the proof needs; CONNECTION_LOST while the node is silent; OVERLOADED;
+Every function raises these errors besides those of `Mirror.ask`: ACCESS_DENIED; PRUNED if neither
+has what the proof needs; CONNECTION_LOST while the node is silent; those of `past.jobs.run`;
 PROOF_DIFFERS, or another code that begins with PROOF_, if the proof or the tables are wrong.
 """
 
 import asyncio
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar, cast
 
 from sqlalchemy import Row, select
 
 from twinledger.client import proofs
-from twinledger.client.proofs import Proof, Question
+from twinledger.client.proofs import Proof
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.receipt import effect_id
 from twinledger.mirror.database import schema
-from twinledger.mirror.proofs import comparing
+from twinledger.mirror.proofs import comparing, fetching
+from twinledger.mirror.proofs.fetching import Attempt
 from twinledger.mirror.reading import chain, history, twins
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.sql import sample_values
 from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.view import View
 from twinledger.proofs import approvals
-from twinledger.proofs.bundle import MAX_BYTES, Bundle
+from twinledger.proofs.bundle import MAX_BYTES
 from twinledger.proofs.claims import (
     PartsClaim,
     PropertyClaim,
     StateClaim,
-    TransactionsClaim,
     TwinClaim,
 )
-from twinledger.proofs.verify import verify
 from twinledger.proofs.visibility import MAX_ASKED, BlockContent, ProofVisibility
 from twinledger.queries.updates import updates_of
 from twinledger.twins import state_kinds
@@ -50,21 +48,8 @@ from twinledger.twins.series.range_totals import covering_keys
 Answer = TypeVar("Answer")
 Arguments = ParamSpec("Arguments")
 
-FETCHING_S: Final = 10.0
 _TRANSACTIONS: Final = schema.transactions.c
 _CHANGES: Final = schema.changes.c
-
-
-@dataclass(frozen=True, slots=True)
-class _Attempt:
-    """A question that the identity may ask, and the check of its verified claim.
-
-    `effect_id`, if given, is the one effect that the claim is to disclose.
-    """
-
-    question: Question
-    check: Callable[[Any], None]
-    effect_id: bytes = b""
 
 
 async def prove_value(
@@ -89,9 +74,26 @@ async def prove_value(
             is none.
         time_us: For a series, the time of the sample. Without it, an update that recorded several
             is proven with all of them.
-        with_author: Prefers the transaction also for a current sample: only that has its authors.
+        with_author: Prefers the proof that lacks nothing, even if only the archive can make it: of
+            a current sample the transaction, which has its authors; of a sum the state.
     """
     return await _prove(mirror, identity, _value, twin_id, key, version, time_us, with_author)
+
+
+async def prove_leaf(mirror: Mirror, identity: str, twin_id: str, key: str, height: int) -> Proof:
+    """Returns the proof that a key had its value after a block, which discloses no other value."""
+
+    def plan(view: View) -> list[Attempt]:
+        rights, header = _rights(view), comparing.header_at(view, height)
+        rights.require_leaf(view.twin(twin_id).twin_id, key.encode())
+
+        def check(claim: PropertyClaim) -> None:
+            rights.require_no_neighbour(claim)
+            comparing.require_header(claim.twin.block, header)
+
+        return [Attempt(proofs.twin_property(twin_id, key, at=height), check)]
+
+    return await _prove(mirror, identity, plan)
 
 
 async def prove_update(mirror: Mirror, identity: str, twin_id: str, version: int) -> Proof:
@@ -128,7 +130,7 @@ async def prove_record(
 ) -> tuple[Answer, Proof]:
     """Returns the answer to a question about one record of the state, and that record's proof."""
     answer, attempt = await mirror.ask(identity, lambda view: (question(view), _record(view, key)))
-    return answer, await _first(mirror, identity, [attempt])
+    return answer, await fetching.first(mirror, identity, [attempt])
 
 
 async def prove_approval(
@@ -157,60 +159,21 @@ async def prove_twin(
         return twins.get(view, twin_id).height  # refuses a twin too large to verify and compare
 
     height = await mirror.ask_at(identity, height, prepare)
-    whole = await _fetch(mirror, identity, proofs.twin(twin_id, at=height))
+    whole = await fetching.first(mirror, identity, [Attempt(proofs.twin(twin_id, at=height))])
     claim = cast("TwinClaim", whole.proven.disclosed)
     parts = await mirror.ask_at(identity, height, _readable_parts, claim)
-    return whole if parts is None else await _first(mirror, identity, [parts])
+    return whole if parts is None else await fetching.first(mirror, identity, [parts])
 
 
 async def _prove(
     mirror: Mirror,
     identity: str,
-    plan: Callable[Concatenate[View, Arguments], Sequence[_Attempt]],
+    plan: Callable[Concatenate[View, Arguments], Sequence[Attempt]],
     /,
     *args: Arguments.args,
     **kwargs: Arguments.kwargs,
 ) -> Proof:
-    return await _first(mirror, identity, await mirror.ask(identity, plan, *args, **kwargs))
-
-
-async def _first(mirror: Mirror, identity: str, attempts: Sequence[_Attempt]) -> Proof:
-    """Returns the checked proof of the first attempt that the node has not pruned."""
-    for attempt in attempts:
-        try:
-            proof = await _fetch(mirror, identity, attempt.question)
-        except LedgerError as error:
-            if error.code is not Code.PRUNED or attempt is attempts[-1]:
-                raise
-        else:
-            if attempt.effect_id:
-                proof = await asyncio.to_thread(_with_one_effect, proof, attempt.effect_id)
-            attempt.check(proof.proven.disclosed)
-            return proof
-    raise LedgerError(Code.PRUNED, "the mirror lacks the block in which it was written")
-
-
-def _with_one_effect(proof: Proof, wanted: bytes) -> Proof:
-    """Returns a transaction's proof without the other effects, which the node gives the mirror."""
-    bundle = Bundle.decode(proof.raw)
-    (block,) = cast("TransactionsClaim", bundle.claim).blocks
-    outcomes = tuple(
-        replace(each, effects=tuple(raw for raw in each.effects if effect_id(raw) == wanted))
-        for each in block.transactions
-    )
-    claim = TransactionsClaim((replace(block, transactions=outcomes),))
-    raw = replace(bundle, claim=claim).encode()
-    return Proof(raw, verify(raw, proof.proven.chain_id))
-
-
-async def _fetch(mirror: Mirror, identity: str, question: Question) -> Proof:
-    async with mirror.at_node(identity) as ledger:
-        try:
-            return await ledger.prove(question, timeout_seconds=FETCHING_S)
-        except LedgerError as error:
-            if error.code is Code.TRANSACTION_NOT_FOUND:  # the mirror has it, so it did exist
-                raise LedgerError(Code.PRUNED, "only the mirror has that transaction") from error
-            raise
+    return await fetching.first(mirror, identity, await mirror.ask(identity, plan, *args, **kwargs))
 
 
 def _rights(view: View) -> ProofVisibility:
@@ -225,7 +188,7 @@ def _rights(view: View) -> ProofVisibility:
 
 def _value(
     view: View, twin_id: str, key: str, version: int | None, time_us: int | None, with_author: bool
-) -> list[_Attempt]:
+) -> list[Attempt]:
     twin, rights = view.twin(twin_id), _rights(view)
     kind = state_kinds.twin_leaf_kind(key.encode("ascii", "replace"), Code.BAD_REQUEST)
     if kind is state_kinds.COMMAND:
@@ -240,10 +203,10 @@ def _value(
     history.require_version(twin, version)
     if kind is state_kinds.SERIES:
         return _sample(view, twin_id, key, version, time_us, with_author)
-    return _written(view, twin_id, key, version)
+    return _written(view, twin_id, key, version, with_author)
 
 
-def _written(view: View, twin_id: str, key: str, version: int) -> list[_Attempt]:
+def _written(view: View, twin_id: str, key: str, version: int, insists: bool) -> list[Attempt]:
     """Returns the attempts to prove what a property or relationship was at a version."""
     changes = select(schema.changes).where(_CHANGES.twin_id == twin_id, _CHANGES.key == key)
     change = view.row(
@@ -262,9 +225,11 @@ def _written(view: View, twin_id: str, key: str, version: int) -> list[_Attempt]
         return [_leaf(view, rights, twin_id, key, change.copied_at_height, leaf)]
     if later.height == change.height:  # no block ended with this value
         return signed or _update(view, twin_id, change.version)
-    state = [_leaf(view, rights, twin_id, key, change.height, leaf)]
+    state = _leaf(view, rights, twin_id, key, change.height, leaf)
+    if not _adds(view, twin_id, change.version, key):
+        return [*signed, state]
     # A transaction has only the amount of an increment, so the state is the better proof of one.
-    return state + signed if _adds(view, twin_id, change.version, key) else signed + state
+    return [replace(state, is_preferred=insists), *signed]
 
 
 def _adds(view: View, twin_id: str, version: int, key: str) -> bool:
@@ -274,7 +239,7 @@ def _adds(view: View, twin_id: str, version: int, key: str) -> bool:
 
 def _sample(
     view: View, twin_id: str, key: str, version: int, time_us: int | None, with_author: bool
-) -> list[_Attempt]:
+) -> list[Attempt]:
     """Returns the attempts to prove a sample that a version recorded or corrected."""
     table, series = sample_values.at_version(view, "proven", version), key.partition("/")[2]
     rows: list[Row[Any]] = []
@@ -296,7 +261,9 @@ def _sample(
     comparing.require_sample(rows[0], leaf, f"{series} of {twin_id}")
     state = [_leaf(view, _rights(view), twin_id, key, view.height, leaf)]
     signed = _if_permitted(view, twin_id, version)
-    return signed + state if with_author else state + signed
+    if with_author:
+        return [replace(each, is_preferred=True) for each in signed] + state
+    return state + signed
 
 
 def _leaf(
@@ -306,7 +273,7 @@ def _leaf(
     key: str,
     height: int,
     expected: comparing.Leaf | None,
-) -> _Attempt:
+) -> Attempt:
     header = comparing.header_at(view, height)
 
     def check(claim: PropertyClaim) -> None:
@@ -315,10 +282,10 @@ def _leaf(
         proven = None if claim.leaf is None else comparing.proven_leaf(twin_id, claim.leaf)
         comparing.require_equal(proven, expected, f"{key} of {twin_id}")
 
-    return _Attempt(proofs.twin_property(twin_id, key, at=height), check)
+    return Attempt(proofs.twin_property(twin_id, key, at=height), check)
 
 
-def _update(view: View, twin_id: str, version: int) -> list[_Attempt]:
+def _update(view: View, twin_id: str, version: int) -> list[Attempt]:
     history.require_version(view.twin(twin_id), version)
     if attempts := _if_permitted(view, twin_id, version):
         return attempts
@@ -327,7 +294,7 @@ def _update(view: View, twin_id: str, version: int) -> list[_Attempt]:
     raise _partly_hidden()
 
 
-def _if_permitted(view: View, twin_id: str, version: int) -> list[_Attempt]:
+def _if_permitted(view: View, twin_id: str, version: int) -> list[Attempt]:
     """Returns the attempt to prove an update; none if its transaction is missing or hidden."""
     row = comparing.update_row(view, twin_id, version)
     rights = _rights(view)
@@ -341,10 +308,10 @@ def _if_permitted(view: View, twin_id: str, version: int) -> list[_Attempt]:
         return []
     check = partial(comparing.require_effect, comparing.header_at(view, row.height), row)
     question = proofs.block_transactions(row.height, [row.transaction_index])
-    return [_Attempt(question, check, update.effect_id)]
+    return [Attempt(question, check, update.effect_id)]
 
 
-def _transaction(view: View, transaction_id: bytes) -> list[_Attempt]:
+def _transaction(view: View, transaction_id: bytes) -> list[Attempt]:
     row = view.row(
         select(schema.transactions).where(_TRANSACTIONS.transaction_id == transaction_id.hex())
     )
@@ -356,15 +323,15 @@ def _transaction(view: View, transaction_id: bytes) -> list[_Attempt]:
     return [_outcome(view, row)]
 
 
-def _outcome(view: View, row: Row[Any]) -> _Attempt:
+def _outcome(view: View, row: Row[Any]) -> Attempt:
     header = comparing.header_at(view, row.height)
     question = proofs.transaction(bytes.fromhex(row.transaction_id))
-    return _Attempt(question, partial(comparing.require_outcome, header, row))
+    return Attempt(question, partial(comparing.require_outcome, header, row))
 
 
-def _block(view: View, height: int) -> list[_Attempt]:
+def _block(view: View, height: int) -> list[Attempt]:
     block, header = chain.block(view, height), comparing.header_at(view, height)
-    header_alone = _Attempt(
+    header_alone = Attempt(
         proofs.block_transactions(height),
         lambda claim: comparing.require_header_alone(claim, header),
     )
@@ -372,12 +339,12 @@ def _block(view: View, height: int) -> list[_Attempt]:
         return [header_alone]
     _rights(view).require_whole()
     rows = comparing.transactions_of(view, height)
-    return [_Attempt(proofs.block(height), partial(comparing.require_block, header, rows))]
+    return [Attempt(proofs.block(height), partial(comparing.require_block, header, rows))]
 
 
 def _totals(
     view: View, twin_id: str, series: str, from_us: int, to_us: int, hourly: bool
-) -> list[_Attempt]:
+) -> list[Attempt]:
     view.twin(twin_id)
     keys, rights = covering_keys(twin_id, series, from_us, to_us, hourly=hourly), _rights(view)
     for key in keys:
@@ -389,10 +356,10 @@ def _totals(
         comparing.require_header(claim.block, header)
         comparing.require_totals(claim, periods)
 
-    return [_Attempt(proofs.state([key.encode() for key in keys], at=view.height), check)]
+    return [Attempt(proofs.state([key.encode() for key in keys], at=view.height), check)]
 
 
-def _record(view: View, key: bytes) -> _Attempt:
+def _record(view: View, key: bytes) -> Attempt:
     rights, header = _rights(view), comparing.header_at(view, view.height)
     rights.require_state(key)
     stored = view.state.get(key)
@@ -402,10 +369,10 @@ def _record(view: View, key: bytes) -> _Attempt:
         comparing.require_header(claim.block, header)
         comparing.require_equal(claim.values[0].value, stored, f"the record {key.decode()}")
 
-    return _Attempt(proofs.state([key], at=view.height), check)
+    return Attempt(proofs.state([key], at=view.height), check)
 
 
-def _readable_parts(view: View, claim: TwinClaim) -> _Attempt | None:
+def _readable_parts(view: View, claim: TwinClaim) -> Attempt | None:
     """Checks a whole twin's claim; returns the attempt at a smaller one if parts are hidden."""
     keys = [leaf.key for leaf in claim.leaves]
     readable = set(_rights(view).readable_keys(view.twin(claim.id).twin_id, keys))
@@ -424,7 +391,7 @@ def _readable_parts(view: View, claim: TwinClaim) -> _Attempt | None:
         comparing.require_equal((len(parts.twins), proven), (1, readable), f"parts of {claim.id}")
 
     wanted = {claim.id: [key.decode() for key in readable]}
-    return _Attempt(proofs.parts(wanted, at=view.height), check)
+    return Attempt(proofs.parts(wanted, at=view.height), check)
 
 
 def _partly_hidden() -> LedgerError:

@@ -65,13 +65,12 @@ async def for_value(
     A series' record does not say who recorded its last sample. So `with_author` prefers the
     transaction, although that discloses more.
     """
-    key, subject = value.key, f"{value.key} of {twin_id}"
     version = value.corrected_version or value.version
     proof = await proving.prove_value(
         mirror,
         identity,
         twin_id,
-        key,
+        value.key,
         version,
         time_us=value.time_us,
         with_author=with_author,
@@ -83,15 +82,31 @@ async def for_value(
         raise LedgerError(Code.PRUNED, "the value has changed, and the mirror lacks its block")
     if not isinstance(claim, PropertyClaim):
         return VerifiedResponse(proof, _gap_in_update(_update_in(proof, twin_id, version), value))
+    return VerifiedResponse(proof, _gap_in_leaf(leaf, twin_id, value))
+
+
+async def for_value_at(
+    mirror: Mirror, identity: str, twin_id: str, value: Value, height: int
+) -> VerifiedResponse:
+    """Returns the proof that a value was the current one after a block, and of no other value."""
+    proof = await proving.prove_leaf(mirror, identity, twin_id, value.key, height)
+    disclosed = cast("PropertyClaim", proof.proven.disclosed).leaf
+    leaf = None if disclosed is None else comparing.proven_leaf(twin_id, disclosed)
+    return VerifiedResponse(proof, _gap_in_leaf(leaf, twin_id, value))
+
+
+def _gap_in_leaf(leaf: comparing.Leaf | None, twin_id: str, value: Value) -> str:
+    """Raises PROOF_DIFFERS unless a leaf has a value. Returns what it does not show of it."""
+    subject = f"{value.key} of {twin_id}"
     if leaf is None or leaf.origin is None:
         raise comparing.difference(subject)
     require_equal(True, same(leaf.decoded, value.value), subject)
     if leaf.span:
         require_equal(leaf.span[-1], value.time_us, subject)
-        return VerifiedResponse(proof, _NO_AUTHOR)
+        return _NO_AUTHOR
     _require_origin(leaf.origin, value.origin, subject)
     require_equal(leaf.origin.effective_time_us, value.time_us, subject)
-    return VerifiedResponse(proof)
+    return ""
 
 
 async def for_link(mirror: Mirror, identity: str, link: Link) -> VerifiedResponse:

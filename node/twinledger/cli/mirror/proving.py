@@ -1,0 +1,89 @@
+"""Asks the nodes for a proof, and the mirror's archive if they no longer keep that block.
+
+The mirror's code is imported only then, so that all else works with the extra `client` alone.
+"""
+
+from collections.abc import Callable
+from pathlib import Path
+
+import click
+
+from twinledger.cli.mirror.options import Files
+from twinledger.cli.shell.connection import Connection
+from twinledger.cli.shell.lazy_group import missing_extra
+from twinledger.client import Code, LedgerError, Proof, Question, TrustedHead, proofs
+from twinledger.client.content.opening import proven_content, with_opened
+
+Request = Callable[[Callable[[Question], Proof]], Proof]
+"""Makes a proof with the function that it is given. That may take several questions."""
+
+
+class _NoMirror(LedgerError):  # noqa: N818 - named like the errors of the SDK
+    """The nodes have pruned a block, and no mirror is at hand."""
+
+    @property
+    def next_step(self) -> str:
+        """The advice."""
+        return (
+            "A member's mirror proves any block. Name yours with --dir or --database, or download"
+            " the file from its /api/v1/twins/{twin}?at={height}&format=proof (docs/proofs.md)."
+        )
+
+
+def prove_at_any_age(
+    request: Request, trusted: TrustedHead | None, connection: Connection, files: Files
+) -> Proof:
+    """Returns the nodes' proof, or else the mirror's.
+
+    Raises:
+        LedgerError: as `Ledger.prove` does; PRUNED names who else can prove it.
+    """
+    try:
+        return request(lambda each: connection.run(lambda it: it.prove(each, trusted=trusted)))
+    except LedgerError as error:
+        if error.code is not Code.PRUNED:
+            raise
+        if not _is_present(files):
+            raise _NoMirror(error.code, f"{error.detail}; no mirror is in {files.folder}") from None
+    try:
+        return _from_mirror(request, trusted, connection, files)
+    except ModuleNotFoundError as error:
+        raise missing_extra("mirror", error) from error
+
+
+def _is_present(files: Files) -> bool:
+    """Returns whether the user has named a database, or the mirror's folder has one."""
+    return bool(click.get_current_context().params.get("database")) or Path(files.database).exists()
+
+
+def _from_mirror(
+    request: Request, trusted: TrustedHead | None, connection: Connection, files: Files
+) -> Proof:
+    from twinledger.cli.mirror.jobs import run_job
+    from twinledger.mirror.past.jobs import Progress
+    from twinledger.mirror.past.questions import Answers
+    from twinledger.mirror.reading.view import View
+
+    click.echo("The nodes no longer keep that block, so the mirror proves it.", err=True)
+    # Only a node knows the changes of the witnesses since any head.
+    head = trusted and connection.run(lambda ledger: ledger.prove(proofs.head(), trusted=trusted))
+
+    def work(view: View, progress: Progress) -> Proof:
+        answers = Answers(view, progress, head, trusted)
+
+        def ask(question: Question) -> Proof:
+            proof = answers.prove(question)
+            return _opened(proof, connection) if question.opens else proof
+
+        return request(ask)
+
+    return run_job(connection, files, work)
+
+
+def _opened(proof: Proof, connection: Connection) -> Proof:
+    """Adds the private value, or the file's hashes, which only nodes hold."""
+    reference = proven_content(proof).reference
+    (opened,) = connection.run(lambda ledger: ledger.content.open([reference]))
+    if opened.error is not None:
+        raise opened.error
+    return with_opened(proof, opened)

@@ -1,0 +1,67 @@
+"""Answers the questions of `client.proofs` from the archive, as a node with all states would."""
+
+import asyncio
+from dataclasses import replace
+
+from twinledger.mirror.past.prover import Prover
+
+from twinledger.client import proofs
+from twinledger.client.proofs import Proof, Question, TrustedHead
+from twinledger.ledger.header import BlockHeader
+from twinledger.mirror.past.jobs import Progress
+from twinledger.mirror.reading.view import View
+from twinledger.proofs.building.permitted_claims import PermittedClaims
+from twinledger.proofs.bundle import Bundle
+from twinledger.proofs.visibility import BlockContent, ProofVisibility
+from twinledger.queries.updates import updates_of
+
+
+class Answers:
+    """The proofs that the reader of a view may have. Questions about one height share its tree."""
+
+    def __init__(
+        self,
+        view: View,
+        progress: Progress,
+        head: Proof | None = None,
+        trusted: TrustedHead | None = None,
+    ) -> None:
+        """The proofs begin at `trusted` if `head` is a node's proof of its head from there."""
+        self._head, self._trusted, self._progress = head, trusted, progress
+        self._prover = Prover(view, progress, head.raw if head else None)
+        rights = ProofVisibility(view.visibility, self._block_at)
+        self._permitted = PermittedClaims(self._prover.builder, rights)
+
+    def prove(self, question: Question) -> Proof:
+        """Returns a verified proof. That of a private value or a file has only its record.
+
+        Raises:
+            LedgerError: as `Ledger.prove` and `Prover` do.
+        """
+        if question.kind == "trace":
+            return self._trace(question)
+        request = getattr(question.to_message(0), question.kind)
+        claim = self._permitted.claim(question.kind, request)
+        if self._head is None:
+            return self._prover.bundle(claim)
+        raw = replace(Bundle.decode(self._head.raw), claim=claim).encode()
+        return proofs.verified(raw, question, self._head.proven.chain_id, self._trusted)
+
+    def _trace(self, question: Question) -> Proof:
+        # The first twin takes long, and an event loop would put off Ctrl-C until it is done.
+        self.prove(replace(question, kind="twin"))
+        count = 0
+
+        async def prove(part: Question) -> Proof:
+            nonlocal count
+            count += 1
+            self._progress("Proving the twins of the trace", count, 0)
+            return self.prove(part)
+
+        return asyncio.run(proofs.prove_trace(question, prove))
+
+    def _block_at(self, height: int) -> BlockContent:
+        chain = self._prover.chain
+        header = BlockHeader.decode(chain.header_bytes(height))
+        transactions, receipts = chain.transactions(height), chain.receipts(height)
+        return BlockContent(transactions, receipts, updates_of(header, transactions, receipts))
