@@ -930,7 +930,7 @@ var catalogue = []catalogueEntry{
 	{ErrHeightNotReached, "This node has not reached that point of the ledger yet", "Wait, or ask another node.", true},
 	{ErrEvidenceNotFound, "The node has no evidence against this signer", "See `twinledger consortium evidence list --profile PROFILE`, or ask another node.", false},
 	{ErrBadRequest, "The request is not valid", "Correct what the message names, and try again.", false},
-	{ErrPruned, "This node no longer keeps data that old", "Ask for the block number (height) that the message names or a later one, or ask another node.", false},
+	{ErrPruned, "This node no longer keeps data that old", "Ask for the block number (height) that the message names or a later one, or ask another node. A member's mirror can prove older blocks (docs/proofs.md).", false},
 	{ErrOutsideLedger, "The ledger has no state at that height or time", "Ask for one between its first block and now. A bare number is a block number (height).", false},
 	{ErrTwinNotYetCreated, "The twin did not exist yet", "Ask for a later height or time.", false},
 	{ErrHistoryIncomplete, "The twin cannot be rebuilt from its history", "Ask by block time for a height that the node keeps. If an update is withheld, ask as an admin or auditor, or take the node's word with --unverified. If a block is missing, ask a node that has all blocks.", false},

@@ -8,8 +8,8 @@ from twinledger.cli.exchange.progress import progress_bar
 from twinledger.cli.mirror.asking import mirror_reader
 from twinledger.cli.mirror.options import Files
 from twinledger.cli.shell.connection import Connection
-from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.following.status_file import read_running
+from twinledger.mirror.past.advice import StillReplaying
 from twinledger.mirror.past.jobs import Progress
 from twinledger.mirror.reading.view import View
 
@@ -17,6 +17,8 @@ Answer = TypeVar("Answer")
 
 _LINE_SECONDS: Final = 3.0
 _POLL_SECONDS: Final = 0.5
+_STALLED_SECONDS: Final = 300.0
+"""How long to wait for a replay that does not advance."""
 
 
 def run_job(
@@ -26,12 +28,15 @@ def run_job(
 
     While a running mirror is replaying a height that the work needs, the work is started again.
     """
+    reached, deadline = -1, 0.0
     with mirror_reader(connection, files) as reader, progress_bar(_LINE_SECONDS) as progress:
         while True:
             try:
                 return reader.ask(work, progress)
-            except LedgerError as error:
-                if error.code is not Code.MIRROR_NOT_READY or read_running(files.folder) is None:
+            except StillReplaying as replay:
+                if replay.reached != reached:
+                    reached, deadline = replay.reached, time.monotonic() + _STALLED_SECONDS
+                if read_running(files.folder) is None or time.monotonic() > deadline:
                     raise
-                progress("Waiting for the mirror to replay its old blocks", 0, 0)
+                progress("Waiting for the mirror to replay its old blocks", reached, replay.height)
                 time.sleep(_POLL_SECONDS)

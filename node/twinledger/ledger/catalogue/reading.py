@@ -29,7 +29,7 @@ READING: dict[Code, Entry] = {
     Code.PRUNED: Entry(
         "This node no longer keeps data that old",
         "Ask for the block number (height) that the message names or a later one, or ask another"
-        " node.",
+        " node. A member's mirror can prove older blocks (docs/proofs.md).",
         RANGE,
     ),
     Code.OUTSIDE_LEDGER: Entry(

@@ -1,22 +1,26 @@
-"""Names those who can prove a height that this mirror cannot."""
+"""The errors for heights that this mirror cannot prove, which say when it can, or who can."""
 
 from collections.abc import Iterable
+from typing import Final
 
 from sqlalchemy import select
-from twinledger.mirror.database.versions.lookups import covered_ranges
 
 from twinledger.consortium.files.genesis import read_genesis
 from twinledger.consortium.members import Consortium, Member, load_consortium
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.mirror.database import schema
+from twinledger.mirror.database.versions.lookups import covered_ranges, gaps
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.bundle import Bundle, ChangeProof, GenesisAnchor
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.wording.phrases import listing
 
+_BLOCKS: Final = schema.blocks.c
+_RETRY_AFTER_US: Final = 5_000_000
 
-class NotInArchive(LedgerError):  # noqa: N818 - named like the errors of the SDK
+
+class _NotInArchive(LedgerError):  # noqa: N818 - named like the errors of the SDK
     """A block is older than this mirror's archive."""
 
     @property
@@ -27,24 +31,56 @@ class NotInArchive(LedgerError):  # noqa: N818 - named like the errors of the SD
     @property
     def next_step(self) -> str:
         """The advice."""
-        return "Ask one of those members for the file. Anyone can check it, whoever made it."
+        return (
+            "Ask a member of that time for the file. It can make it if its mirror has run since"
+            " then, or with a new mirror if its node still has all blocks."
+        )
+
+
+class StillReplaying(LedgerError):  # noqa: N818 - named like the errors of the SDK
+    """MIRROR_NOT_READY for a height that the replay of old blocks has yet to reach."""
+
+    def __init__(self, reached: int, height: int) -> None:
+        """`reached` is the next block to be replayed."""
+        detail = f"it is replaying its old blocks, and is at block {reached:,} of {height:,}"
+        super().__init__(Code.MIRROR_NOT_READY, detail, _RETRY_AFTER_US)
+        self.reached, self.height = reached, height
+
+    @property
+    def message(self) -> str:
+        """The detail alone: the usual sentence is about copying."""
+        return f"This mirror cannot prove that yet: {self.detail}."
+
+
+def uncovered(view: View, height: int) -> LedgerError:
+    """Returns the error for a height whose state the mirror cannot put together."""
+    gap = next(each for each in gaps(view.connection) if height in each)
+    lacking = _BLOCKS.height.between(gap.start, height), _BLOCKS.transactions.is_(None)
+    if view.scalar(select(_BLOCKS.height).where(*lacking).limit(1)) is None:
+        return StillReplaying(gap.start, height)
+    return not_in_archive(view, height)
 
 
 def not_in_archive(view: View, height: int) -> LedgerError:
     """Returns PRUNED for a height, with the next that this mirror can prove, and whom to ask."""
-    detail = f"its node no longer had block {height:,} or an earlier one when the mirror needed it"
+    reason = (
+        f"it lacks block {height:,} or an earlier one, since its node joined by a snapshot or"
+        " pruned blocks before the mirror read them"
+    )
     later = [each.start for each in covered_ranges(view.connection) if each.start > height]
     if later:
-        time_us = view.scalar(select(schema.blocks.c.time_us).filter_by(height=later[0]))
-        detail += f". It can prove block {later[0]:,}, of {time_text(time_us)}, and those after it"
+        time_us = view.scalar(select(_BLOCKS.time_us).where(_BLOCKS.height == later[0]))
+        reason += f". It can prove from block {later[0]:,} on, of {time_text(time_us)}"
+    return with_members(view, height, reason)
+
+
+def with_members(view: View, height: int, reason: str) -> LedgerError:
+    """Returns PRUNED with a reason, and with the members whose mirrors may have a height."""
     current = {each.name for each in load_consortium(view.state).members}
     then = [each.name for each in _members_at(view, height)]
     if names := [name for name in then if name in current] or then:
-        detail += (
-            f". Members at that time: {listing(names)}. Any of them can prove it with a mirror that"
-            " has run since then, or with a new one if its node still has all blocks"
-        )
-    return NotInArchive(Code.PRUNED, detail)
+        reason += f". These were members then: {listing(names)}"
+    return _NotInArchive(Code.PRUNED, reason)
 
 
 def _members_at(view: View, height: int) -> Iterable[Member]:

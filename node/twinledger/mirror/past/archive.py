@@ -23,7 +23,8 @@ from twinledger.ledger.trees.state_prover import prove
 from twinledger.ledger.trees.state_tree_page import Branch
 from twinledger.mirror.database import schema, subtrees
 from twinledger.mirror.database.blocks import Body
-from twinledger.mirror.database.versions.lookups import PastState, covered_ranges, gaps
+from twinledger.mirror.database.versions.lookups import PastState, covered_ranges
+from twinledger.mirror.past.advice import uncovered, with_members
 from twinledger.mirror.past.trees import Progress, Trees
 from twinledger.mirror.reading.view import View
 from twinledger.twins.records import TwinRecord
@@ -83,19 +84,6 @@ class UpdateLocation(NamedTuple):
 
 def no_progress(_work: str, _done: int, _total: int) -> None:
     """Shows nothing, and never cancels."""
-
-
-def uncovered(view: View, height: int) -> LedgerError:
-    """Returns the error for a height whose state the mirror cannot put together."""
-    gap = next(each for each in gaps(view.connection) if height in each)
-    blocks = schema.blocks.c
-    lacking = blocks.height.between(gap.start, height), blocks.transactions.is_(None)
-    if view.scalar(select(blocks.height).where(*lacking).limit(1)) is None:
-        reason = f"it is still replaying its blocks, and block {gap.start} is next"
-    else:
-        reason = "blocks up to it were pruned before the mirror read them"
-    detail = f"the mirror lacks the state of block {height}: {reason}"
-    return LedgerError(Code.PRUNED, f"{detail}. The next one that it has is of block {gap.stop}")
 
 
 class ArchiveChain:
@@ -275,8 +263,8 @@ class ArchiveChain:
         query = select(*columns).where(update.twin_id == twin_id, versions)
         rows = self._view.rows(query.order_by(update.version))
         if len(rows) < count:
-            detail = f"the mirror lacks updates of {twin_id} before block {self._view.history_from}"
-            raise LedgerError(Code.PRUNED, detail)
+            detail = f"it lacks updates of {twin_id} before block {self._view.history_from:,}"
+            raise with_members(self._view, max(self._view.history_from - 1, 0), detail)
         locations = []
         for (height, index), of_transaction in groupby(rows, itemgetter(1, 2)):
             receipt = self._receipt(height, index)

@@ -14,15 +14,15 @@ from contextlib import ExitStack, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final, TypeAlias, TypeVar
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.past import trees
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
 
 Answer = TypeVar("Answer")
-Progress = Callable[[str, int, int], None]
-"""Takes a stage's name, the number done and the total (0 if unknown). It raises to cancel."""
+Progress: TypeAlias = trees.Progress
 
 TIME_LIMIT_S: Final = 300.0
 _WATCH_SECONDS: Final = 0.25
@@ -122,7 +122,7 @@ class _Job:
                 raise LedgerError(Code.STOPPING, "nobody waits for this proof any more")
             if time.monotonic() > deadline:
                 raise LedgerError(Code.QUESTION_TOO_SLOW, _TOO_SLOW)
-            self.stage = Stage(name, done, total)
+            self.stage = Stage(name[:1].upper() + name[1:], done, total)
 
         with mirror.database.reading(TIME_LIMIT_S) as connection:
             return work(View.open(connection, identity, mirror.now_us()), progress)

@@ -46,8 +46,8 @@ class Prover:
         Args:
             view: The snapshot.
             progress: Is called while trees are built, and may raise to cancel that.
-            head_bundle: A bundle from genesis in place of the stored one. It proves a head or
-                transactions, of a block that the mirror has.
+            head_bundle: A bundle in place of the stored one; `bundle` needs it to be from genesis.
+                It proves a head or transactions, of a block that the mirror has.
 
         Raises:
             LedgerError: MIRROR_NOT_READY without a bundle; BAD_REQUEST for one of another kind;

@@ -3,15 +3,13 @@
 import asyncio
 from dataclasses import replace
 
-from twinledger.mirror.past.prover import Prover
-
 from twinledger.client import proofs
 from twinledger.client.proofs import Proof, Question, TrustedHead
 from twinledger.ledger.header import BlockHeader
 from twinledger.mirror.past.jobs import Progress
+from twinledger.mirror.past.prover import Prover
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.building.permitted_claims import PermittedClaims
-from twinledger.proofs.bundle import Bundle
 from twinledger.proofs.visibility import BlockContent, ProofVisibility
 from twinledger.queries.updates import updates_of
 
@@ -44,7 +42,7 @@ class Answers:
         claim = self._permitted.claim(question.kind, request)
         if self._head is None:
             return self._prover.bundle(claim)
-        raw = replace(Bundle.decode(self._head.raw), claim=claim).encode()
+        raw = self._prover.builder.bundle(claim)
         return proofs.verified(raw, question, self._head.proven.chain_id, self._trusted)
 
     def _trace(self, question: Question) -> Proof:

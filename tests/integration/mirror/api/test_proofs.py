@@ -22,11 +22,12 @@ from twinledger.cli.root import root
 from twinledger.client import Code, LedgerError, proofs
 from twinledger.client import operations as op
 from twinledger.mirror.following.follower import Follower
-from twinledger.mirror.proofs import proving, response_verification
+from twinledger.mirror.proofs import fetching, proving, response_verification
 from twinledger.mirror.reading import history, twins
 from twinledger.mirror.reading.answers import TwinDetail
 from twinledger.mirror.reading.sql import large_values
 from twinledger.mirror.reading.view import ITEMS_MAX
+from twinledger.proofs.verify import verify
 
 DAY = {"from": "2025-01-01", "to": "2025-01-02"}
 ADMIN = "utility/admin"
@@ -52,7 +53,7 @@ def test_a_twin_with_too_many_items_is_refused_before_the_node_proves_it(rig: Ri
     rig.write(op.create_twin("p-full", set={"a": [{}], "b": [{}]}))
     monkeypatch.setattr(large_values, "items_in", lambda json: ITEMS_MAX * (json == "[{}]"))
     assert proof_of(rig, "/twins/p-full/values/b")["facts"]["leaf"]["value"] == [{}]
-    monkeypatch.delattr(proving, "_fetch")
+    monkeypatch.delattr(fetching, "first")
     with refused(Code.ANSWER_TOO_LARGE):
         rig.run(proving.prove_twin(rig.mirror, ADMIN, "p-full"))
 
@@ -69,7 +70,43 @@ def test_an_old_sum_is_proven_by_the_state_while_the_node_keeps_it(rig: Rig):
     late = proof_of(rig, "/twins/p-sum/values/starts", at=added.height)
     assert late["kind"] == "transaction"
     assert any("only the amount" in each for each in late["not_proven"])
-    assert rig.refusal("/twins/p-sum", at=added.height, proof="true") == (410, "PRUNED")
+
+
+def test_a_twin_and_one_value_are_proven_at_a_height_that_the_node_no_longer_keeps(rig: Rig):
+    guest = rig.admit("p-buyer")
+    created = op.create_twin("p-old", set={"co2": 4107, "recipe": SECRET})
+    rig.write(created, *restricted("p-old", guest, "reported/co2"))
+    sale = rig.write(op.create_twin("p-old-sale")).height
+    for number in range(KEPT_HEIGHTS + 1):
+        rig.write(op.update_twin("p-old", set={"co2": number}))
+    with refused(Code.PRUNED):
+        rig.ledger.prove(proofs.twin("p-old", at=sale))
+
+    whole = proof_of(rig, "/twins/p-old", at=sale)
+    assert (whole["kind"], SECRET.encode().hex() in whole["bundle"]) == ("twin", True)
+    readable = proof_of(rig, "/twins/p-old", guest, at=sale)
+    assert (readable["kind"], SECRET.encode().hex() in readable["bundle"]) == ("parts", False)
+
+    path = "/twins/p-old/values/co2"
+    assert proof_of(rig, path, at=sale)["kind"] == "transaction"
+    alone = rig.request(path, params={"at": sale, "claim": "property", "format": "proof"}).content
+    claim = verify(alone, rig.ledger.chain_id).claim
+    assert (claim.header.height, claim.facts["leaf"]["value"]) == (sale, 4107)
+    assert SECRET.encode() not in alone
+    assert proof_of(rig, path, guest, at=sale)["facts"]["leaf"]["value"] == 4107
+    assert proof_of(rig, path, claim="property")["facts"]["leaf"]["value"] == KEPT_HEIGHTS
+    hidden = {"at": sale, "claim": "property", "proof": "true"}
+    assert rig.refusal("/twins/p-old/values/recipe", guest, **hidden)[0] == 404
+    assert rig.refusal(path, claim="property") == (400, "BAD_REQUEST")
+
+
+def test_a_page_gets_the_sum_of_an_old_increment_from_the_archive(rig: Rig):
+    rig.write(op.create_twin("p-count", set={"starts": 10}))
+    for _ in range(KEPT_HEIGHTS + 3):
+        rig.write(op.update_twin("p-count", increment={"starts": 1}))
+    asked = (rig.mirror, ADMIN, "p-count", "reported/starts", 2)
+    proof = rig.run(proving.prove_value(*asked, with_author=True))
+    assert proof.proven.claim.facts["leaf"]["value"] == 11
 
 
 def test_a_sample_in_the_middle_of_the_last_batch_is_not_proven_by_the_last_one(rig: Rig):

@@ -564,7 +564,7 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   HEIGHT_NOT_REACHED: {"sentence": "This node has not reached that point of the ledger yet", "nextStep": "Wait, or ask another node.", "waitingHelps": true},
   EVIDENCE_NOT_FOUND: {"sentence": "The node has no evidence against this signer", "nextStep": "See `twinledger consortium evidence list --profile PROFILE`, or ask another node."},
   BAD_REQUEST: {"sentence": "The request is not valid", "nextStep": "Correct what the message names, and try again."},
-  PRUNED: {"sentence": "This node no longer keeps data that old", "nextStep": "Ask for the block number (height) that the message names or a later one, or ask another node."},
+  PRUNED: {"sentence": "This node no longer keeps data that old", "nextStep": "Ask for the block number (height) that the message names or a later one, or ask another node. A member's mirror can prove older blocks (docs/proofs.md)."},
   OUTSIDE_LEDGER: {"sentence": "The ledger has no state at that height or time", "nextStep": "Ask for one between its first block and now. A bare number is a block number (height)."},
   TWIN_NOT_YET_CREATED: {"sentence": "The twin did not exist yet", "nextStep": "Ask for a later height or time."},
   HISTORY_INCOMPLETE: {"sentence": "The twin cannot be rebuilt from its history", "nextStep": "Ask by block time for a height that the node keeps. If an update is withheld, ask as an admin or auditor, or take the node's word with --unverified. If a block is missing, ask a node that has all blocks."},
