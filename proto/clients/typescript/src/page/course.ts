@@ -1,0 +1,55 @@
+/** Derives what a verified claim shows over time, and bounds it for the page. */
+
+import { natural } from "../core/bytes.js";
+import type { CheckedClaim, ProvenTotals } from "../verify/result.js";
+import { partPhrase, plural } from "../wording/phrases.js";
+import { ofHistory } from "./history.js";
+import { type Course, dateOf, type Entry } from "./report.js";
+import { ofPeriods } from "./series.js";
+
+/** Of each kind, so that a flood of one cannot displace the others. */
+const ENTRIES_MAX = 300;
+const SERIES_MAX = 12;
+const NOUNS: Record<Entry["kind"], string> = {
+  alarm: "alarm",
+  sample: "reading",
+  closing: "closing",
+  transfer: "transfer",
+  retirement: "retirement",
+  correction: "correction",
+  other: "other change",
+};
+
+export function courseOf(claim: CheckedClaim): Course {
+  if (claim.kind === "history") return bounded(ofHistory(claim));
+  if (claim.kind === "state" && claim.totals) return bounded(ofTotals(claim.totals));
+  return { timeline: [], series: [], omissions: [] };
+}
+
+function ofTotals(totals: ProvenTotals): Course {
+  const title = partPhrase(totals.twinId, totals.series);
+  return { timeline: [], series: ofPeriods(title, totals.periods), omissions: [] };
+}
+
+function bounded({ timeline, series, omissions }: Course): Course {
+  const counts = new Map<Entry["kind"], number>();
+  const latest = timeline
+    .toSorted(
+      (one, other) => natural(dateOf(one), dateOf(other)) || natural(one.height, other.height),
+    )
+    .reverse()
+    .filter(({ kind }) => {
+      const count = (counts.get(kind) ?? 0) + 1;
+      counts.set(kind, count);
+      return count <= ENTRIES_MAX;
+    });
+  const surplus = [...counts]
+    .filter(([, count]) => count > ENTRIES_MAX)
+    .map(([kind, count]) => `The earliest ${plural(count - ENTRIES_MAX, NOUNS[kind])}`);
+  if (series.length > SERIES_MAX) surplus.push(plural(series.length - SERIES_MAX, "more chart"));
+  return {
+    timeline: latest.reverse(),
+    series: series.slice(0, SERIES_MAX),
+    omissions: [...omissions, ...surplus.map((each) => `${each}: see the details below.`)],
+  };
+}

@@ -1,0 +1,132 @@
+/**
+ * The button Verify of a public product page: it fetches the page's proof, verifies it against the
+ * chain id that the page displays, and compares the two. The proof is small, so it needs no worker.
+ *
+ * `#verify` has the proof's address, the page's twin and its block; `comparison.ts` says how the
+ * values are marked.
+ */
+
+import { LedgerError } from "../core/errors.js";
+import { twinName } from "../core/escapes.js";
+import { MAX_BYTES } from "../verify/bundle.js";
+import { verifyFile } from "../verify/files.js";
+import type { CheckedParts, VerifiedFile } from "../verify/result.js";
+import { describe, describeFailure } from "../wording/describe.js";
+import { legible } from "../wording/formats.js";
+import { name, names, plural, when } from "../wording/phrases.js";
+import { type Comparison, compare } from "./comparison.js";
+import { bullets, byId, html, sentence } from "./dom.js";
+
+const FETCH_MS_MAX = 30_000;
+const DIFFERENCES_MAX = 10;
+const FROM_THIS_SITE = [
+  "The chain id, which identifies the ledger. Compare it with the one on the product's label.",
+  "The names, units and descriptions of the values.",
+  "The choice of values and of the date. The ledger may hold other values, and newer ones.",
+  "The script that made this check. To rely on nothing here, save the proof and check it with" +
+    " a verifier from another source.",
+];
+
+const section = byId("verify", HTMLElement);
+const button = byId("verify-button", HTMLButtonElement);
+const result = byId("verify-result", HTMLElement);
+
+button.hidden = false;
+button.addEventListener("click", async () => {
+  if (result.dataset.state === "working") return;
+  for (const each of document.querySelectorAll(".recorded-as")) each.remove();
+  for (const each of document.querySelectorAll("[data-proven]"))
+    each.removeAttribute("data-proven");
+  display("working", "Checking…");
+  try {
+    check(await fetchProof());
+  } catch (error) {
+    if (error instanceof LedgerError) {
+      const [cause = ""] = describeFailure(error).summary;
+      refuse([cause, legible(error.summary)]);
+    } else {
+      const cause = legible(error instanceof Error ? error.message : String(error));
+      const advice = "So this page is neither proven nor refuted. Try again in a minute.";
+      display("unknown", "Not checked", line(`The check could not be made (${cause}). ${advice}`));
+    }
+  }
+});
+
+async function fetchProof(): Promise<Uint8Array> {
+  const signal = AbortSignal.timeout(FETCH_MS_MAX);
+  const response = await fetch(section.dataset.proof ?? "", { mode: "same-origin", signal });
+  if (!response.ok) throw new Error(`the site answered ${response.status}`);
+  return new Uint8Array(await (await response.blob()).slice(0, MAX_BYTES + 1).arrayBuffer());
+}
+
+function check(proof: Uint8Array): void {
+  const file = verifyFile(proof, { chainId: byId("chain-id", HTMLElement).textContent });
+  const { claim } = file.proven;
+  const id = section.dataset.twin ?? "";
+  const addressed = decodeURIComponent(location.pathname.split("/").filter(Boolean).at(-2) ?? "");
+  if (addressed !== id && addressed !== twinName(id)) {
+    refuse([`The page is about ${name(id)}, but its address names ${name(addressed)}.`]);
+  } else if (claim.kind !== "parts" || !claim.twins.some(({ twin }) => twin.id === id)) {
+    refuse([`The proof is valid, but it is not that of a page about ${name(id)}.`]);
+  } else {
+    report(file, claim, compare(document, claim));
+  }
+}
+
+function report(file: VerifiedFile, claim: CheckedParts, comparison: Comparison): void {
+  const { differences } = comparison;
+  const { height = String(claim.header.height) } = section.dataset;
+  if (differences.length > 0 && claim.header.height > BigInt(height)) {
+    const advice = "The proof is newer than this page, and differs. Reload it, and verify again.";
+    display("unknown", "Not checked", line(advice), bullets(differences.slice(0, DIFFERENCES_MAX)));
+    return;
+  }
+  if (differences.length > 0) refuse(differences.slice(0, DIFFERENCES_MAX));
+  else confirm(file, claim);
+  for (const { element, agrees } of comparison.elements) {
+    // On a page that fails, nothing may look approved.
+    if (agrees && differences.length > 0) continue;
+    element.dataset.proven = agrees ? "yes" : "no";
+    const { wordFor } = element.dataset;
+    if (agrees && wordFor !== undefined) {
+      element.after(html("small", { class: "recorded-as" }, ` (recorded as ${legible(wordFor)})`));
+    }
+  }
+}
+
+function confirm(file: VerifiedFile, claim: CheckedParts): void {
+  const { summary, signatures, quorumSentence, notProven } = describe(file);
+  const { certificate, witnessSet } = file.proven;
+  const signers = witnessSet.seats
+    .map(({ member }) => member)
+    .filter((member) => certificate.cosignatures.some((it) => it.name.startsWith(`${member}/`)));
+  const companies = plural(witnessSet.seats.length, "company", "companies");
+  display(
+    "proven",
+    "PROVEN",
+    line(`The values on this page are those that the ledger held on ${when(claim.header)}.`),
+    line(`${signers.length} of the ${companies} signed that state: ${names(signers)}.`),
+    line("Your browser checked this. It took the following from this site, unproven:"),
+    bullets(FROM_THIS_SITE),
+    folded("What this does not prove", notProven),
+    folded("Who signed", [...signatures.map((it) => `${it.company}: ${it.words}`), quorumSentence]),
+    folded("What the proof itself says", summary),
+  );
+}
+
+function refuse(causes: readonly string[]): void {
+  display("failed", "NOT PROVEN", line("Do not rely on this page."), bullets(causes));
+}
+
+function display(state: string, title: string, ...content: Node[]): void {
+  result.dataset.state = state;
+  result.replaceChildren(html("h3", {}, title), ...content);
+}
+
+function line(text: string): HTMLElement {
+  return html("p", {}, ...sentence(text));
+}
+
+function folded(title: string, sentences: readonly string[]): HTMLElement {
+  return html("details", {}, html("summary", {}, title), bullets(sentences));
+}

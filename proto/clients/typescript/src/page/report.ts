@@ -1,0 +1,96 @@
+/**
+ * The HTML verifier. This file has the data that its worker hands to its page.
+ *
+ * Then read `main.ts` (the form), `worker.ts` (the check), `course.ts` (from a claim to a timeline
+ * and series), and `view.ts`, `timeline.ts` and `chart.ts`, which draw a report. `public.ts` is a
+ * second program: the button Verify of a public product page. scripts/gen_verifier builds both.
+ *
+ * Every text in a report was written by `../wording`, so it has no control character, and a
+ * signer's own words stand between double quotes.
+ */
+
+import type { Description } from "../wording/describe.js";
+
+export interface Request {
+  readonly proof: File;
+  readonly chainId: string | undefined;
+  readonly trustedHead: File | undefined;
+  readonly recovery: File | undefined;
+  readonly attached: File | undefined;
+}
+
+export type Verdict = Report | Refusal | Unchecked;
+
+export interface Report extends Omit<Description, "text">, Course {
+  readonly kind: "proven";
+  readonly chainId: string;
+  /** The SHA-256 of each file that the verdict rests on, by its role. */
+  readonly hashes: readonly (readonly [role: string, sha256: string])[];
+}
+
+export interface Refusal {
+  readonly kind: "refused";
+  readonly summary: readonly string[];
+  readonly error: string;
+  readonly advice: string;
+  readonly hashes: Report["hashes"];
+}
+
+/** The check did not end, which says nothing about the file. */
+export interface Unchecked {
+  readonly kind: "unchecked";
+  readonly reason: string;
+}
+
+/** What a proof shows over time. Both lists are empty for most kinds of proof. */
+export interface Course {
+  /** In the order of their dates. */
+  readonly timeline: readonly Entry[];
+  /** The most telling first. */
+  readonly series: readonly Series[];
+  /** Sentences on what the timeline and the series leave out. */
+  readonly omissions: readonly string[];
+}
+
+export interface Entry {
+  readonly kind:
+    | "alarm"
+    | "sample"
+    | "closing"
+    | "transfer"
+    | "retirement"
+    | "correction"
+    | "other";
+  /** When it happened, if its author says so. The ledger does not check that. */
+  readonly statedUs: bigint | null;
+  readonly recordedUs: bigint;
+  readonly height: bigint;
+  /** The name of an alarm, or of a sample's series. */
+  readonly name: string;
+  /** The companies whose keys or rule made it. */
+  readonly companies: readonly string[];
+  readonly text: string;
+  readonly remarks: readonly string[];
+}
+
+export interface Series {
+  readonly title: string;
+  /** Says what a mark stands for, and whose times they are. */
+  readonly caption: string;
+  /** In the order of their times; never empty. */
+  readonly marks: readonly Mark[];
+}
+
+/** One value, or else the extremes and the mean of a period. */
+export interface Mark {
+  readonly fromMs: number;
+  readonly toMs: number;
+  readonly min: number;
+  readonly max: number;
+  readonly mean: number;
+}
+
+/** Returns the time by which an entry is sorted and drawn. */
+export function dateOf(entry: Entry): bigint {
+  return entry.statedUs ?? entry.recordedUs;
+}

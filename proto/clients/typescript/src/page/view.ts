@@ -1,0 +1,123 @@
+/** Draws a verdict. It reads nothing but the verdict, so all that it shows was verified. */
+
+import { grouped } from "../wording/formats.js";
+import { chart } from "./chart.js";
+import { bullets, html, sentence } from "./dom.js";
+import type { Refusal, Report, Verdict } from "./report.js";
+import { numbered, timeline } from "./timeline.js";
+
+const LINES_AT_ONCE = 500;
+
+export function draw(verdict: Verdict): HTMLElement[] {
+  switch (verdict.kind) {
+    case "proven":
+      return proven(verdict);
+    case "refused":
+      return [refused(verdict)];
+    case "unchecked":
+      return [
+        sheet("reason", "Neither proven nor refuted", html("p", {}, ...sentence(verdict.reason))),
+      ];
+  }
+}
+
+function proven(report: Report): HTMLElement[] {
+  const overview = sheet("overview", "What the file proves", ...report.overview.map(paragraph));
+  // The command's option is a field here.
+  const limits = report.notProven.map((each) => each.replace("with --file", "under More files"));
+  const rest = [
+    signers(report),
+    sheet("limits", "What this does not prove", bullets(limits)),
+    identity(report),
+  ];
+  const flags = numbered(report.timeline);
+  const [first, ...others] = report.series.map((each) => chart(each, flags));
+  const course = [
+    first && html("section", { id: "chart", class: "sheet", "aria-label": "Chart" }, first),
+    report.timeline.length > 0 &&
+      sheet("timeline", "Timeline", ...timeline(report.timeline, flags)),
+    report.omissions.length > 0 && sheet("omissions", "Not drawn", bullets(report.omissions)),
+    others.length > 0 && sheet("charts", "More charts", ...others),
+  ].filter((each) => each instanceof HTMLElement);
+  const columns = () =>
+    [[overview, ...rest], course].map((each) => html("div", { class: "column" }, ...each));
+  return [
+    ...(course.length > 0
+      ? [html("div", { class: "columns" }, ...columns())]
+      : [overview, ...rest]),
+    folded("statement", "The full statement", report.summary, paragraph),
+    folded("details", "Technical details", report.details, (line) => html("p", {}, line)),
+  ];
+}
+
+function refused({ summary, advice, error, hashes }: Refusal): HTMLElement {
+  return sheet(
+    "reason",
+    "Why not",
+    ...summary.map(paragraph),
+    html("p", {}, html("b", {}, advice)),
+    html("p", { class: "note" }, ...sentence(`Error ${error}`)),
+    numbers(hashes.map(([role, sha256]) => [`${role}, SHA-256`, sha256])),
+  );
+}
+
+function signers({ signatures, quorumSentence }: Report): HTMLElement {
+  const rows = signatures.map(({ company, words }) =>
+    html("tr", {}, html("th", { scope: "row" }, ...sentence(company)), html("td", {}, words)),
+  );
+  const table = html("table", {}, html("tbody", {}, ...rows));
+  return sheet("signers", "Who signed", table, html("p", { class: "note" }, quorumSentence));
+}
+
+function identity({ chainId, hashes }: Report): HTMLElement {
+  const files = hashes.map(([role, sha256]) => [`${role}, SHA-256`, sha256] as const);
+  return sheet(
+    "identity",
+    "What was checked",
+    numbers([["Chain id of the ledger", chainId], ...files]),
+    html(
+      "p",
+      { class: "note" },
+      "A printout can be edited. The proof file is the evidence: keep it.",
+    ),
+  );
+}
+
+function numbers(items: readonly (readonly [string, string])[]): HTMLElement {
+  const pairs = items.flatMap(([title, digits]) => [
+    html("dt", {}, title),
+    html("dd", {}, html("code", {}, digits)),
+  ]);
+  return html("dl", {}, ...pairs);
+}
+
+/** A history has up to some 100,000 lines, so they are drawn only on request and in portions. */
+function folded(
+  id: string,
+  title: string,
+  lines: readonly string[],
+  drawLine: (line: string) => HTMLElement,
+): HTMLElement {
+  const [body, more] = [html("div"), html("button", { type: "button" }, "Show more")];
+  const remainder = html("p", { class: "note" });
+  const add = () => {
+    const start = body.childElementCount;
+    body.append(...lines.slice(start, start + LINES_AT_ONCE).map(drawLine));
+    const left = lines.length - body.childElementCount;
+    remainder.textContent = `${grouped(left)} more lines follow.`;
+    remainder.hidden = more.hidden = left === 0;
+  };
+  const summary = html("summary", {}, title);
+  const details = html("details", { id, class: "sheet" }, summary, body, remainder, more);
+  details.addEventListener("toggle", add, { once: true });
+  more.addEventListener("click", add);
+  return details;
+}
+
+function sheet(id: string, title: string, ...content: Node[]): HTMLElement {
+  return html("section", { id, class: "sheet" }, html("h2", {}, title), ...content);
+}
+
+function paragraph(text: string): HTMLElement {
+  return html("p", {}, ...sentence(text));
+}
