@@ -14,6 +14,7 @@ from tests.support.execution.transactions import proposing
 from tests.support.lengths import by_length, only_full, seeds
 from tests.support.proofs.alterations import altered, random_operations
 from tests.support.proofs.cases import until_the_second_change, world
+from tests.support.proofs.disputes import dispute_files
 from tests.support.proofs.files import (
     Ledger,
     case_files,
@@ -63,6 +64,11 @@ def test_every_kind_of_file_with_awkward_values_reads_alike(verifiers: Verifiers
     assert verifiers.agreed(files) == {"PROVEN": len(files)}
     opened = verifiers.agreed(opened_files(story(protocol)))
     assert opened == {"PROVEN": 3, "FILE_DIFFERS": 1, "NO_FILE_PROVEN": 2}
+
+
+def test_cases_read_alike(verifiers: Verifiers):
+    files = list(dispute_files())
+    assert verifiers.agreed(files) == {"PROVEN": len(files)}
 
 
 @pytest.mark.parametrize("seed", seeds(0, 4))
@@ -143,6 +149,7 @@ def test_floats_are_written_alike(verifiers: Verifiers):
 @pytest.mark.parametrize("seed", seeds(1, 10))
 def test_altered_files_get_the_same_verdict(verifiers: Verifiers, seed: int):
     files = [*case_files(), *files_of(story(2), each_transaction=False), *opened_files(story(2))]
+    files += dispute_files()
     verdicts = verifiers.agreed(islice(altered(files, seed), by_length(600, 2_000)))
     print(dict(verdicts.most_common()))  # for pytest -rP
     # A few stay true: a file may leave out a transaction, or list a trace in another order.

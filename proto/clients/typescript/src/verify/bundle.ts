@@ -37,6 +37,17 @@ const inTrees = {
   sides: int,
 };
 const outcome = record("OutcomeProof", { ...inTrees, effects: optionalBytes }, "effects");
+const receipt = record(
+  "ReceiptProof",
+  {
+    receipt: bytes,
+    path: bytes,
+    sides: int,
+    transaction: nullable(signed),
+    effects: optionalBytes,
+  },
+  "effects",
+);
 
 const CLAIMS = {
   head: record("HeadClaim", { block, consortium: bytes }),
@@ -67,6 +78,11 @@ const CLAIMS = {
   transactions: record("TransactionsClaim", {
     blocks: list(record("BlockOutcomes", { block, transactions: list(outcome) })),
   }),
+  case: record("CaseClaim", {
+    id: str,
+    states: list(record("BlockState", { block, twins: list(part), values: list(value) })),
+    blocks: list(record("BlockReceipts", { block, receipts: list(receipt) })),
+  }),
 };
 
 const genesisAnchor = record("GenesisAnchor", { genesis: bytes });
@@ -91,6 +107,8 @@ export type DisclosedTransaction = ReturnType<typeof signed>;
 /** The value at a state key, or null if the key is absent, with its proof. */
 export type ValueProof = ReturnType<typeof value>;
 export type OutcomeProof = ReturnType<typeof outcome>;
+export type PartProof = ReturnType<typeof part>;
+export type ReceiptProof = ReturnType<typeof receipt>;
 export type HeadProof = ReturnType<typeof headProof>;
 export type ChangeProof = ReturnType<typeof changeProof>;
 export type RecoveryProof = ReturnType<typeof recoveryProof>;

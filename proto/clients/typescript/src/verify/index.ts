@@ -13,7 +13,10 @@ export {
   describeFailure,
   type FailureDescription,
 } from "../wording/describe.js";
+export { describeDisclosure } from "../wording/disclosure.js";
+export { describeEntry, type EntryDescription } from "../wording/entries.js";
 export { type Claim, MAX_BYTES } from "./bundle.js";
+export type * from "./case-result.js";
 export { checkClaim } from "./claims/checks.js";
 export { checkSamples, type Sample } from "./claims/totals.js";
 export { type VerifyOptions, verifyFile } from "./files.js";

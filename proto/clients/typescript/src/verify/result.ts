@@ -9,6 +9,7 @@ import type { CanonicalMap, CanonicalValue } from "../core/canonical.js";
 import type { Operation } from "../v1/operation_pb.js";
 import type { TransactionBody } from "../v1/transaction_pb.js";
 import type { Claim, ValueProof } from "./bundle.js";
+import type { CheckedCase } from "./case-result.js";
 import type { Limits } from "./chain/consortium.js";
 
 /** The result for any proof file. `proven` is that of its first bundle. */
@@ -67,7 +68,8 @@ export type CheckedClaim =
   | CheckedBlock
   | CheckedState
   | CheckedParts
-  | CheckedTransactions;
+  | CheckedTransactions
+  | CheckedCase;
 
 interface Checked<Kind extends Claim["kind"]> {
   readonly kind: Kind;

@@ -7,6 +7,7 @@ import type {
   CheckedTransaction,
   VerifiedFile,
 } from "../verify/result.js";
+import { caseLimits } from "./case.js";
 import { plural } from "./phrases.js";
 import { isPruned } from "./summaries.js";
 import { beginsFiring } from "./transactions.js";
@@ -73,6 +74,8 @@ function ofClaim(claim: CheckedClaim, isFileChecked: boolean): Iterable<string> 
       return [TRUTH, "That there are no other twins, or that these hold nothing else."];
     case "transactions":
       return [TRUTH, "That there are no other transactions."];
+    case "case":
+      return [...caseLimits(claim), TRUTH];
   }
 }
 

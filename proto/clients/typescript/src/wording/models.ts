@@ -1,60 +1,17 @@
 /** The plain sentences for registered models. */
 
-import { fromJson, type JsonValue } from "@bufbuild/protobuf";
-import { startsWith } from "../core/bytes.js";
-import type { CanonicalValue } from "../core/canonical.js";
 import { fail } from "../core/errors.js";
 import { excerpt } from "../core/untrusted.js";
-import {
-  type Content,
-  type EnumValue,
-  type Field,
-  type Model,
-  ModelSchema,
-  type Quantity,
-  type Schema,
-} from "../v1/model_pb.js";
-import { origin } from "../verify/claims/records.js";
-import type { BlockHeader, CheckedState, Origin } from "../verify/result.js";
-import { fields, map, stored } from "../verify/shapes.js";
+import type { Content, EnumValue, Field, Model, Quantity, Schema } from "../v1/model_pb.js";
+import { DAMAGED, type ModelRecord, needs } from "../verify/claims/models.js";
+import type { BlockHeader } from "../verify/result.js";
 import { day, legibleQuote, shortened } from "./formats.js";
 import { listing, names, when } from "./phrases.js";
-
-interface ModelRecord {
-  readonly definition: Model;
-  readonly origin: Origin;
-}
 
 const TEXT_LENGTH_MAX = 60;
 const LISTED_MAX = 50;
 /** How many arrays and maps may nest in a model that the ledger accepts. */
 const NESTING_MAX = 8;
-const DAMAGED = "the record of a model";
-
-/** Returns the models if a claim is that of models' records and nothing else. */
-export function modelsIn({ values }: CheckedState): ModelRecord[] | undefined {
-  const records = values.flatMap(({ key, value }) =>
-    startsWith(key, "model/") && value?.length ? [value] : [],
-  );
-  if (records.length === 0 || records.length < values.length) return undefined;
-  return records.map((raw) => stored(raw, fields({ definition: readModel, origin }), DAMAGED));
-}
-
-/** Reads a model from the map of its fields, which is nearly protobuf's own JSON. */
-function readModel(definition: CanonicalValue | undefined): Model {
-  try {
-    return fromJson(ModelSchema, plain(map(definition)));
-  } catch {
-    return fail("DATA_DAMAGED", DAMAGED);
-  }
-}
-
-function plain(value: CanonicalValue): JsonValue {
-  if (value instanceof Map)
-    return Object.fromEntries([...value].map(([key, it]) => [key, plain(it)]));
-  if (Array.isArray(value)) return value.map(plain);
-  return typeof value === "boolean" ? value : String(value);
-}
 
 /** Yields the sentences, first for the models that no other needs. */
 export function* modelSentences(records: ModelRecord[], header: BlockHeader): Generator<string> {
@@ -68,13 +25,6 @@ export function* modelSentences(records: ModelRecord[], header: BlockHeader): Ge
   }
   for (const { definition } of records) needed.delete(definition.id);
   if (needed.size > 0) yield `This file does not show ${listing([...needed].sort().map(word))}.`;
-}
-
-function needs(model: Model): string[] {
-  const components = model.contents.flatMap(({ kind }) =>
-    kind.case === "component" ? [kind.value] : [],
-  );
-  return [...model.extends, ...components];
 }
 
 function contentSentence(model: Model, { name, kind }: Content): string {
@@ -112,7 +62,12 @@ function fieldText(model: Model, field: Field, isNested: boolean): string {
 
 function quantityText(model: Model, quantity: Quantity | undefined, isNested: boolean): string {
   const [type, unit] = [schemaText(model, quantity?.schema, isNested), quantity?.unit];
-  return unit ? `${type} in ${/^[\w.-]{1,64}$/.test(unit) ? unit : quote(unit)}` : type;
+  return unit ? `${type} in ${unitText(unit)}` : type;
+}
+
+/** Returns a unit as it is if it is one plain word, and otherwise quoted. */
+export function unitText(unit: string): string {
+  return /^[\w.-]{1,64}$/.test(unit) ? unit : quote(unit);
 }
 
 /** Lists the fields of one object only: schemas are shared, so all could be very many. */

@@ -13,7 +13,7 @@ import type { CheckedClaim, CheckedHistory, Leaf, TwinRecord, Update } from "../
 import { day, grouped, moment } from "./formats.js";
 import { byKind } from "./leaves.js";
 import { done } from "./operations.js";
-import { grouping, listing, name, names, plural, value } from "./phrases.js";
+import { grouping, listing, name, names, plural, some, value } from "./phrases.js";
 
 const SENTENCES_MAX = 12;
 const CHARACTERS_MAX = 1_500;
@@ -70,7 +70,8 @@ const KINDS = new Map<Operation["kind"]["case"], readonly [one: string, many: st
 
 /** Returns half a page on a claim, given its summary, whose characters are legible. */
 export function overviewOf(summary: readonly string[], claim: CheckedClaim): readonly string[] {
-  if (fits(summary)) return summary;
+  // A case's summary is written to be short, and none of it may be left out.
+  if (claim.kind === "case" || fits(summary)) return summary;
   const [main = "", signed = "", third = ""] = summary;
   const opening = [shortened(main, MAIN_MAX), signed];
   if (claim.kind !== "history") return excerpt(opening, summary);
@@ -114,7 +115,7 @@ function warningsIn(sentence: string): Warning[] {
 
 function closing(count: number, all: readonly Warning[], visible: readonly Warning[]): string {
   const labels = WARNINGS.flatMap((kind) => {
-    const among = (some: readonly Warning[]) => some.filter((each) => each === kind).length;
+    const among = (list: readonly Warning[]) => list.filter((each) => each === kind).length;
     const unseen = among(all) - among(visible);
     return unseen > 0 ? [`${kind.label} (${grouped(unseen)})`] : [];
   });
@@ -223,7 +224,7 @@ function owners({ retired, owner }: TwinRecord, changes: readonly Change[]): str
     kind.case === "transferTwin" ? [`to ${name(kind.value.newOwner)} on ${day(timeUs)}`] : [],
   );
   if (!transfers.length) return sentence;
-  return `${sentence} Its transfers, newest first: ${firstFew(transfers.reverse())}.`;
+  return `${sentence} Its transfers, newest first: ${some(transfers.reverse(), LISTED_MAX)}.`;
 }
 
 function alarmCount(alarms: readonly Alarm[], changes: readonly Change[]): string {
@@ -250,17 +251,13 @@ function corrections(changes: readonly Change[]): string {
 
 function newestValues(leaves: readonly Leaf[]): string {
   const newestFirst = byKind(leaves).sort((a, b) => natural(b.origin.height, a.origin.height));
-  return firstFew(
+  return some(
     newestFirst.flatMap((leaf) => {
       if (leaf.kind === "series")
         return [`the latest sample of ${name(leaf.name)} = ${value(leaf.value)}`];
       const isReported = leaf.kind === "property" && leaf.section === "reported";
       return isReported ? [`${name(leaf.path)} = ${value(leaf.value)}`] : [];
     }),
+    LISTED_MAX,
   );
-}
-
-function firstFew(phrases: readonly string[]): string {
-  const more = phrases.length > LISTED_MAX ? [`${grouped(phrases.length - LISTED_MAX)} more`] : [];
-  return listing([...phrases.slice(0, LISTED_MAX), ...more]);
 }

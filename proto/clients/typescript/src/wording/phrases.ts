@@ -62,6 +62,12 @@ export function listing(phrases: readonly string[]): string {
   return [phrases.slice(0, -1).join(", "), phrases.at(-1)].filter(Boolean).join(" and ");
 }
 
+/** Returns the first phrases as `a, b and 7 more`. */
+export function some(phrases: readonly string[], most = 5): string {
+  const more = phrases.length > most ? [`${grouped(phrases.length - most)} more`] : [];
+  return listing([...phrases.slice(0, most), ...more]);
+}
+
 /** Returns `1 twin` or `1,200 twins`. */
 export function plural(count: bigint | number, one: string, many = `${one}s`): string {
   return `${grouped(count)} ${Number(count) === 1 ? one : many}`;

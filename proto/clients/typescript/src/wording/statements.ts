@@ -17,6 +17,7 @@ import type {
   Update,
   VerifiedFile,
 } from "../verify/result.js";
+import { caseStatements } from "./case.js";
 import { timeText } from "./formats.js";
 import { jsonText, object, operationJson, valueJson } from "./json.js";
 import { byKind, countLeaves, leafLine } from "./leaves.js";
@@ -84,6 +85,8 @@ function claimStatements(claim: CheckedClaim): string[] {
         const count = plural(each.outcomes.length, "transaction");
         return `The ${block(each.header)} holds ${count} that this file shows.`;
       });
+    case "case":
+      return [...caseStatements(claim)];
   }
 }
 

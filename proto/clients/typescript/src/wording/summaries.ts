@@ -10,6 +10,7 @@ import { errorsAs } from "../core/errors.js";
 import { exactAscii } from "../core/untrusted.js";
 import { OperationSchema } from "../v1/operation_pb.js";
 import { approvalIn } from "../verify/approvals.js";
+import { modelsIn } from "../verify/claims/models.js";
 import type {
   CheckedClaim,
   CheckedHistory,
@@ -25,9 +26,10 @@ import type {
   VerifiedTrace,
 } from "../verify/result.js";
 import { approvalSentences } from "./approvals.js";
+import { caseSummary } from "./case.js";
 import { moment } from "./formats.js";
 import { absent, byKind, countLeaves, originSentence, present } from "./leaves.js";
-import { modelSentences, modelsIn } from "./models.js";
+import { modelSentences } from "./models.js";
 import { done } from "./operations.js";
 import { grouping, name, names, plural, value, when } from "./phrases.js";
 import { totalsSentences } from "./totals.js";
@@ -86,6 +88,8 @@ function claimSentences(claim: CheckedClaim, checkedFile: CheckedFile): Iterable
       ];
     case "transactions":
       return transactions(claim);
+    case "case":
+      return caseSummary(claim);
   }
 }
 
@@ -182,7 +186,7 @@ function* transactions({ header: last, blocks }: CheckedTransactions): Generator
 function state(claim: CheckedState): Iterable<string> {
   const { header, values, totals } = claim;
   const modelLines = errorsAs("PROOF_STATE", () => {
-    const models = modelsIn(claim);
+    const models = modelsIn(values);
     return models && [...modelSentences(models, header)];
   });
   if (modelLines) return modelLines;

@@ -5,15 +5,23 @@ import { grouped, moment, rounded } from "./formats.js";
 import { forReason, names, partPhrase, plural, value, when } from "./phrases.js";
 
 export function* totalsSentences(totals: ProvenTotals, header: BlockHeader): Generator<string> {
-  const { whole } = totals;
-  const samples = `${plural(whole.count, "sample")} of ${partPhrase(totals.twinId, totals.series)}`;
-  const dated = `dated from ${moment(whole.fromUs)} until before ${moment(whole.toUs)}`;
-  const recorded = `the ledger had recorded exactly ${samples} ${dated}${figures(whole)}`;
-  yield `On ${when(header)} ${recorded}. ${corrected(totals)}`;
-  for (const { origin, changes, reason } of totals.corrections) {
-    const who = `On ${moment(origin.blockTimeUs)} ${names(origin.authors)}`;
-    yield `${who} ${changes.map(sampleChange).join("; and ")}, ${forReason(reason)}.`;
+  yield `On ${when(header)} the ledger had recorded ${figuresPhrase(totals)}. ${corrected(totals)}`;
+  for (const correction of totals.corrections) {
+    const { blockTimeUs, authors } = correction.origin;
+    yield `On ${moment(blockTimeUs)} ${names(authors)} ${correctionPhrase(correction)}.`;
   }
+}
+
+/** Returns `exactly 3 samples of pump-7's heat dated from ...: minimum 1.0, maximum ...`. */
+export function figuresPhrase({ twinId, series, whole }: ProvenTotals): string {
+  const samples = `${plural(whole.count, "sample")} of ${partPhrase(twinId, series)}`;
+  const dated = `dated from ${moment(whole.fromUs)} until before ${moment(whole.toUs)}`;
+  return `exactly ${samples} ${dated}${figures(whole)}`;
+}
+
+/** Returns the words that follow the authors of a correction. */
+export function correctionPhrase({ changes, reason }: Correction): string {
+  return `${changes.map(sampleChange).join("; and ")}, ${forReason(reason)}`;
 }
 
 function figures({ count, numbers, min, max, sum }: Totals): string {
@@ -23,7 +31,8 @@ function figures({ count, numbers, min, max, sum }: Totals): string {
   return `: ${part}${extremes}, sum ${rounded(sum)}, mean ${rounded(sum / Number(numbers))}`;
 }
 
-function corrected({ whole, notDetailed }: ProvenTotals): string {
+/** Returns the sentences on how many samples were corrected. */
+export function corrected({ whole, notDetailed }: ProvenTotals): string {
   if (!whole.corrections) return "No sample was corrected.";
   const samples = plural(whole.corrections, "sample was", "samples were");
   const text = `${samples} CORRECTED or withdrawn, and these are the figures afterwards.`;

@@ -7,23 +7,17 @@
 
 import { compare, equal, isAscending, natural, toHex, utf8 } from "../../core/bytes.js";
 import { encode } from "../../core/canonical.js";
-import { type Code, errorsAs, fail } from "../../core/errors.js";
+import { errorsAs, fail } from "../../core/errors.js";
 import { domainHash, HASH_SIZE, transactionId, treeHash, ZERO_HASH } from "../../core/hashes.js";
-import { twinId } from "../../core/names.js";
 import type { Claim, ClaimOf, DisclosedLeaf, TwinProof } from "../bundle.js";
 import { checkIncluded, readConsortium } from "../chain/trust.js";
-import type {
-  BlockHeader,
-  CheckedClaim,
-  Checkpoint,
-  Transaction,
-  TwinRecord,
-  Update,
-} from "../result.js";
+import type { CheckedClaim, Checkpoint, Transaction, TwinRecord, Update } from "../result.js";
 import { bytes } from "../shapes.js";
 import { decodeStateProof, positionOf, propertyRoot, verifyLeaf, verifyValue } from "../trees.js";
+import { checkCase } from "./case.js";
 import { checkOpening } from "./openings.js";
-import { checkLeafKey, checkStateKey, decodeLeaf, decodeTwin, keyText } from "./records.js";
+import { checkLeafKey, decodeLeaf, keyText } from "./records.js";
+import { checkOrder, checkPart, checkRecord, checkValue, twinKey } from "./state.js";
 import { totalsIn } from "./totals.js";
 import {
   checkEffects,
@@ -133,10 +127,7 @@ const CHECKS: { [K in Kind]: (claim: ClaimOf<K>, head: Checkpoint) => Omit<Check
           compare,
           "PROOF_STATE",
         );
-        for (const { key, value, proof } of values) {
-          checkStateKey(key);
-          verifyValue(header.stateRoot, key, value, decodeStateProof(proof));
-        }
+        for (const value of values) checkValue(header, value);
         return { header, values, totals: totalsIn(values) };
       });
     },
@@ -148,20 +139,7 @@ const CHECKS: { [K in Kind]: (claim: ClaimOf<K>, head: Checkpoint) => Omit<Check
         compare,
         "PROOF_STATE",
       );
-      const twins = claim.twins.map((part) => {
-        const twin = checkRecord(header, part.id, part);
-        checkOrder(
-          part.leaves.map((each) => each.leaf.key),
-          compare,
-          "PROOF_PROPERTY",
-        );
-        errorsAs("PROOF_PROPERTY", () => {
-          for (const { leaf, proof } of part.leaves)
-            verifyLeaf(twin.propertyRoot, leaf.key, leaf, decodeStateProof(proof));
-        });
-        return { twin, leaves: part.leaves.map((each) => decodeLeaf(each.leaf)) };
-      });
-      return { header, twins };
+      return { header, twins: claim.twins.map((part) => checkPart(header, part)) };
     },
 
     transactions(claim, head) {
@@ -185,26 +163,9 @@ const CHECKS: { [K in Kind]: (claim: ClaimOf<K>, head: Checkpoint) => Omit<Check
       });
       return { header: last.header, blocks };
     },
+
+    case: checkCase,
   };
-
-function checkOrder<T>(keys: readonly T[], order: (one: T, other: T) => number, code: Code): void {
-  if (!isAscending(keys, order)) fail(code, "its entries are out of order or duplicated");
-}
-
-function twinKey(id: string): Uint8Array {
-  return utf8(`twin/${twinId(id)}`);
-}
-
-function checkRecord(
-  header: BlockHeader,
-  id: string,
-  { record, proof }: Omit<TwinProof, "block">,
-): TwinRecord {
-  return errorsAs("PROOF_STATE", () => {
-    verifyValue(header.stateRoot, twinKey(id), record, decodeStateProof(proof));
-    return decodeTwin(id, record);
-  });
-}
 
 function checkTwin(id: string, proof: TwinProof, head: Checkpoint) {
   const header = checkIncluded(head, proof.block);

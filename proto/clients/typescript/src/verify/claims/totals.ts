@@ -66,7 +66,7 @@ export function totalsIn(values: readonly ValueProof[]): ProvenTotals | null {
   );
   const corrections = records
     .map(({ key, value }) => {
-      const hour = parseKey(names.partition(keyText(key).slice(CORRECTIONS.length), "/#")[0]);
+      const hour = correctedHour(key);
       if (!value || !isOfSeries(hour) || hour.fromUs < fromUs || hour.fromUs >= last.toUs) {
         fail("PROOF_STATE", `${quoted(key)} is no correction of its totals`);
       }
@@ -89,6 +89,16 @@ export function totalsIn(values: readonly ValueProof[]): ProvenTotals | null {
     whole.corrections,
   );
   return { twinId, series, periods, whole, corrections, notDetailed };
+}
+
+/** Returns the twin and the series of a key of totals or of a correction; undefined for others. */
+export function seriesOfKey(key: Uint8Array): Pick<TotalsKey, "twinId" | "series"> | undefined {
+  if (startsWith(key, TOTALS)) return parseKey(keyText(key).slice(TOTALS.length));
+  return startsWith(key, CORRECTIONS) ? correctedHour(key) : undefined;
+}
+
+function correctedHour(key: Uint8Array): TotalsKey {
+  return parseKey(names.partition(keyText(key).slice(CORRECTIONS.length), "/#")[0]);
 }
 
 type TotalsKey = ReturnType<typeof parseKey>;

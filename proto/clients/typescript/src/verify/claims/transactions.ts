@@ -181,7 +181,7 @@ function leafOf(raw: Uint8Array): Uint8Array {
   return lacksEffects ? malformed("a receipt lacks its effects") : raw;
 }
 
-function effectIds(events: readonly ReceiptEvent[]): Uint8Array[] {
+export function effectIds(events: readonly ReceiptEvent[]): Uint8Array[] {
   return events.flatMap((event) => (event.effect ? [event.effect] : []));
 }
 

@@ -1,0 +1,198 @@
+/**
+ * Checks the claim of a case: states of some twins, totals, and receipts, under one head.
+ *
+ * Every item is proven on its own, and the sender chose which to show. So the result calls something
+ * complete only where the file proves that: the totals of a range, and a property whose every value
+ * is shown in the block before its successor was written.
+ */
+
+import { compare, equal, natural, startsWith, toHex, utf8 } from "../../core/bytes.js";
+import { errorsAs, fail } from "../../core/errors.js";
+import { HASH_SIZE, transactionId } from "../../core/hashes.js";
+import { quoted } from "../../core/untrusted.js";
+import type { ClaimOf, ReceiptProof, ValueProof } from "../bundle.js";
+import type { Applied, CaseState, CheckedCase, Course, Point } from "../case-result.js";
+import { checkIncluded } from "../chain/trust.js";
+import type { BlockHeader, Checkpoint, Origin, ProvenTotals, Receipt } from "../result.js";
+import { decodePath, positionOf, verifyInBlock } from "../trees.js";
+import { Meanings, modelsIn } from "./models.js";
+import { checkOrder, checkPart, checkValue } from "./state.js";
+import { timelineOf } from "./timeline.js";
+import { seriesOfKey, totalsIn } from "./totals.js";
+import { checkEffects, checkSignatures, decodeReceipt, effectIds } from "./transactions.js";
+
+const STATES_MAX = 100;
+const MODELS_MAX = 100;
+
+type WithHeader<T> = T & { readonly header: BlockHeader };
+type State = WithHeader<ClaimOf<"case">["states"][number]>;
+type Block = WithHeader<ClaimOf<"case">["blocks"][number]>;
+
+export function checkCase(claim: ClaimOf<"case">, head: Checkpoint): Omit<CheckedCase, "kind"> {
+  const proofs = claim.states.map((it) => ({ ...it, header: checkIncluded(head, it.block) }));
+  const blocks = claim.blocks.map((it) => ({ ...it, header: checkIncluded(head, it.block) }));
+  const headers = [...proofs, ...blocks].map((each) => each.header);
+  const timesUs = new Map(headers.map(({ height, timeUs }) => [height, timeUs]));
+  const last = errorsAs("PROOF_STATE", () => checkForm(claim.id, proofs));
+  const states = proofs.map(({ header, twins }) => ({
+    header,
+    untilUs: timesUs.get(header.height + 1n) ?? header.timeUs,
+    twins: twins.map((part) => checkPart(header, part)),
+  }));
+  const [meanings, totals] = errorsAs("PROOF_STATE", () => checkRecords(last));
+  const series = totals.map((each) => ({
+    ...each,
+    ...meanings.of(onlyModel(states, each.twinId), each.series),
+  }));
+  return errorsAs("PROOF_TRANSACTION", () => {
+    const heights = blocks.map((each) => each.header.height);
+    checkOrder(heights, natural, "PROOF_TRANSACTION");
+    const checked = blocks.flatMap(checkBlock);
+    const operations = checked.flatMap((each) => each.operations);
+    return {
+      header: headers.reduce((one, other) => (other.height > one.height ? other : one)),
+      id: claim.id,
+      states,
+      values: coursesOf(states, meanings),
+      series,
+      models: meanings.ids,
+      timeline: timelineOf(operations, states, series),
+      operations,
+      receipts: checked.map((each) => each.receipt),
+    };
+  });
+}
+
+/** Returns the last state. */
+function checkForm(id: string, states: readonly State[]): State {
+  if (states.length > STATES_MAX) fail("PROOF_STATE", `a case has at most ${STATES_MAX} states`);
+  const heights = states.map((each) => each.header.height);
+  checkOrder(heights, natural, "PROOF_STATE");
+  const last = states.at(-1);
+  if (!last || !states.some(({ twins }) => twins.some((twin) => twin.id === id))) {
+    fail("PROOF_STATE", "none of its states has the twin that it is about");
+  }
+  if (states.some((state) => state !== last && state.values.length)) {
+    fail("PROOF_STATE", "only its last state may have values");
+  }
+  for (const { twins, values } of states) {
+    const [ids, keys] = [twins.map((it) => utf8(it.id)), values.map((it) => it.key)];
+    checkOrder(ids, compare, "PROOF_STATE");
+    checkOrder(keys, compare, "PROOF_STATE");
+  }
+  return last;
+}
+
+/** Checks a state's values, and returns its models and the totals of each series. */
+function checkRecords({ header, values }: State): [Meanings, ProvenTotals[]] {
+  for (const value of values) checkValue(header, value);
+  const ofModels: ValueProof[] = [];
+  const bySeries = new Map<string, ValueProof[]>();
+  for (const each of values) {
+    const series = seriesOfKey(each.key);
+    if (series) {
+      const key = sortKey(series.twinId, series.series);
+      if (!bySeries.get(key)?.push(each)) bySeries.set(key, [each]);
+    } else if (startsWith(each.key, "model/") && each.value) ofModels.push(each);
+    else fail("PROOF_STATE", `${quoted(each.key)} has no part in a case`);
+  }
+  if (ofModels.length > MODELS_MAX) fail("PROOF_STATE", `a case has at most ${MODELS_MAX} models`);
+  const models = modelsIn(ofModels) ?? [];
+  const totals = byKey(bySeries).map(
+    (own) => totalsIn(own) ?? fail("PROOF_STATE", "it has a correction without its totals"),
+  );
+  return [new Meanings(models.map((each) => each.definition)), totals];
+}
+
+/** No name has a space, which sorts before all of its characters. */
+function sortKey(...names: string[]): string {
+  return names.join(" ");
+}
+
+function byKey<T>(items: ReadonlyMap<string, T>): T[] {
+  return [...items].sort(([one], [other]) => natural(one, other)).map(([, item]) => item);
+}
+
+/** Samples have no model, so a series gets a unit only if its twin shows just one. */
+function onlyModel(states: readonly CaseState[], twinId: string): string {
+  const twins = states.flatMap((state) => state.twins.filter(({ twin }) => twin.id === twinId));
+  const [model = "", ...others] = new Set(twins.map(({ twin }) => twin.model));
+  return others.length ? "" : model;
+}
+
+function coursesOf(states: readonly CaseState[], meanings: Meanings): Course[] {
+  const courses = new Map<string, Omit<Course, "complete"> & { points: Point[] }>();
+  for (const { header, untilUs, twins } of states) {
+    for (const { twin, leaves } of twins) {
+      for (const { section, path, value, origin } of leaves.filter(
+        (it) => it.kind === "property",
+      )) {
+        const key = sortKey(twin.id, section, path);
+        const points = courses.get(key)?.points ?? [];
+        const { label, unit } = meanings.of(twin.model, path);
+        if (isSameOrigin(origin, points.at(-1)?.origin)) points.pop();
+        const timeUs = origin.observedAtUs ?? origin.blockTimeUs;
+        points.push({ value, unit, timeUs, origin, height: header.height, untilUs });
+        courses.set(key, { twinId: twin.id, section, path, label, points });
+      }
+    }
+  }
+  return byKey(courses).map((course) => ({
+    ...course,
+    complete: course.points
+      .slice(1)
+      .every(({ origin }, before) => course.points[before]?.height === origin.height - 1n),
+  }));
+}
+
+function isSameOrigin(one: Origin, other: Origin | undefined): boolean {
+  return (
+    one.height === other?.height &&
+    one.index === other.index &&
+    equal(one.transactionId, other.transactionId)
+  );
+}
+
+function checkBlock({ header, receipts }: Block) {
+  for (const { receipt, path, sides } of receipts) {
+    verifyInBlock(header.receiptsRoot, receipt, decodePath(path), sides);
+  }
+  const positions = receipts.map(({ sides, path }) => positionOf(sides, path.length / HASH_SIZE));
+  checkOrder(positions, natural, "PROOF_TRANSACTION");
+  return receipts.map((proof) => {
+    const receipt = decodeReceipt(proof.receipt);
+    return { receipt, operations: [...checkDisclosed(header, receipt, proof)] };
+  });
+}
+
+/** Yields the disclosed operations of a receipt whose inclusion was checked. */
+function* checkDisclosed(
+  header: BlockHeader,
+  receipt: Receipt,
+  { transaction, effects }: ReceiptProof,
+): Generator<Applied> {
+  if (receipt.outcome !== "COMMITTED" || receipt.effects.length) {
+    fail("PROOF_TRANSACTION", "it is no leaf of a committed transaction");
+  }
+  if (!transaction && !effects.length) {
+    fail("PROOF_TRANSACTION", "it has a receipt, and discloses nothing of it");
+  }
+  if (transaction) {
+    if (!equal(receipt.transactionId, transactionId(transaction.body))) {
+      fail("PROOF_TRANSACTION", "the receipt is another transaction's");
+    }
+    const { authors, body } = checkSignatures(transaction);
+    for (const [index, operation] of body.operations.entries()) {
+      const event = receipt.events[index];
+      if (event) yield { header, event, operation, authors, effect: null };
+    }
+  }
+  const byId = new Map(
+    checkEffects(effects, effectIds(receipt.events)).map((it) => [toHex(it.id), it]),
+  );
+  for (const event of receipt.events) {
+    const effect = event.effect && byId.get(toHex(event.effect));
+    if (effect)
+      yield { header, event, operation: effect.operation, authors: effect.authors, effect };
+  }
+}
