@@ -1,6 +1,6 @@
 """The explorer: pages for people, made with NiceGUI. Only `acting` writes.
 
-Read in this order: `words`, `units` and `viewer_zone` (numbers and times for people), `vocabulary`
+Read in this order: `words` and `viewer_zone` (numbers and times for people), `vocabulary`
 (a model's words), `elements` (the few kinds of element, which take any text as text), `visit` (one
 open page: its queries, its address, its parts that reload), `frame` (the shell around every
 page), then `dialogs`, `slider`, `charts` with `drawings`, `period_fields`, `listings`, `updates`,

@@ -14,7 +14,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US, SECOND_US
 from twinledger.mirror.approvals import queries as approvals
 from twinledger.mirror.approvals.answers import ApprovalDetail
-from twinledger.mirror.explorer import units, words
+from twinledger.mirror.explorer import words
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.explorer.vocabulary import PLAIN, Vocabulary
 from twinledger.mirror.proofs import proving, response_verification
@@ -23,6 +23,7 @@ from twinledger.mirror.reading.answers import HistoryEntry, Link, RankedTwin, Va
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording import units
 from twinledger.proofs.wording.operations import content_phrase
 from twinledger.proofs.wording.phrases import listing, noun
 from twinledger.twins.commands import Command

@@ -15,8 +15,8 @@ from twinledger.ledger.escapes import path_name, relationship_name
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
 from twinledger.ledger.names import is_rule_version
 from twinledger.ledger.untrusted import printable, shortened
-from twinledger.mirror.explorer import units, viewer_zone
-from twinledger.proofs.wording import phrases
+from twinledger.mirror.explorer import viewer_zone
+from twinledger.proofs.wording import phrases, units
 from twinledger.proofs.wording.phrases import plural
 
 _SPANS: Final = (("year", 365 * DAY_US), ("day", DAY_US), ("hour", HOUR_US), ("minute", MINUTE_US))

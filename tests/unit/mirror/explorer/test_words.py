@@ -7,9 +7,10 @@ from twinledger.dtdl.units import units_by_type
 from twinledger.ledger.canonical import INT_MAX, Timestamp
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
-from twinledger.mirror.explorer import units, words
+from twinledger.mirror.explorer import words
 from twinledger.mirror.explorer.slider import round_step_us
 from twinledger.mirror.reading.filtering.filters import time_of
+from twinledger.proofs.wording import units
 
 JUNE_2_2025_US = 1_748_822_400 * SECOND_US
 

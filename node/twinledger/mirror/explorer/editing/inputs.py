@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.explorer import elements, units, viewer_zone
+from twinledger.mirror.explorer import elements, viewer_zone
 from twinledger.mirror.explorer.acting import advice, forms
 from twinledger.mirror.explorer.dialogs import Dialog
 from twinledger.mirror.explorer.editing import shapes
@@ -14,6 +14,7 @@ from twinledger.mirror.explorer.editing.shapes import PLAIN_KINDS, Shape, Shapes
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.explorer.vocabulary import PLAIN
+from twinledger.proofs.wording import units
 
 _WITH_DECIMAL_POINT: Final = ("en", "he", "hi", "ja", "ko", "th", "zh")
 _INPUT_TYPES: Final = {"date": "date", "dateTime": "datetime-local"}

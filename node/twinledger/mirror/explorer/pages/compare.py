@@ -16,7 +16,6 @@ from twinledger.mirror.explorer import (
     drawings,
     elements,
     frame,
-    units,
     verifying,
     viewer_zone,
     vocabulary,
@@ -33,6 +32,7 @@ from twinledger.mirror.reading.series import plots, ranking
 from twinledger.mirror.reading.series.plots import Plot
 from twinledger.mirror.reading.series.ranking import Statistic
 from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording import units
 from twinledger.proofs.wording.phrases import plural
 
 _LISTED: Final = 20

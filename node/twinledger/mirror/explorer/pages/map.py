@@ -11,7 +11,6 @@ from twinledger.mirror.explorer import (
     elements,
     frame,
     map_canvas,
-    units,
     verifying,
     viewer_zone,
     vocabulary,
@@ -30,7 +29,7 @@ from twinledger.mirror.reading.answers import Quantity, TwinDetail, Value
 from twinledger.mirror.reading.filtering.filters import parse_search
 from twinledger.mirror.reading.series import plots
 from twinledger.mirror.reading.view import View
-from twinledger.proofs.wording import phrases
+from twinledger.proofs.wording import phrases, units
 from twinledger.proofs.wording.phrases import plural
 
 _NONE: Final = "none"

@@ -5,7 +5,7 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from twinledger.ledger.untrusted import shortened
-from twinledger.mirror.explorer import elements, frame, units, vocabulary, words
+from twinledger.mirror.explorer import elements, frame, vocabulary, words
 from twinledger.mirror.explorer.editing import creating
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import sentences
@@ -15,6 +15,7 @@ from twinledger.mirror.reading import consortium, facets
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.filtering import model_scope
 from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording import units
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.models import ModelRecord
 from twinledger.twins.models.describing import Part, label
