@@ -1,6 +1,6 @@
 """A member's mirror: certified blocks in an SQL database, with REST and an explorer on top.
 
-It follows one node, executes no transaction, and holds users' keys only if it is told to. It can be
+It follows one node, executes no new block, and holds users' keys only if it is told to. It can be
 rebuilt from its node's blocks, and no query to it can slow consensus down (docs/design/mirror.md).
 
 Read in this order: `database` (the tables), `following` (from the node into them), `reading` (from

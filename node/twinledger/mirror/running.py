@@ -27,6 +27,7 @@ from twinledger.mirror.following.link import Source
 from twinledger.mirror.following.progress import OutputReport
 from twinledger.mirror.following.status_file import StatusFile
 from twinledger.mirror.metrics import serving as metrics
+from twinledger.mirror.past.replay.filling import GapFiller
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.request_log import RequestLog
 from twinledger.mirror.signing.keys import Keys
@@ -117,6 +118,7 @@ async def run(
             follower.run(),
             server.serve(whole_application(mirror, settings, triggers, signer, outputs), port),
             webhooks.run(),
+            GapFiller(database, database_url, follower).run(),
             _keep_reporting(status, follower, triggers, outputs),
             stop.wait(),
         ]

@@ -546,6 +546,8 @@ const (
 	ErrBlockOutOfOrder Code = "BLOCK_OUT_OF_ORDER"
 	// ErrStateMismatch: The copied state is not the one that the members certified.
 	ErrStateMismatch Code = "STATE_MISMATCH"
+	// ErrReplayFailed: The mirror cannot replay a part of its history, so it cannot prove those heights.
+	ErrReplayFailed Code = "REPLAY_FAILED"
 	// ErrQuestionTooSlow: The mirror's database did not answer in time.
 	ErrQuestionTooSlow Code = "QUESTION_TOO_SLOW"
 	// ErrMirrorNotReady: The mirror has not finished copying the ledger from its node.
@@ -1013,6 +1015,7 @@ var catalogue = []catalogueEntry{
 	{ErrDatabaseInUse, "Another program is writing to the mirror's database", "Stop the other mirror or program, or give this mirror a database of its own.", true},
 	{ErrBlockOutOfOrder, "The block does not follow the newest one in the mirror's database", "Nothing was stored. The mirror continues from its newest block.", false},
 	{ErrStateMismatch, "The copied state is not the one that the members certified", "The mirror copies it again. If that keeps failing, audit its node (docs/operations/backup.md).", false},
+	{ErrReplayFailed, "The mirror cannot replay a part of its history, so it cannot prove those heights", "It tries again by itself. If that keeps failing, check its database (docs/operations/mirror.md), or ask another member's mirror.", false},
 	{ErrQuestionTooSlow, "The mirror's database did not answer in time", "Ask for less: a narrower filter, a shorter period, or a coarser resolution.", false},
 	{ErrMirrorNotReady, "The mirror has not finished copying the ledger from its node", "Try again in a moment. If this lasts, the mirror's status and log say what holds it up (docs/operations/mirror.md).", true},
 	{ErrMirrorNotAllowed, "A mirror must read the whole ledger, and this identity may not", "Run it as an auditor, whom an admin of your company admits (docs/operations/mirror.md).", false},

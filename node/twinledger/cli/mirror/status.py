@@ -1,5 +1,6 @@
 """`twinledger mirror status`."""
 
+from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import dataclass, field, replace
 from typing import Final
@@ -15,11 +16,12 @@ from twinledger.cli.shell.output import (
     wants_json,
 )
 from twinledger.ledger.catalogue import CATALOGUE
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.position import read_position
 from twinledger.mirror.following.progress import OutputReport, TriggerReport, WebhookReport
 from twinledger.mirror.following.status_file import read_running
+from twinledger.mirror.past.replay.coverage import Coverage, Span, spans
 
 _NODE_SECONDS_MAX: Final = 5.0
 
@@ -37,6 +39,7 @@ class Status:
     history_height: int | None = None
     block_time_us: int | None = None
     certified_height: int | None = None
+    past: tuple[Span, ...] = ()
     triggers: TriggerReport | None = None
     webhooks: tuple[WebhookReport, ...] = ()
     warnings: list[str] = field(default_factory=list)
@@ -77,11 +80,15 @@ def _add_database(report: Status, database: Database, chain_id: bytes) -> None:
         require_mirror(database, chain_id)
         with database.reading(any_version=True) as snapshot:
             position = read_position(snapshot)
+        with suppress_codes(Code.DATABASE_OLDER), database.reading() as snapshot:
+            report.past = tuple(spans(snapshot))
     except LedgerError as error:
         if report.pid is None and not CATALOGUE[error.code].waiting_helps:
             raise
         report.warnings.append(error.summary)
         return
+    failed = (each for each in report.past if each.coverage is Coverage.FAILED)
+    report.warnings += [each.replay_error(each.first_height).summary for each in failed]
     report.height = position.height
     if position.newest is not None:
         report.history_from, report.history_height = position.history_from, position.newest.height
@@ -113,6 +120,24 @@ def _webhook_text(webhook: WebhookReport) -> str:
     return f"at block {webhook.height}, {webhook.lag:,} behind, {counts}"
 
 
+def _heights_text(report: Status, *coverages: Coverage) -> str:
+    return ", ".join(
+        f"from height {each.first_height} "
+        + ("on" if each.last_height == report.history_height else f"to {each.last_height}")
+        for each in report.past
+        if each.coverage in coverages
+    )
+
+
+def _past_fields(report: Status) -> Iterator[tuple[str, str | None]]:
+    yield "provable", _heights_text(report, Coverage.COVERED) or None
+    if left := sum(len(each.heights) for each in report.past if each.is_fillable):
+        heights = _heights_text(report, Coverage.REPLAYING, Coverage.FAILED)
+        yield "to replay", f"{heights} ({left:,} left)"
+    if lacking := _heights_text(report, Coverage.LACKING):
+        yield "not provable", f"{lacking} (its node had pruned blocks)"
+
+
 def _print(report: Status) -> None:
     bodies = None
     if report.history_height is not None:
@@ -127,6 +152,7 @@ def _print(report: Status) -> None:
             ("its time", time_text(report.block_time_us)),
             ("certified", report.certified_height),
             ("whole history", bodies),
+            *_past_fields(report),
             ("triggers", None if report.pid is None else _triggers_text(report.triggers)),
             *((f"webhook {each.name}", _webhook_text(each)) for each in report.webhooks),
         ]

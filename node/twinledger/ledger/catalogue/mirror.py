@@ -88,6 +88,12 @@ MIRROR: dict[Code, Entry] = {
         " (docs/operations/backup.md).",
         LOST,
     ),
+    Code.REPLAY_FAILED: Entry(
+        "The mirror cannot replay a part of its history, so it cannot prove those heights",
+        "It tries again by itself. If that keeps failing, check its database "
+        "(docs/operations/mirror.md), or ask another member's mirror.",
+        LOST,
+    ),
     Code.QUESTION_TOO_SLOW: Entry(
         "The mirror's database did not answer in time",
         "Ask for less: a narrower filter, a shorter period, or a coarser resolution.",

@@ -112,6 +112,9 @@ record_versions: Final = _table(
 version_ranges: Final = _table(
     "version_ranges", _key("first_height", BigInteger), _required("last_height", BigInteger)
 )
+replay_failures: Final = _table(  # a row counts only while a gap between the ranges begins there
+    "replay_failures", _key("height", BigInteger), _required("problem", Text)
+)
 
 # State tables.
 
@@ -620,7 +623,7 @@ ADDED_IN: Final = {
     **dict.fromkeys((approvals, approval_seats, approval_twins, approval_attempts), 8),
     **dict.fromkeys((corrections, replaced_samples), 8),
     **dict.fromkeys((alarms, alarm_closings, alarm_counts, followed_rules, rule_runs, fan_outs), 9),
-    **dict.fromkeys((record_versions, version_ranges), 10),
+    **dict.fromkeys((record_versions, version_ranges, replay_failures), 10),
 }
 """The first version of each table that a database of release 1.0.0 lacks."""
 NULL_BEFORE: Final = {

@@ -31,6 +31,7 @@ from twinledger.mirror.database.roots import Roots, scratch_database
 from twinledger.mirror.database.series_ids import store_samples
 from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.database.stored_changes import StoredPast, complete_changes
+from twinledger.mirror.database.values import storable
 from twinledger.mirror.database.versions import storing as versions
 from twinledger.mirror.database.views import VIEWS, view_definition
 from twinledger.twins.series.corrections import CORRECTIONS
@@ -162,6 +163,12 @@ class Writer:
                 versions.store_replayed(connection, blocks)
             return read_position(connection)
 
+    def note_replay_failure(self, height: int, problem: str) -> Position:
+        """Stores why the first block of a gap cannot be replayed, for those who ask for it."""
+        with self._transaction() as connection:
+            versions.store_failure(connection, height, storable(problem))
+            return read_position(connection)
+
     def cut(self, height: int) -> Position:
         """Removes the blocks above a height. If there were any, the state must be replaced."""
         with self._transaction() as connection:
@@ -181,6 +188,7 @@ class Writer:
             state_tables.empty_state(connection)
             for table in (*schema.HISTORY_TABLES, schema.record_versions, schema.version_ranges):
                 connection.execute(delete(table))
+            connection.execute(delete(schema.replay_failures))
             _set(connection, **_EMPTY)
             return read_position(connection)
 

@@ -20,7 +20,7 @@ from twinledger.ledger.names import IdentityName
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.intake import BlockIntake
 from twinledger.mirror.following.link import Link, Source
-from twinledger.mirror.following.progress import Progress, Tracker
+from twinledger.mirror.following.progress import PastReport, Progress, Tracker
 from twinledger.mirror.following.storing import Store
 
 _STATUS_SECONDS: Final = 2.0
@@ -39,6 +39,8 @@ class Follower:
     Attributes:
         chain_id: The chain, 32 bytes.
         identity: The name of the mirror's own identity.
+        store: The database's one writer, which also takes replayed blocks.
+        has_new_state: Set whenever it begins to serve a state; for one waiter to clear.
     """
 
     def __init__(self, database: Database, source: Source, folder: Path) -> None:
@@ -48,7 +50,8 @@ class Follower:
         self.identity: IdentityName = IdentityName(source.identity.name)
         self._folder = folder
         self._tracker = Tracker()
-        self._store = Store(database, self.chain_id, self._tracker.note_position)
+        self.store: Store = Store(database, self.chain_id, self._tracker.note_position)
+        self.has_new_state: asyncio.Event = self._tracker.has_new_state
         self._ledger: Ledger | None = None
         self._is_stopping = False
 
@@ -73,6 +76,10 @@ class Follower:
             raise LedgerError(Code.CONNECTION_LOST, "the mirror's node does not answer")
         return self._ledger
 
+    def note_past(self, report: PastReport) -> None:
+        """Adds to its progress how much of its past the mirror can prove."""
+        self._tracker.note_past(report)
+
     async def wait_beyond(self, height: int) -> int:
         """Waits until the mirror serves a greater height, and returns that height."""
         return await self._tracker.wait_beyond(height)
@@ -84,7 +91,7 @@ class Follower:
             LedgerError: waiting cannot help, as with the database of another ledger or version.
         """
         try:
-            await self._store.position()
+            await self.store.position()
         except LedgerError as error:
             if not CATALOGUE[error.code].waiting_helps:
                 raise
@@ -92,7 +99,7 @@ class Follower:
 
     async def close(self) -> None:
         """Lets the running write end, and releases the database."""
-        await self._store.close()
+        await self.store.close()
 
     async def run(self) -> NoReturn:
         """Follows until it is cancelled.
@@ -123,7 +130,7 @@ class Follower:
                     await _in_own_task(self._use_node(lingering))
                     await self._pause()
                     with suppress(LedgerError):  # `BlockIntake` reports it when the node is back
-                        await self._store.position()
+                        await self.store.position()
                     if self._tracker.failures > 1:  # not for a node that merely restarts
                         await self._link.ask_others()
         except ExceptionGroup as group:
@@ -156,7 +163,7 @@ class Follower:
     async def _keep_taking(self, ledger: Ledger) -> NoReturn:
         while True:
             try:
-                intake = BlockIntake(ledger, self._link, self._store, self._tracker, self._folder)
+                intake = BlockIntake(ledger, self._link, self.store, self._tracker, self._folder)
                 await _in_own_task(intake.run())
             except ExceptionGroup as group:
                 if _first_of(group).code in (Code.CONNECTION_LOST, Code.STOPPING):

@@ -26,6 +26,21 @@ class Phase(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
+class PastReport:
+    """How much of its past a mirror can prove.
+
+    Attributes:
+        provable_from: The height from which it can prove every later one; None if there is none.
+        blocks_to_replay: The blocks that it has yet to execute, to prove their heights too.
+        has_failed: Whether it cannot get past one of them.
+    """
+
+    provable_from: int | None
+    blocks_to_replay: int
+    has_failed: bool
+
+
+@dataclass(frozen=True, slots=True)
 class Progress:
     """A follower's state at one moment.
 
@@ -38,6 +53,7 @@ class Progress:
         node: The node's newest status; None while the node is silent.
         caught_up: Whether it serves at least what was certified when it reached its node.
         errors: The number of attempts that have failed since it started.
+        past: How much of its past it can prove; None until that is known.
     """
 
     phase: Phase = Phase.STARTING
@@ -48,6 +64,7 @@ class Progress:
     node: NodeStatus | None = None
     caught_up: bool = False
     errors: int = 0
+    past: PastReport | None = None
 
     @property
     def lag(self) -> int | None:
@@ -126,12 +143,14 @@ class Tracker:
         progress: The progress now; replaced as a whole, so any thread may read it.
         failures: The number of failed attempts since the last success.
         has_succeeded: Whether the node has ever fed it.
+        has_new_state: Set whenever the mirror begins to serve a state; for one waiter to clear.
     """
 
     def __init__(self) -> None:
         self.progress: Progress = Progress()
         self.failures: int = 0
         self.has_succeeded: bool = False
+        self.has_new_state: asyncio.Event = asyncio.Event()
         self._goal: int | None = None
         self._logged: set[Code] = set()
         self._changed = asyncio.Event()
@@ -146,6 +165,10 @@ class Tracker:
         """Records what the database holds."""
         newest = None if position.newest is None else position.newest.height
         self._set(replace(self.progress, height=position.height, history_height=newest))
+
+    def note_past(self, report: PastReport) -> None:
+        """Records how much of its past the mirror can prove."""
+        self._set(replace(self.progress, past=report))
 
     def note_node(self, status: NodeStatus | None) -> None:
         """Records the node's status, or its silence."""
@@ -190,6 +213,8 @@ class Tracker:
         height, previous = progress.height, self.progress.height
         caught_up = height is not None and self._goal is not None and height >= self._goal
         self.progress = replace(progress, caught_up=caught_up)
+        if previous is None and height is not None:
+            self.has_new_state.set()
         if height != previous:
             self._changed.set()
             self._changed = asyncio.Event()

@@ -10,6 +10,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.position import Position
+from twinledger.mirror.database.versions.storing import ReplayedBlock
 from twinledger.mirror.database.writing import Writer
 
 Records: TypeAlias = Sequence[tuple[bytes, bytes]]
@@ -36,6 +37,14 @@ class Store:
     ) -> Position:
         """Stores the next blocks."""
         return await self._run(lambda writer: writer.append(blocks, checkpoint, proof))
+
+    async def store_replayed(self, blocks: Sequence[ReplayedBlock]) -> Position:
+        """Stores the writes of the first blocks of a gap."""
+        return await self._run(lambda writer: writer.store_replayed(blocks))
+
+    async def note_replay_failure(self, height: int, problem: str) -> Position:
+        """Stores why the first block of a gap cannot be replayed."""
+        return await self._run(lambda writer: writer.note_replay_failure(height, problem))
 
     async def cut(self, height: int) -> Position:
         """Removes the blocks above a height."""

@@ -7,7 +7,13 @@ from prometheus_client.registry import Collector
 
 from twinledger.metrics.gauges import gauge, labelled
 from twinledger.metrics.node_gauges import node_gauges
-from twinledger.mirror.following.progress import OutputReport, Phase, Progress, TriggerReport
+from twinledger.mirror.following.progress import (
+    OutputReport,
+    PastReport,
+    Phase,
+    Progress,
+    TriggerReport,
+)
 
 
 class ProgressCollector(Collector):
@@ -25,12 +31,21 @@ class ProgressCollector(Collector):
         """Yields the metrics of this moment."""
         progress = self._progress()
         yield from _of_mirror(progress)
+        if progress.past is not None:
+            yield from _of_past(progress.past)
         if (report := self._triggers()) is not None:
             yield from _of_triggers(report)
         yield from _of_outputs(self._outputs())
         yield gauge("node_up", "Whether the node answers its mirror.", progress.node is not None)
         if progress.node is not None:
             yield from node_gauges(progress.node)
+
+
+def _of_past(report: PastReport) -> Iterator[Metric]:
+    first, left = report.provable_from, report.blocks_to_replay
+    yield gauge("mirror_provable_from_height", "It can prove this height and all later.", first)
+    yield gauge("mirror_replay_blocks_left", "Blocks that it has yet to replay.", left)
+    yield gauge("mirror_replay_problem", "1 while its status names one.", report.has_failed)
 
 
 def _of_triggers(report: TriggerReport) -> Iterator[Metric]:

@@ -19,6 +19,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role
 from twinledger.mirror.following.progress import (
     OutputReport,
+    PastReport,
     Phase,
     Progress,
     TriggerReport,
@@ -54,7 +55,9 @@ NODE = NodeStatus(
     proposal_expires_at_us=1_700_000_000_000_000,
 )
 FULL = LedgerError(Code.DISK_FULL)
-EVERYTHING = Progress(Phase.WAITING, 40, 40, 49, FULL, NODE, errors=2)
+EVERYTHING = Progress(
+    Phase.WAITING, 40, 40, 49, FULL, NODE, errors=2, past=PastReport(30, 12, True)
+)
 TRIGGERS = TriggerReport(900, 8, 7, 6.5, 500, 4, 3, "Cannot trigger rules")
 OUTPUTS = OutputReport((WebhookReport("erp", 31, 9, 70, 2, "answered 503"),), None, 5, "full")
 
@@ -116,6 +119,9 @@ def test_it_reports_the_mirror_and_its_node_in_base_units(served: Served) -> Non
     expected = {
         "twinledger_mirror_height": 40,
         "twinledger_mirror_lag_blocks": 9,
+        "twinledger_mirror_provable_from_height": 30,
+        "twinledger_mirror_replay_blocks_left": 12,
+        "twinledger_mirror_replay_problem": 1,
         "twinledger_mirror_phase waiting": 1,
         "twinledger_mirror_phase following": 0,
         "twinledger_mirror_error DISK_FULL": 1,

@@ -11,13 +11,18 @@ _TABLES: Final = {
         PRIMARY KEY ("key", height)""",
     "version_ranges": """first_height BIGINT NOT NULL, last_height BIGINT NOT NULL,
         PRIMARY KEY (first_height)""",
+    "replay_failures": "height BIGINT NOT NULL, problem TEXT NOT NULL, PRIMARY KEY (height)",
 }
 _ROWS: Final = (
     """INSERT INTO record_versions SELECT r.key, m.height, r.value FROM records r, mirror m
         WHERE m.height IS NOT NULL""",
     "INSERT INTO version_ranges SELECT height, height FROM mirror WHERE height IS NOT NULL",
 )
-_SOURCES: Final = {"record_versions": ("records", "transactions"), "version_ranges": ("blocks",)}
+_SOURCES: Final = {
+    "record_versions": ("records", "transactions"),
+    "version_ranges": ("blocks",),
+    "replay_failures": ("blocks",),
+}
 """A role may read a new table if it may read all of these."""
 
 

@@ -11,7 +11,12 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.mirror.database import bulk, subtrees
 from twinledger.mirror.database.blocks import CertifiedBlock
 from twinledger.mirror.database.deriving.changes import Writes
-from twinledger.mirror.database.schema import record_versions, records, version_ranges
+from twinledger.mirror.database.schema import (
+    record_versions,
+    records,
+    replay_failures,
+    version_ranges,
+)
 from twinledger.mirror.database.versions.lookups import covered_ranges, gaps, key_pages, values_at
 
 _RANGE: Final = version_ranges.c
@@ -42,6 +47,14 @@ def store_replayed(connection: Connection, blocks: Sequence[ReplayedBlock]) -> N
         raise LedgerError(Code.BLOCK_OUT_OF_ORDER, detail)
     _extend(connection, first, [block.writes for block in blocks])
     _join_at(connection, first + len(blocks))
+    store_failure(connection, first, None)
+
+
+def store_failure(connection: Connection, height: int, problem: str | None) -> None:
+    """Stores why a block cannot be replayed; None removes that."""
+    connection.execute(delete(replay_failures).where(replay_failures.c.height == height))
+    if problem is not None:
+        connection.execute(insert(replay_failures).values(height=height, problem=problem))
 
 
 def store_state(connection: Connection, height: int) -> None:
@@ -58,6 +71,7 @@ def cut(connection: Connection, height: int) -> None:
     """Removes all that is known of the heights above one."""
     connection.execute(delete(record_versions).where(record_versions.c.height > height))
     connection.execute(delete(version_ranges).where(_RANGE.first_height > height))
+    connection.execute(delete(replay_failures).where(replay_failures.c.height > height))
     connection.execute(
         update(version_ranges).where(_RANGE.last_height > height).values(last_height=height)
     )

@@ -272,6 +272,7 @@ export type Code =
   | "DATABASE_IN_USE"
   | "BLOCK_OUT_OF_ORDER"
   | "STATE_MISMATCH"
+  | "REPLAY_FAILED"
   | "QUESTION_TOO_SLOW"
   | "MIRROR_NOT_READY"
   | "MIRROR_NOT_ALLOWED"
@@ -647,6 +648,7 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   DATABASE_IN_USE: {"sentence": "Another program is writing to the mirror's database", "nextStep": "Stop the other mirror or program, or give this mirror a database of its own.", "waitingHelps": true},
   BLOCK_OUT_OF_ORDER: {"sentence": "The block does not follow the newest one in the mirror's database", "nextStep": "Nothing was stored. The mirror continues from its newest block."},
   STATE_MISMATCH: {"sentence": "The copied state is not the one that the members certified", "nextStep": "The mirror copies it again. If that keeps failing, audit its node (docs/operations/backup.md)."},
+  REPLAY_FAILED: {"sentence": "The mirror cannot replay a part of its history, so it cannot prove those heights", "nextStep": "It tries again by itself. If that keeps failing, check its database (docs/operations/mirror.md), or ask another member's mirror."},
   QUESTION_TOO_SLOW: {"sentence": "The mirror's database did not answer in time", "nextStep": "Ask for less: a narrower filter, a shorter period, or a coarser resolution."},
   MIRROR_NOT_READY: {"sentence": "The mirror has not finished copying the ledger from its node", "nextStep": "Try again in a moment. If this lasts, the mirror's status and log say what holds it up (docs/operations/mirror.md).", "waitingHelps": true},
   MIRROR_NOT_ALLOWED: {"sentence": "A mirror must read the whole ledger, and this identity may not", "nextStep": "Run it as an auditor, whom an admin of your company admits (docs/operations/mirror.md)."},

@@ -1,0 +1,131 @@
+"""Has the gaps replayed while the mirror runs, and stores the results between its new blocks."""
+
+import asyncio
+import logging
+import os
+import pickle
+import sys
+import time
+from asyncio.subprocess import PIPE
+from collections.abc import AsyncGenerator
+from contextlib import aclosing, suppress
+from typing import Final, NoReturn
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.database.versions.storing import ReplayedBlock
+from twinledger.mirror.following.follower import Follower
+from twinledger.mirror.following.progress import PastReport
+from twinledger.mirror.past.replay.coverage import Coverage, Span, replay_failure, spans
+from twinledger.mirror.past.replay.messages import LENGTH, Answer, Order, pack
+
+WORKER: Final = (sys.executable, "-P", "-m", "twinledger.mirror.past.replay.worker")
+PAUSE_SECONDS_MIN: Final = 5.0
+_PAUSE_SECONDS_MAX: Final = 6 * 3600.0
+_REST_FACTOR: Final = 2.0
+"""It rests this many times as long as a batch took to store, which leaves the writer to others."""
+_NICENESS: Final = 19
+_OVERTAKEN: Final = (Code.BLOCK_OUT_OF_ORDER, Code.MIRROR_NOT_READY)
+"""A cut or a copy of the state came between. That is no failure: the gaps are others now."""
+
+_logger = logging.getLogger(__name__)
+
+
+class GapFiller:
+    """Replays one gap after the other. It belongs to the event loop that serves the mirror."""
+
+    def __init__(self, database: Database, database_url: str, follower: Follower) -> None:
+        self._database, self._database_url, self._follower = database, database_url, follower
+
+    async def run(self) -> NoReturn:
+        """Runs until it is cancelled. Without a gap it sleeps until a state is copied."""
+        pause_seconds = PAUSE_SECONDS_MIN
+        while True:
+            await self._follower.has_new_state.wait()
+            self._follower.has_new_state.clear()
+            while not await self.fill():
+                with suppress(TimeoutError):
+                    await asyncio.wait_for(self._follower.has_new_state.wait(), pause_seconds)
+                self._follower.has_new_state.clear()
+                pause_seconds = min(4 * pause_seconds, _PAUSE_SECONDS_MAX)
+            pause_seconds = PAUSE_SECONDS_MIN
+
+    async def fill(self) -> bool:
+        """Tries each gap once. Returns whether none is left that the mirror has the blocks of."""
+        try:
+            for span in await self._survey():
+                if span.is_fillable and self._follower.progress.height is not None:
+                    await self._fill(span)
+            return not any(span.is_fillable for span in await self._survey())
+        except LedgerError as error:
+            _logger.warning("cannot replay history now: %s", error.summary)
+            return False
+
+    async def _fill(self, span: Span) -> None:
+        height, last = span.first_height, span.last_height
+        _logger.info("replaying the blocks %d to %d, to be able to prove them", height, last)
+        try:
+            async with aclosing(_batches(Order(self._database_url, span.heights))) as batches:
+                async for batch in batches:
+                    started = time.monotonic()
+                    await self._follower.store.store_replayed(batch)
+                    height += len(batch)
+                    await self._survey()
+                    await asyncio.sleep(_REST_FACTOR * (time.monotonic() - started))
+        except LedgerError as error:
+            if error.code not in _OVERTAKEN:
+                problem = error.detail if error.code is Code.REPLAY_FAILED else error.summary
+                failure = replay_failure(height, problem)
+                _logger.warning("%s", failure, extra={"code": failure.code})
+                await self._follower.store.note_replay_failure(height, problem)
+        else:
+            _logger.info("replayed the blocks %d to %d", span.first_height, last)
+
+    async def _survey(self) -> list[Span]:
+        """Returns the spans, and reports them for the metrics."""
+        current = await asyncio.to_thread(self._read_spans)
+        covered = [each.first_height for each in current if each.coverage is Coverage.COVERED]
+        report = PastReport(
+            provable_from=max(covered, default=None),
+            blocks_to_replay=sum(len(each.heights) for each in current if each.is_fillable),
+            has_failed=any(each.coverage is Coverage.FAILED for each in current),
+        )
+        self._follower.note_past(report)
+        return current
+
+    def _read_spans(self) -> list[Span]:
+        with self._database.reading(None) as connection:
+            return spans(connection)
+
+
+async def _batches(order: Order) -> AsyncGenerator[list[ReplayedBlock], None]:
+    """Yields the results of a child, which waits while its pipe is full; raises its error."""
+    try:
+        # In a group of its own, it gets no Ctrl-C from the terminal.
+        child = await asyncio.create_subprocess_exec(
+            *WORKER, stdin=PIPE, stdout=PIPE, process_group=0
+        )
+    except OSError as error:
+        raise LedgerError(Code.REPLAY_FAILED, f"its process cannot start: {error}") from None
+    assert child.stdin is not None and child.stdout is not None  # noqa: PT018, S101
+    try:
+        with suppress(OSError):  # it may have ended already
+            os.setpriority(os.PRIO_PROCESS, child.pid, _NICENESS)
+        child.stdin.write(pack(order))
+        left = len(order.heights)
+        while left:
+            (length,) = LENGTH.unpack(await child.stdout.readexactly(LENGTH.size))
+            answer: Answer = pickle.loads(await child.stdout.readexactly(length))  # noqa: S301
+            if isinstance(answer, LedgerError):
+                raise answer
+            left -= len(answer)
+            yield answer
+    except asyncio.IncompleteReadError:
+        detail = f"its process ended with the status {await child.wait()}"
+        raise LedgerError(Code.REPLAY_FAILED, detail) from None
+    finally:
+        with suppress(ProcessLookupError):
+            child.kill()
+        child.stdin.close()
+        await child.stdout.read()  # a full pipe would keep `wait` from returning
+        await child.wait()

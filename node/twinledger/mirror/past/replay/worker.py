@@ -1,0 +1,112 @@
+"""The child process that replays one gap, at the lowest priority."""
+
+import os
+import pickle
+import signal
+import sys
+import threading
+import time
+from collections.abc import Iterable, Iterator
+from contextlib import closing
+from typing import Final
+
+from sqlalchemy import Connection
+
+from twinledger.consortium.files.genesis import Genesis
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.header import BlockHeader
+from twinledger.mirror.database import subtrees
+from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.database.failures import typed_errors
+from twinledger.mirror.database.position import read_position
+from twinledger.mirror.database.roots import SCRATCH_NAME, scratch_database
+from twinledger.mirror.database.versions.lookups import PastState, covered_ranges
+from twinledger.mirror.database.versions.storing import ReplayedBlock
+from twinledger.mirror.past.replay.executing import Replay, execute_genesis, stored_blocks
+from twinledger.mirror.past.replay.messages import LENGTH, Answer, Order, pack
+from twinledger.mirror.past.replay.scratch import ScratchState
+from twinledger.proofs.bundle import Bundle, GenesisAnchor
+
+BATCH_BYTES: Final = 512 << 10
+"""Storing a batch holds up the following of new blocks, so it is small."""
+_BATCH_SECONDS: Final = 2.0
+_ROW_BYTES: Final = 200
+
+
+def replayed(database: Database, heights: range) -> Iterator[ReplayedBlock]:
+    """Yields the blocks at the start of a gap with their writes, each after checking its header.
+
+    Raises:
+        LedgerError: REPLAY_FAILED; BLOCK_OUT_OF_ORDER or MIRROR_NOT_READY if the database has
+            changed meanwhile; or a failure of the database or of the folder for temporary files.
+    """
+    with scratch_database() as file, typed_errors(SCRATCH_NAME):
+        state, start = ScratchState(file), max(heights.start - 1, 0)
+        with database.reading(None) as connection:
+            genesis = _stored_genesis(connection)
+            covered = next((it for it in covered_ranges(connection) if start in it), None)
+            headers = subtrees.headers(connection, range(start, start + 1))
+            if not headers or (heights.start and covered is None):
+                raise LedgerError(Code.BLOCK_OUT_OF_ORDER, f"block {start} is gone")
+            if heights.start and covered:
+                state.add(PastState(connection, covered, start).scan(b""))
+        parent = BlockHeader.decode(headers[0])
+        if heights.start:
+            state.derive(parent)
+        else:
+            yield ReplayedBlock(parent, execute_genesis(state, genesis, parent).writes)
+        replay = Replay(database, genesis.chain_id, state, parent)
+        for block in stored_blocks(database, start + 1, heights[-1]):
+            yield ReplayedBlock(block.header, replay.execute(block))
+
+
+def _stored_genesis(connection: Connection) -> Genesis:
+    proof = read_position(connection).proof
+    if proof is None:
+        raise LedgerError(Code.MIRROR_NOT_READY, "it has no proof of its blocks yet")
+    anchor = Bundle.decode(proof).anchor
+    if not isinstance(anchor, GenesisAnchor):
+        raise LedgerError(Code.DATABASE_DAMAGED, "its proof does not begin with the genesis")
+    return Genesis.parse(anchor.genesis)
+
+
+def answers(blocks: Iterable[ReplayedBlock]) -> Iterator[Answer]:
+    """Yields the blocks in batches, and after them the error that ended them, if there is one."""
+    batch, size, due = list[ReplayedBlock](), 0, time.monotonic() + _BATCH_SECONDS
+    failure = None
+    try:
+        for block in blocks:
+            batch.append(block)
+            size += _ROW_BYTES + sum(_ROW_BYTES + len(raw or b"") for raw in block.writes.values())
+            if size >= BATCH_BYTES or time.monotonic() > due:
+                yield batch
+                batch, size, due = [], 0, time.monotonic() + _BATCH_SECONDS
+    except LedgerError as error:
+        failure = error
+    if batch:
+        yield batch
+    if failure:
+        yield failure
+
+
+def main() -> None:
+    """Reads an order from standard input, and writes the answers to standard output."""
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
+    source, sink = sys.stdin.buffer, sys.stdout.buffer
+    if not (length := source.read(LENGTH.size)):
+        return
+    order: Order = pickle.loads(source.read(*LENGTH.unpack(length)))  # noqa: S301
+    threading.Thread(target=_end_with_parent, daemon=True).start()
+    with closing(Database.open(order.database_url)) as database:
+        for answer in answers(replayed(database, order.heights)):
+            sink.write(pack(answer))
+            sink.flush()
+
+
+def _end_with_parent() -> None:
+    os.read(sys.stdin.fileno(), 1)  # returns when the mirror ends, however it does
+    os._exit(0)
+
+
+if __name__ == "__main__":
+    main()
