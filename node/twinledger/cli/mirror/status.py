@@ -21,7 +21,7 @@ from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.position import read_position
 from twinledger.mirror.following.progress import OutputReport, TriggerReport, WebhookReport
 from twinledger.mirror.following.status_file import read_running
-from twinledger.mirror.past.replay.coverage import Coverage, Span, spans
+from twinledger.mirror.past.replay.coverage import Coverage, Span, replay_failure, spans
 
 _NODE_SECONDS_MAX: Final = 5.0
 
@@ -87,8 +87,11 @@ def _add_database(report: Status, database: Database, chain_id: bytes) -> None:
             raise
         report.warnings.append(error.summary)
         return
-    failed = (each for each in report.past if each.coverage is Coverage.FAILED)
-    report.warnings += [each.replay_error(each.first_height).summary for each in failed]
+    report.warnings += [
+        replay_failure(each.first_height, each.problem).summary
+        for each in report.past
+        if each.problem is not None
+    ]
     report.height = position.height
     if position.newest is not None:
         report.history_from, report.history_height = position.history_from, position.newest.height

@@ -10,7 +10,8 @@ from twinledger.consortium.members import Consortium, Member, load_consortium
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.mirror.database import schema
-from twinledger.mirror.database.versions.lookups import covered_ranges, gaps
+from twinledger.mirror.database.versions.lookups import covered_ranges
+from twinledger.mirror.past.replay.coverage import Coverage, replay_failure, span_at
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.bundle import Bundle, ChangeProof, GenesisAnchor
 from twinledger.proofs.checking.rendering import time_text
@@ -54,10 +55,11 @@ class StillReplaying(LedgerError):  # noqa: N818 - named like the errors of the 
 
 def uncovered(view: View, height: int) -> LedgerError:
     """Returns the error for a height whose state the mirror cannot put together."""
-    gap = next(each for each in gaps(view.connection) if height in each)
-    lacking = _BLOCKS.height.between(gap.start, height), _BLOCKS.transactions.is_(None)
-    if view.scalar(select(_BLOCKS.height).where(*lacking).limit(1)) is None:
-        return StillReplaying(gap.start, height)
+    span = span_at(view.connection, height)
+    if span.problem is not None:
+        return replay_failure(span.first_height, span.problem)
+    if span.coverage is Coverage.REPLAYING:
+        return StillReplaying(span.first_height, height)
     return not_in_archive(view, height)
 
 

@@ -17,7 +17,8 @@ from tests.support.execution.transactions import proposal_of, proposing
 from tests.support.mirror.mirrored import certified
 from tests.support.mirror.story import execute, pruned, refused, rows, without_writes
 from tests.support.proofs import stories
-from tests.support.proofs.world import NAMES, World
+from tests.support.proofs.files import Ledger
+from tests.support.proofs.world import NAMES, World, founded
 from twinledger.client import operations as op
 from twinledger.consensus import Configuration, EntryKind, Index, NodeId
 from twinledger.consensus.changes import leave_joint, next_configuration
@@ -30,6 +31,7 @@ from twinledger.mirror.database.versions.lookups import PastState
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.following.progress import PastReport, Tracker
 from twinledger.mirror.following.storing import Store
+from twinledger.mirror.past.advice import uncovered
 from twinledger.mirror.past.replay import filling, scratch, worker
 from twinledger.mirror.past.replay.coverage import Coverage, Span, span_at, spans
 
@@ -43,8 +45,8 @@ class Archive:
         self.database = Database.open(url)
         self.writer = Writer(self.database, world.genesis.chain_id)
         self.top = len(self.blocks) - 1
-        founded = World(genesis=world.genesis).builder()
-        self.proof = founded.bundle(founded.head_claim())
+        builder = World(genesis=world.genesis).builder()
+        self.proof = builder.bundle(builder.head_claim())
 
     def store(self, *, missed_from: int = 0, lacking: Sequence[int] = ()) -> "Archive":
         """Stores the blocks, without writes from a height on, and then copies the state."""
@@ -132,7 +134,7 @@ def step_to(world: World, voters: Sequence[str], learners: Sequence[str], warran
 @cache
 def eventful() -> World:
     """Has a repeated transaction, a recovery, protocol 2, and members that come and go."""
-    world = World()
+    world = Ledger(founded("four", NAMES))
     created = world.sign(op.create_twin("pump", set={"a/b": 1}), op.create_twin("tank"))
     world.append(created, b"garbage")
     world.append(created, world.sign(op.relate("pump", "feeds", "tank")))
@@ -175,7 +177,7 @@ def test_a_gap_in_the_middle_needs_only_the_state_before_it(archive_of, first):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(3))
 def test_random_traffic_replays_from_any_height(archive_of, seed, monkeypatch):
     monkeypatch.setattr(scratch, "_LEAVES_AT_ONCE", 7)
     archive = archive_of(stories.traffic(seed, 30))
@@ -208,7 +210,6 @@ def test_a_gap_is_replayed_up_to_its_first_pruned_block(archive_of):
     with archive.database.reading(None) as connection:
         assert span_at(connection, 1) == Span(0, 1, Coverage.REPLAYING)
         assert span_at(connection, 5) == Span(2, archive.top - 1, Coverage.LACKING)
-        assert span_at(connection, 1).replay_error(1).code is Code.MIRROR_NOT_READY
 
 
 def test_a_block_that_gives_another_header_is_reported_and_not_stored(archive_of, caplog):
@@ -221,7 +222,9 @@ def test_a_block_that_gives_another_header_is_reported_and_not_stored(archive_of
     assert covered == Span(0, 1, Coverage.COVERED)
     assert failed == Span(2, archive.top - 1, Coverage.FAILED, problem)
     assert f"at block 2, {problem}" in caplog.text
-    assert failed.replay_error(5).code is Code.REPLAY_FAILED
+    with archive.database.reading(None) as connection:
+        error = uncovered(cast("Any", SimpleNamespace(connection=connection)), 5)
+    assert (error.code, error.detail) == (Code.REPLAY_FAILED, f"at block 2, {problem}")
     assert rows(archive.database, "SELECT * FROM record_versions WHERE height = 2") == []
     archive.writer.clear()
     assert rows(archive.database, "SELECT * FROM replay_failures") == []

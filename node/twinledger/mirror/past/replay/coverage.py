@@ -45,13 +45,6 @@ class Span:
         """Whether it is a gap of which the mirror has all blocks."""
         return self.coverage in (Coverage.REPLAYING, Coverage.FAILED)
 
-    def replay_error(self, height: int) -> LedgerError:
-        """Returns the answer for a height of a fillable span: MIRROR_NOT_READY or REPLAY_FAILED."""
-        if self.problem is not None:
-            return replay_failure(self.first_height, self.problem)
-        detail = f"it is replaying its history, and is at block {self.first_height:,} of {height:,}"
-        return LedgerError(Code.MIRROR_NOT_READY, detail)
-
 
 def replay_failure(height: int, problem: str) -> LedgerError:
     """Returns the error of a replay that cannot get past a block."""
