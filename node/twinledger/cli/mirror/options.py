@@ -18,7 +18,6 @@ from twinledger.cli.shell.connection import Connection, verified_connection_opti
 from twinledger.cli.shell.options import DIRECTORY, FILE
 from twinledger.cli.shell.output import print_warnings
 from twinledger.credentials.profile import Profile
-from twinledger.files.settings import MIRROR_PREFIX, setting_variables, spelling_warnings
 from twinledger.ledger.errors import Code, LedgerError
 
 if TYPE_CHECKING:
@@ -29,7 +28,7 @@ DATABASE_VARIABLE: Final = "TWINLEDGER_MIRROR_DATABASE"
 DEFAULT_FOLDER: Final = "mirror"
 _SQLITE_FILE: Final = "mirror.sqlite"
 _VARIABLES: Final = {
-    f"--{name}": f"{MIRROR_PREFIX}_{name.upper().replace('-', '_')}"
+    f"--{name}": f"TWINLEDGER_MIRROR__{name.upper().replace('-', '_')}"
     for name in (
         *("as", "node", "timeout", "dir", "database", "listen", "probes"),
         *("tls-certificate", "tls-key", "require-login", "logins", "allow-origin"),
@@ -73,6 +72,8 @@ def with_variables(command: Callable[..., Any]) -> Callable[..., Any]:
 
 def require_known_variables() -> None:
     """Raises CONFIG_INVALID for a mistyped variable, which might leave a mirror without logins."""
+    from twinledger.files.settings import MIRROR_PREFIX, setting_variables, spelling_warnings
+
     print_warnings(spelling_warnings({*_VARIABLES.values()} - {_VARIABLES["--database"]}))
     if unknown := setting_variables(MIRROR_PREFIX).keys() - _VARIABLES.values():
         detail = f"{min(unknown)}: there is no such setting; see docs/operations/mirror.md"
