@@ -73,6 +73,13 @@ COMMANDS = {
         "Send changes (transactions) from a file; look up their outcome.",
         _USING,
     ),
+    "publish": LazyCommand(
+        f"{_HERE}.publishing.group",
+        "publish",
+        "mirror",
+        "Give your products a page that anybody with their label can open.",
+        _USING,
+    ),
     "keygen": LazyCommand(
         f"{_HERE}.consortium.keygen",
         "keygen",

@@ -101,7 +101,8 @@ async def run(
     async with AsyncExitStack() as stack:
         port = stack.enter_context(server.Port(settings))
         listener = probes and stack.enter_context(plain_http.listening_socket(*probes, "--probes"))
-        status = stack.enter_context(StatusFile(folder, str(settings.public_url or port.url)))
+        url = str(settings.public_url or port.url)
+        status = stack.enter_context(StatusFile(folder, url, source.identity.member))
         access = stack.enter_context(AccessLog(access_file)) if access_file else None
         database = Database.open(database_url)
         stack.callback(database.close)

@@ -4,6 +4,7 @@ import click
 
 from twinledger.cli.content.files import attach, fetch, files
 from twinledger.cli.content.sharing import erase, share, unshare
+from twinledger.cli.publishing.qr import qr
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.twins.corrections import correct, list_corrections
 from twinledger.cli.twins.devices import answer, list_commands, send_command
@@ -64,5 +65,6 @@ for _command in (
     watch,
     totals,
     prove,
+    qr,
 ):
     twin.add_command(_command)

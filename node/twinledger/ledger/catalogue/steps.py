@@ -61,6 +61,12 @@ class Step(Enum):
     LIST_ALARMS = "alarm list --profile PROFILE"
     CLOSE_ALARM = "alarm close TWIN EVENT --through VERSION --profile PROFILE"
 
+    PUBLISH = "publish add MODEL --values VALUES --profile PROFILE"
+    SET_PUBLIC_URL = "publish address --url URL --profile PROFILE"
+    RESTORE_PAGE = "publish withdraw --twin TWIN --undo --profile PROFILE"
+    PRINT_LABEL = "twin qr TWIN --profile PROFILE"
+    RUN_MIRROR = "mirror run --dir FOLDER --profile PROFILE"
+
     LIST_APPROVALS = "approval list --profile PROFILE"
     SHOW_APPROVAL = "approval show NUMBER --profile PROFILE"
     APPROVE = "approval approve NUMBER --hash HASH --profile PROFILE"

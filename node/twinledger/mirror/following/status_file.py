@@ -39,15 +39,16 @@ class Running:
     error: str | None = None
     triggers: TriggerReport | None = None
     outputs: OutputReport | None = None
+    member: str | None = None
 
 
 class StatusFile:
     """The file as its mirror writes it."""
 
-    def __init__(self, folder: Path, url: str) -> None:
+    def __init__(self, folder: Path, url: str, member: str | None = None) -> None:
         """Makes the folder and the file; raises DATABASE_IN_USE or CONFIG_INVALID."""
         self._path = folder / FILE_NAME
-        self._url = url
+        self._url, self._member = url, member
         with errors_naming(folder):
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)
             self._descriptor = self._open()
@@ -74,7 +75,9 @@ class StatusFile:
             outputs.lost_lines,
             _brief(outputs.log_problem),
         )
-        running = Running(self._url, os.getpid(), progress.phase, error, triggers, outputs)
+        running = Running(
+            self._url, os.getpid(), progress.phase, error, triggers, outputs, self._member
+        )
         with errors_naming(self._path):
             if not os.fstat(self._descriptor).st_nlink and self._path.parent.is_dir():
                 deleted, self._descriptor, self._written = self._descriptor, self._open(), None

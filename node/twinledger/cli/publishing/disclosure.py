@@ -1,0 +1,85 @@
+"""Says what a publication discloses, and asks before it takes effect."""
+
+import sys
+from collections.abc import Sequence
+from typing import Final
+
+import click
+
+from twinledger.cli.shell.output import print_sentence
+from twinledger.ledger.untrusted import legible_quote
+from twinledger.mirror.public.choosing import PublishedValue, Reach
+from twinledger.mirror.public.settings import Parts, Publication, PublicSettings
+from twinledger.proofs.wording.phrases import plural
+
+_IN_EVERY_PROOF: Final = (
+    "A page's proof also shows the twin's id, owner and model, its numbers of updates and"
+    " properties, whether it is retired and for which successor, which key wrote each value and"
+    " when, and the ledger's members with their nodes' addresses."
+)
+_OF_SERIES: Final = "Of a series it shows the number of samples, and the first and last time."
+_OF_PARTS: Final = "Of a part it shows the relationship, with all of its properties."
+FOR_GOOD: Final = "Copies of a page or proof cannot be taken back."
+LABELS_END: Final = (
+    "A page ends when its twin is sold to another member, or migrated to a model or version that"
+    " is not published."
+)
+
+
+def announcement(reach: Reach, old: PublicSettings, new: PublicSettings) -> list[str]:
+    """Returns the lines that say what becomes public, and what no longer is."""
+    model, previous = reach.model, old.publication(reach.model)
+    publication = new.publication(model) or Publication(model=model)
+    values = [f"  {_value_text(it)} (now on {plural(it.twins, 'twin')})" for it in reach.values]
+    twins = f"{plural(reach.twins, 'twin')} of {model} that {new.company} owns"
+    lines = [
+        f"This publishes {twins}, and every one that it creates or gets later.",
+        "Anybody with a twin's address sees, without a login and always up to date:",
+        *(values or ["  no value"]),
+        *(f"  parts under {parts_text(each)}, linked to their pages" for each in publication.parts),
+    ]
+    if wholes := [each.model for each in new.publications if each.parts and each.model != model]:
+        lines.append(f"Pages of {', '.join(wholes)} link to those that are their parts.")
+    if previous:
+        ended = [each for each in previous.values if each not in publication.values]
+        ended += [parts_text(each) for each in previous.parts if each not in publication.parts]
+        lines += [f"No longer public: {', '.join(ended)}."] if ended else []
+    has_series = any(each.startswith("telemetry/") for each in publication.values)
+    more = [_OF_SERIES] * has_series + [_OF_PARTS] * bool(publication.parts or wholes)
+    return [*lines, " ".join([_IN_EVERY_PROOF, *more]), FOR_GOOD]
+
+
+def gap_warnings(reach: Reach) -> list[str]:
+    """Returns warnings about twins that a user may expect to be public, and that are not."""
+    warnings = []
+    if models := ", ".join(reach.unlisted_parts):
+        warnings.append(f"Parts of {reach.model} are not listed until you publish {models}.")
+    if models := ", ".join(reach.unpublished_relatives):
+        warnings.append(f"Twins of {models} have no page: publish each version and subtype itself.")
+    return warnings
+
+
+def parts_text(parts: Parts) -> str:
+    """Returns a relationship's name with its direction."""
+    return f"{parts.name} (incoming)" if parts.incoming else parts.name
+
+
+def confirm(lines: Sequence[str], question: str, *, yes: bool) -> None:
+    """Prints the lines on standard error and asks; raises unless the answer is yes."""
+    for line in lines:
+        print_sentence(line, err=True)
+    if yes:
+        return
+    click.echo(f"{question} [y/N] ", err=True, nl=False)
+    answer = sys.stdin.readline()
+    if not answer:
+        click.echo(err=True)
+        raise click.UsageError("nobody answered, so nothing was changed; add --yes")
+    if answer.strip().lower() not in {"y", "yes"}:
+        raise click.ClickException("nothing was changed")
+
+
+def _value_text(value: PublishedValue) -> str:
+    section, _, path = value.key.partition("/")
+    name = f"{path} {legible_quote(value.label)}" if value.label else path
+    return f"newest sample of {name}" if section == "telemetry" else f"property {name}"

@@ -1,0 +1,165 @@
+"""A mirror's public pages as the commands see them: their settings, and whether they are served."""
+
+import shlex
+import socket
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final, Self
+
+from twinledger.cli.mirror.asking import MirrorReader, mirror_reader
+from twinledger.cli.mirror.options import DEFAULT_FOLDER, Files, source_of
+from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.connection import Connection
+from twinledger.ledger import names
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.following.status_file import read_running
+from twinledger.mirror.public import addresses, settings
+from twinledger.mirror.public.settings import PublicSettings
+from twinledger.mirror.reading.view import View
+from twinledger.twins.records import TwinRecord
+
+_POLL_SECONDS: Final = 0.1
+_CONNECT_SECONDS: Final = 2.0
+
+
+@dataclass(frozen=True, slots=True)
+class Site:
+    """The public pages of a mirror whose company is the user's.
+
+    Attributes:
+        stored: The content of the settings file; None if there is none yet.
+    """
+
+    connection: Connection
+    files: Files
+    company: str
+    stored: PublicSettings | None
+
+    @classmethod
+    def open(cls, connection: Connection, files: Files) -> Self:
+        """Reads the settings, without a node or the database.
+
+        Raises:
+            LedgerError: CONFIG_INVALID, also for another company's or another ledger's mirror.
+        """
+        company, devnet = source_of(connection).identity.member, connection.target.devnet
+        if not files.folder.is_dir():
+            advice = "name your mirror's folder with --dir"
+            if devnet:
+                advice = f"`{next_command(Step.START_DEVNET, devnet=devnet.path)}` starts a mirror"
+            raise LedgerError(Code.CONFIG_INVALID, f"there is no folder {files.folder}; {advice}")
+        site = cls(connection, files, company, settings.read(files.folder / settings.FILE_NAME))
+        if site.stored and site.stored.chain_id != connection.target.trusted.chain_id.hex():
+            raise LedgerError(Code.CONFIG_INVALID, f"{site.path} belongs to another ledger")
+        running = read_running(files.folder)
+        owners = [running and running.member, site.stored and site.stored.company]
+        if devnet and site._is_of_devnet and not any(owners):
+            owners = [devnet.default_member]
+        if other := next((each for each in owners if each and each != company), None):
+            detail = f"the mirror in {files.folder} publishes only for {other}, not for {company}"
+            raise LedgerError(Code.CONFIG_INVALID, f"{detail}; name your own with --dir")
+        return site
+
+    @property
+    def path(self) -> Path:
+        """The settings file."""
+        return self.files.folder / settings.FILE_NAME
+
+    @property
+    def _is_of_devnet(self) -> bool:
+        devnet = self.connection.target.devnet
+        return bool(
+            devnet and (devnet.path / DEFAULT_FOLDER).resolve() == self.files.folder.resolve()
+        )
+
+    def step(self, step: Step, **values: object) -> str:
+        """Returns a command for this mirror, in backticks."""
+        is_default = self._is_of_devnet or (
+            not self.connection.target.devnet and self.files.folder == Path.cwd() / DEFAULT_FOLDER
+        )
+        folder = "" if is_default else f" --dir {shlex.quote(str(self.files.folder))}"
+        return f"`{next_command(step, **values)}{folder}`"
+
+    def stored_or_new(self) -> PublicSettings:
+        """Returns the settings. New ones have a new secret, and on a devnet a free port."""
+        if self.stored:
+            return self.stored
+        listen = settings.DEFAULT_LISTEN
+        if self.connection.target.devnet:
+            from twinledger.devnet.creation import HOST, free_ports  # needs the extra `node`
+
+            listen = f"{HOST}:{free_ports(1)[0]}"
+        return PublicSettings.new(self.connection.target.trusted.chain_id, self.company, listen)
+
+    def save(self, new: PublicSettings) -> list[str]:
+        """Writes the settings. Returns a warning if that made their secret."""
+        settings.replace(self.path, self.stored, new)
+        warning = (
+            f"Back up {self.path}: it has a new secret, without which no printed label works. If"
+            " you have printed labels before, restore their file instead."
+        )
+        return [] if self.stored else [warning]
+
+    @contextmanager
+    def reader(self) -> Iterator[MirrorReader]:
+        """Yields the mirror's database. Raises BAD_REQUEST if twins may be hidden from the user."""
+        with mirror_reader(self.connection, self.files) as mirror:
+            if not mirror.ask(lambda view: view.visibility.whole):
+                detail = (
+                    f"only an admin or auditor manages public pages; {mirror.identity} is neither"
+                )
+                raise LedgerError(Code.BAD_REQUEST, detail)
+            yield mirror
+
+    def require_page(self, view: View, twin_id: str) -> tuple[PublicSettings, TwinRecord]:
+        """Returns the settings and a twin with a page; raises TWIN_NOT_FOUND or BAD_REQUEST."""
+        twin, stored = view.twin(twin_id), self.stored
+        if stored and stored.publication_of(twin):
+            return stored, twin
+        if twin.owner != self.company:
+            reason = f"it belongs to {twin.owner}, and only its owner can publish it"
+        elif stored and twin_id in stored.withdrawn:
+            reason = f"it was withdrawn; {self.step(Step.RESTORE_PAGE, twin=twin_id)} undoes that"
+        elif twin.model:
+            reason = f"its model is not published; see {self.step(Step.PUBLISH, model=twin.model)}"
+        else:
+            reason = "it has no model, and only the twins of a model can be published"
+        raise LedgerError(Code.BAD_REQUEST, f"{twin_id} has no public page: {reason}")
+
+    def serving_problem(self, current: PublicSettings, wait_seconds: float = 0) -> str | None:
+        """Returns why no page is served, and what to do; None if the server listens."""
+        if read_running(self.files.folder) is None:
+            step = next_command(Step.RUN_MIRROR, folder=self.files.folder)
+            if self._is_of_devnet:
+                step = next_command(Step.START_DEVNET, devnet=self.files.folder.parent)
+            return f"No page is served while the mirror is stopped. Start it as usual, or: `{step}`"
+        deadline = time.monotonic() + wait_seconds
+        while not _is_listening(current.listen):
+            if time.monotonic() >= deadline:
+                return f"No page is served at {current.listen} yet. The mirror's log says why."
+            time.sleep(_POLL_SECONDS)
+        return None
+
+
+def address_warnings(site: Site, current: PublicSettings) -> list[str]:
+    """Returns a warning if the address is unfit for a label."""
+    url, step = current.base_url, site.step(Step.SET_PUBLIC_URL)
+    if addresses.is_local(url):
+        fault = "opens only on this machine, not on a phone"
+    elif url.startswith("http://"):
+        fault = "is not https, so anybody on the way can change a page and its Verify"
+    else:
+        return []
+    return [f"{url} {fault}. Before you print labels, set an address to keep for years: {step}"]
+
+
+def _is_listening(address: str) -> bool:
+    try:
+        socket.create_connection(names.host_and_port(address), _CONNECT_SECONDS).close()
+    except OSError:
+        return False
+    return True

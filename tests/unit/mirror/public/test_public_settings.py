@@ -1,0 +1,62 @@
+"""The file that says what is published."""
+
+from pathlib import Path
+
+import pytest
+
+from twinledger.ledger.errors import LedgerError
+from twinledger.mirror.public import settings
+from twinledger.mirror.public.settings import Parts, Publication, PublicSettings
+
+PACK = Publication(model="Pack", values=("reported/soh",), parts=(Parts(name="contains"),))
+STORED = PublicSettings.new(bytes(32), "utility").changed(publications=[PACK], withdrawn=["p-1"])
+
+
+@pytest.fixture
+def path(tmp_path: Path) -> Path:
+    settings.replace(tmp_path / "public.json", None, STORED)
+    return tmp_path / "public.json"
+
+
+def test_the_file_is_private_and_is_refused_once_it_is_not(path: Path) -> None:
+    assert (settings.read(path), path.stat().st_mode & 0o777) == (STORED, 0o600)
+    assert STORED.secret not in repr(STORED)
+    path.chmod(0o644)
+    with pytest.raises(LedgerError, match="chmod 600"):
+        settings.read(path)
+
+
+def test_a_command_that_was_overtaken_replaces_neither_a_secret_nor_a_withdrawal(path: Path):
+    for stale in (None, STORED.changed(withdrawn=[])):
+        with pytest.raises(LedgerError, match="changed by another command"):
+            settings.replace(path, stale, PublicSettings.new(bytes(32), "utility"))
+    assert settings.read(path) == STORED
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "message"),
+    [
+        ('"withdrawn"', '"withdrawm"', "withdrawm: there is no such setting"),
+        ('"listen"', '"withdrawn": [], "listen"', "withdrawn.* is there twice"),
+        ('"version": 1', '"version": 2', "a newer release wrote it"),
+        ("reported/soh", "content/reported/price", "publications.0.values.0: .* is neither"),
+        ("reported/soh", "reported/*", "publications.0.values.0"),
+        ("false", '"no"', "parts.0.incoming"),
+        (":7482", ":0", "listen: .* a fixed port"),
+        ('"listen"', '"tls_key": "k", "listen"', "TLS needs both"),
+        ('"secret": "', '"secret": "0', "secret: "),
+        ('"company"', "company", "line 4"),
+    ],
+)
+def test_a_fault_is_named_and_nothing_is_served(path: Path, old: str, new: str, message: str):
+    path.write_text(path.read_text().replace(old, new))
+    with pytest.raises(LedgerError, match=message) as caught:
+        settings.read(path)
+    assert STORED.secret not in caught.value.message
+    assert settings.CurrentSettings(path).get() is None
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_a_file_that_a_windows_editor_saved_is_read(path: Path, encoding: str) -> None:
+    path.write_text(path.read_text(), encoding, newline="\r\n")
+    assert settings.read(path) == STORED
