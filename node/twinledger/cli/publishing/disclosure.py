@@ -18,7 +18,7 @@ _IN_EVERY_PROOF: Final = (
     " when, and the ledger's members with their nodes' addresses."
 )
 _OF_SERIES: Final = "Of a series it shows the number of samples, and the first and last time."
-_OF_PARTS: Final = "Of a part it shows the relationship, with all of its properties."
+_OF_PARTS: Final = "Of a part it shows the same, and who related it and when."
 FOR_GOOD: Final = "Copies of a page or proof cannot be taken back."
 LABELS_END: Final = (
     "A page ends when its twin is sold to another member, or migrated to a model or version that"
