@@ -153,6 +153,19 @@ def test_a_free_label_takes_own_names_and_a_value_that_comes_later(owner: Owner)
     assert (answer["twins"], answer["unlisted_parts"], answer["served"]) == (2, [BATTERY], False)
 
 
+def test_a_preview_has_the_chosen_values_and_only_parts_that_have_a_page(owner: Owner) -> None:
+    owner.type("publish", "add", BATTERY, "--values", "soh", "--parts", "contains", "--yes")
+    alone = owner.json("publish", "preview", "pack-7")
+    assert (alone["headline"], alone["parts"]) == ("Battery pack, state of health 83", [])
+    added = owner.type("publish", "add", "Cell", "--values", "volts", "--yes")
+    assert f"Pages of {BATTERY} link to those that are their parts." in added
+    rows = owner.type("publish", "preview", "pack-7").splitlines()[-2:]
+    assert [" ".join(each.split()) for each in rows] == [
+        "pack-7 - State of health 83",
+        "cell-1 contains volts 3.7",
+    ]
+
+
 def test_a_label_works_again_after_everything_was_withdrawn(owner: Owner) -> None:
     refusal = owner.fail("has no public page", "twin", "qr", "pack-7")
     owner.user.follow(Step.PUBLISH, refusal, answer="y\n", values="soh")

@@ -14,8 +14,8 @@ from twinledger.proofs.wording.phrases import plural
 
 _IN_EVERY_PROOF: Final = (
     "A page's proof also shows the twin's id, owner and model, its numbers of updates and"
-    " properties, whether it is retired and for which successor, which key wrote each value and"
-    " when, and the ledger's members with their nodes' addresses."
+    " properties, whether it is retired and for which successor, which key wrote each value, when"
+    " and in which transaction, and the ledger's members with their nodes' addresses."
 )
 _OF_SERIES: Final = "Of a series it shows the number of samples, and the first and last time."
 _OF_PARTS: Final = "Of a part it shows the same, and who related it and when."

@@ -9,6 +9,7 @@ import click
 
 from twinledger.cli.mirror.options import Files, mirror_options
 from twinledger.cli.publishing import disclosure
+from twinledger.cli.publishing.preview import preview
 from twinledger.cli.publishing.site import Site, address_warnings
 from twinledger.cli.shell.arguments import escaping
 from twinledger.cli.shell.connection import Connection
@@ -60,6 +61,9 @@ def publish() -> None:
     Nothing is public until you add a model. Run these commands where your mirror's folder is, as an
     admin or auditor. A change counts at once, also while the mirror runs.
     """
+
+
+publish.add_command(preview)
 
 
 @publish.command(example="twinledger publish add Pack --values soh,recall --parts contains")
