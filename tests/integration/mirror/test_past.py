@@ -18,12 +18,15 @@ from tests.support.mirror.mirror_run import MirrorRun, submit
 from tests.support.mirror.rig import SECRET, restricted
 from tests.support.nodes.devnets import running_devnet
 from tests.support.nodes.joining import eventually, folder_for, member_with_keys, with_the_chain_of
-from twinledger.client import Identity, Profile, connect_sync, proofs
+from twinledger.cli.mirror import jobs
+from twinledger.client import Identity, Profile, Proof, Question, connect_sync, proofs
 from twinledger.client import operations as op
 from twinledger.devnet.layout import Layout
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.roles import Role
+from twinledger.mirror.past.advice import StillReplaying
+from twinledger.mirror.past.questions import Answers
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.verify import verify
 
@@ -128,6 +131,25 @@ def test_a_time_long_after_its_block_is_announced(sold: Sold, monkeypatch: pytes
     assert "warnings" not in sold.prove(*at)
     monkeypatch.setattr("twinledger.cli.twins.proving._NOTABLY_OLDER_US", 1)
     assert f"the file speaks of {time_text(time_us)}" in invoke(*sold.words(*at)).stderr
+
+
+def test_the_command_waits_with_progress_while_a_running_mirror_replays_that_height(
+    sold: Sold, monkeypatch: pytest.MonkeyPatch
+):
+    prove, reached = Answers.prove, [1_500, 1_000, 500]
+
+    def after_replay(answers: Answers, question: Question) -> Proof:
+        if reached:
+            raise StillReplaying(reached.pop(), 2_000)
+        return prove(answers, question)
+
+    monkeypatch.setattr(Answers, "prove", after_replay)
+    assert "at block 500 of 2,000" in sold.refusal()["message"]  # the mirror is stopped
+    for name, value in {"read_running": str, "_POLL_SECONDS": 0, "_LINE_SECONDS": 0}.items():
+        monkeypatch.setattr(jobs, name, value)
+    done = invoke(*sold.words())
+    assert done.exit_code == 0, done.stderr
+    assert "Waiting for the mirror to replay its old blocks: 1,500 of 2,000.\n" in done.stderr
 
 
 @pytest.mark.full
