@@ -15,7 +15,7 @@ WITHOUT_TRANSACTIONS = """
     node token, node transfer-leadership, prediction list,
     alarm list, prediction score, rule check,
     rule list, rule show, rule try, sim, twin commands, twin diff, twin fetch, twin files,
-    twin corrections,
+    twin corrections, twin evidence,
     twin get, twin history, twin list, twin prove, twin samples, twin totals, twin trace,
     twin watch, token, tx prove, tx status, verify
 """

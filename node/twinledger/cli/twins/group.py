@@ -8,6 +8,7 @@ from twinledger.cli.publishing.qr import qr
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.twins.corrections import correct, list_corrections
 from twinledger.cli.twins.devices import answer, list_commands, send_command
+from twinledger.cli.twins.evidence import evidence
 from twinledger.cli.twins.proving import prove
 from twinledger.cli.twins.reading import diff, get, history, list_twins, trace, watch
 from twinledger.cli.twins.samples import print_samples, record
@@ -66,5 +67,6 @@ for _command in (
     totals,
     prove,
     qr,
+    evidence,
 ):
     twin.add_command(_command)

@@ -18,7 +18,9 @@ from twinledger.mirror.api.dependencies import (
     Asker,
     At,
     FilteringAsker,
+    From,
     Time,
+    To,
     TwinId,
     ValuePath,
 )
@@ -32,6 +34,16 @@ from twinledger.mirror.api.responses import (
     warnings_header,
 )
 from twinledger.mirror.api.tables import OWN_NAME, Column, Kind, fields, time_columns
+from twinledger.mirror.cases.assembling import assemble
+from twinledger.mirror.cases.request import (
+    KILOBYTES,
+    KILOBYTES_MAX,
+    KILOBYTES_MIN,
+    CaseNotes,
+    CaseRequest,
+    split_names,
+)
+from twinledger.mirror.past import jobs
 from twinledger.mirror.past.advice import not_in_archive
 from twinledger.mirror.proofs import proving, response_verification
 from twinledger.mirror.reading import (
@@ -234,6 +246,45 @@ async def _private_value(asker: ApiRequest, record: Content) -> Value:
     return Value(
         record.path, detail.value, time_us, record.number, record.origin, detail.unit, detail.label
     )
+
+
+@router.get("/twins/{twin}/evidence", **describe(CaseNotes, proof=True))
+async def get_evidence(
+    asker: Asker,
+    options: ProofOptions,
+    twin: TwinId,
+    start: From = None,
+    to: To = None,
+    values: Annotated[
+        list[str] | None,
+        Query(
+            description="Properties and series, between commas. By default all but private ones."
+        ),
+    ] = None,
+    with_parts: Annotated[bool, Query(description="Include the directly related twins.")] = False,
+    relationship: Annotated[
+        list[str] | None, Query(description="Include only the twins related by these names.")
+    ] = None,
+    max_kb: Annotated[
+        int, Query(ge=KILOBYTES_MIN, le=KILOBYTES_MAX, description="The size of the file.")
+    ] = KILOBYTES,
+) -> Response:
+    """Makes one file of evidence for a dispute, and returns what it discloses and leaves out.
+
+    `proof=true` adds the file. With `format=proof` the header `Twinledger-Warnings` has what is
+    left out. It may take a minute.
+    """
+    if values and not split_names(values):
+        raise LedgerError(Code.BAD_REQUEST, "values names nothing; leave it out to get all values")
+    period = time_of("from", start), time_of("to", to)
+    names = split_names(values or ()), with_parts, split_names(relationship or ())
+    work = partial(assemble, request=CaseRequest(twin, *period, *names, max_kb))
+    case = await jobs.run(asker.mirror, asker.identity, work)
+    proof = case.proof if options.wanted else None
+    response = await options.proven(case.notes, case.file_stem, proof)
+    if options.as_file:
+        response.headers.update(warnings_header(case.notes.left_out))
+    return response
 
 
 @router.get("/twins/{twin}/history", **describe(Page[HistoryEntry], files=True))

@@ -84,7 +84,7 @@ async def prove_leaf(mirror: Mirror, identity: str, twin_id: str, key: str, heig
     """Returns the proof that a key had its value after a block, which discloses no other value."""
 
     def plan(view: View) -> list[Attempt]:
-        rights, header = _rights(view), comparing.header_at(view, height)
+        rights, header = proof_rights(view), comparing.header_at(view, height)
         rights.require_leaf(view.twin(twin_id).twin_id, key.encode())
 
         def check(claim: PropertyClaim) -> None:
@@ -176,7 +176,9 @@ async def _prove(
     return await fetching.first(mirror, identity, await mirror.ask(identity, plan, *args, **kwargs))
 
 
-def _rights(view: View) -> ProofVisibility:
+def proof_rights(view: View) -> ProofVisibility:
+    """Returns the rules for what may be proven to a view's reader."""
+
     def block_at(height: int) -> BlockContent:
         rows = comparing.transactions_of(view, height)
         header = comparing.header_at(view, height)
@@ -189,7 +191,7 @@ def _rights(view: View) -> ProofVisibility:
 def _value(
     view: View, twin_id: str, key: str, version: int | None, time_us: int | None, with_author: bool
 ) -> list[Attempt]:
-    twin, rights = view.twin(twin_id), _rights(view)
+    twin, rights = view.twin(twin_id), proof_rights(view)
     kind = state_kinds.twin_leaf_kind(key.encode("ascii", "replace"), Code.BAD_REQUEST)
     if kind is state_kinds.COMMAND:
         raise LedgerError(Code.BAD_REQUEST, "a command is proven by its update")
@@ -215,7 +217,7 @@ def _written(view: View, twin_id: str, key: str, version: int, insists: bool) ->
     if change is None:
         raise LedgerError(Code.PROPERTY_NOT_FOUND, f"{key} of {twin_id} at version {version}")
     later = view.row(changes.where(_CHANGES.version > version).order_by(_CHANGES.version).limit(1))
-    rights, leaf = _rights(view), comparing.changed_leaf(change)
+    rights, leaf = proof_rights(view), comparing.changed_leaf(change)
     is_copied = change.copied_at_height is not None  # its own update is in a missing block
     signed = [] if is_copied else _if_permitted(view, twin_id, change.version)
     if later is None:
@@ -259,7 +261,7 @@ def _sample(
     if not (is_newest and leaf and leaf.span and leaf.span[-1] == rows[0].time_us):
         return _update(view, twin_id, version)
     comparing.require_sample(rows[0], leaf, f"{series} of {twin_id}")
-    state = [_leaf(view, _rights(view), twin_id, key, view.height, leaf)]
+    state = [_leaf(view, proof_rights(view), twin_id, key, view.height, leaf)]
     signed = _if_permitted(view, twin_id, version)
     if with_author:
         return [replace(each, is_preferred=True) for each in signed] + state
@@ -297,7 +299,7 @@ def _update(view: View, twin_id: str, version: int) -> list[Attempt]:
 def _if_permitted(view: View, twin_id: str, version: int) -> list[Attempt]:
     """Returns the attempt to prove an update; none if its transaction is missing or hidden."""
     row = comparing.update_row(view, twin_id, version)
-    rights = _rights(view)
+    rights = proof_rights(view)
     if row is None or not rights.proves_outcome(row.height, row.transaction_index, row.signed):
         return []
     update = comparing.signed_update(view, row)
@@ -315,7 +317,7 @@ def _transaction(view: View, transaction_id: bytes) -> list[Attempt]:
     row = view.row(
         select(schema.transactions).where(_TRANSACTIONS.transaction_id == transaction_id.hex())
     )
-    if row is None or not _rights(view).proves_outcome(
+    if row is None or not proof_rights(view).proves_outcome(
         row.height, row.transaction_index, row.signed
     ):
         chain.transaction(view, transaction_id)  # raises unless the identity knows of it
@@ -337,7 +339,7 @@ def _block(view: View, height: int) -> list[Attempt]:
     )
     if block.transactions is None:  # hidden from the identity, or missing in the mirror
         return [header_alone]
-    _rights(view).require_whole()
+    proof_rights(view).require_whole()
     rows = comparing.transactions_of(view, height)
     return [Attempt(proofs.block(height), partial(comparing.require_block, header, rows))]
 
@@ -346,7 +348,7 @@ def _totals(
     view: View, twin_id: str, series: str, from_us: int, to_us: int, hourly: bool
 ) -> list[Attempt]:
     view.twin(twin_id)
-    keys, rights = covering_keys(twin_id, series, from_us, to_us, hourly=hourly), _rights(view)
+    keys, rights = covering_keys(twin_id, series, from_us, to_us, hourly=hourly), proof_rights(view)
     for key in keys:
         rights.require_state(key.encode())
     header, periods = comparing.header_at(view, view.height), comparing.stored_totals(view, keys)
@@ -360,7 +362,7 @@ def _totals(
 
 
 def _record(view: View, key: bytes) -> Attempt:
-    rights, header = _rights(view), comparing.header_at(view, view.height)
+    rights, header = proof_rights(view), comparing.header_at(view, view.height)
     rights.require_state(key)
     stored = view.state.get(key)
 
@@ -375,7 +377,7 @@ def _record(view: View, key: bytes) -> Attempt:
 def _readable_parts(view: View, claim: TwinClaim) -> Attempt | None:
     """Checks a whole twin's claim; returns the attempt at a smaller one if parts are hidden."""
     keys = [leaf.key for leaf in claim.leaves]
-    readable = set(_rights(view).readable_keys(view.twin(claim.id).twin_id, keys))
+    readable = set(proof_rights(view).readable_keys(view.twin(claim.id).twin_id, keys))
     header = comparing.header_at(view, view.height)
     comparing.require_header(claim.twin.block, header)
     comparing.require_twin(view, claim, readable)

@@ -21,8 +21,8 @@ NAMES_MAX: Final = 500
 """The names under which former relationships are looked for."""
 
 
-def updates(view: View, twin_id: str) -> tuple[Select[Any], bool]:
-    """Returns a query for the readable ones among the rows of `updates`, and whether it has all."""
+def links_ever(view: View, twin_id: str) -> tuple[Select[Any], bool]:
+    """Returns a query for `source_id` and `key` of the readable links, and whether it has all."""
     links, changes = alias(schema.relationships, "to_twin"), alias(schema.changes, "to_twin")
     names = list(islice(_removed_names(view), NAMES_MAX + 1))
     keys = [f"{RELATIONSHIP_PREFIX}{name}/{twin_id}" for name in names[:NAMES_MAX]]
@@ -36,8 +36,15 @@ def updates(view: View, twin_id: str) -> tuple[Select[Any], bool]:
     readable = select(ever).where(
         ever.c.source_id != twin_id, rights.reads(view, ever.c.source_id, ever.c.key)
     )
+    return readable, len(names) <= NAMES_MAX
+
+
+def updates(view: View, twin_id: str) -> tuple[Select[Any], bool]:
+    """Returns a query for the readable ones among the rows of `updates`, and whether it has all."""
+    readable, has_all_names = links_ever(view, twin_id)
     count = view.scalar(select(func.count()).select_from(readable.limit(LINKS_MAX + 1).subquery()))
-    first = readable.order_by(*ever.c).limit(LINKS_MAX).cte().prefix_with("MATERIALIZED")
+    ordered = readable.order_by(*readable.selected_columns).limit(LINKS_MAX)
+    first = ordered.cte().prefix_with("MATERIALIZED")
     change, update = alias(schema.changes, "of_link"), schema.updates
     query = (
         select(update)
@@ -46,7 +53,7 @@ def updates(view: View, twin_id: str) -> tuple[Select[Any], bool]:
         .join(update, and_(*(update.c[name] == change.c[name] for name in ("twin_id", "version"))))
         .where(change.c.copied_at_height.is_(None))
     )
-    return query, count <= LINKS_MAX and len(names) <= NAMES_MAX
+    return query, count <= LINKS_MAX and has_all_names
 
 
 def _removed_names(view: View) -> Iterator[str]:

@@ -116,6 +116,7 @@ def addresses(rig: Rig) -> dict[str, list[str]]:
         "list_alarm_groups": ["/alarm-groups?twin=pump-7"],
         "check_rule": ["/rules/check"],
         "try_rule": ["/rules/try?since=2025-01-01"],
+        "get_evidence": [f"{twin}/evidence?values=flow&proof=true"],
         "list_predictors": [f"{twin}/predictors"],
         "get_score": [f"{twin}.flow/score"],
         "list_models": ["/models"],

@@ -24,6 +24,7 @@ from twinledger.mirror.explorer.editing.rights import Rights
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.pages import (
     corrected,
+    evidence,
     sentences,
     twin_cards,
     twin_contents,
@@ -135,6 +136,7 @@ def _heading(visit: Visit, twin: TwinDetail, model: Vocabulary) -> None:
     with heading.actions:
         elements.link("Compare", elements.address("/compare", {"model": twin.model}), "button")
         verifying.button(visit, claims.of_twin(visit, twin.id), "Verify the whole twin")
+        evidence.button(visit, twin.id)
 
 
 class _TwinPage:

@@ -1,0 +1,194 @@
+"""`twinledger twin evidence`: write one file with the evidence for a dispute."""
+
+import os
+import re
+import sys
+from collections.abc import Sequence
+from functools import partial
+from itertools import count
+from pathlib import Path
+
+import click
+
+from twinledger.cli.mirror.options import Files, mirror_options
+from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.arguments import time_of
+from twinledger.cli.shell.completion import twin_argument
+from twinledger.cli.shell.connection import Connection
+from twinledger.cli.shell.examples import exampled_command
+from twinledger.cli.shell.lazy_group import missing_extra
+from twinledger.cli.shell.options import FILE
+from twinledger.cli.shell.output import print_json, wants_json
+from twinledger.cli.shell.proving import save_proof
+from twinledger.files.user_files import write_new_file
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.json_form import to_json
+from twinledger.mirror.cases.request import (
+    KILOBYTES,
+    KILOBYTES_MAX,
+    KILOBYTES_MIN,
+    Case,
+    CaseRequest,
+    split_names,
+)
+
+_STEM_LENGTH_MAX = 100
+
+
+@exampled_command(
+    example="""
+twinledger twin evidence pack-7 --values soh,co2 --with-parts --devnet D
+twinledger twin evidence pack-7 --from 2026-03-01T00:00Z --to 2026-04-01T00:00Z --dry-run
+twinledger twin evidence car-3 --from now-30d --relationship fitted_in --out car.proof --yes
+""",
+)
+@twin_argument
+@click.option(
+    "--from",
+    "from_us",
+    callback=time_of,
+    metavar="TIME",
+    help="The beginning, such as 2026-03-01T00:00Z or now-30d. [default: the twin's first day]",
+)
+@click.option(
+    "--to",
+    "to_us",
+    callback=time_of,
+    metavar="TIME",
+    help="The end, which is excluded. Later values and owners stay hidden. [default: open]",
+)
+@click.option(
+    "--values",
+    multiple=True,
+    metavar="NAMES",
+    help="Properties and series, between commas: soh,motor/speed,desired/limit. [default: all that"
+    " you may read, but no private ones]",
+)
+@click.option(
+    "--with-parts", is_flag=True, help="Include the directly related twins, with the same values."
+)
+@click.option(
+    "--relationship",
+    "relationships",
+    multiple=True,
+    metavar="NAMES",
+    help="Include only the twins that are related by these names.",
+)
+@click.option(
+    "--max-kb",
+    "kilobytes",
+    type=click.IntRange(KILOBYTES_MIN, KILOBYTES_MAX),
+    default=KILOBYTES,
+    show_default=True,
+    metavar="N",
+    help="The size of the file. Whatever does not fit is named.",
+)
+@click.option(
+    "--out", type=FILE, help="The file to write. [default: TWIN-evidence.proof, or a free name]"
+)
+@click.option("--yes", "-y", is_flag=True, help="Do not ask before saving.")
+@click.option("--dry-run", is_flag=True, help="Say what the file would disclose, and save nothing.")
+@mirror_options
+def evidence(
+    *,
+    twin_id: str,
+    from_us: int | None,
+    to_us: int | None,
+    values: Sequence[str],
+    with_parts: bool,
+    relationships: Sequence[str],
+    kilobytes: int,
+    out: Path | None,
+    yes: bool,
+    dry_run: bool,
+    connection: Connection,
+    files: Files,
+) -> None:
+    """Writes one file with a twin's values, alarms, work orders and owners, for a dispute.
+
+    It says what the file discloses and what it leaves out, and asks before it saves. The period
+    goes by the times that devices stated, or else by those of the blocks.
+
+    It reads the database of your member's mirror with your identity's rights.
+    """
+    if wants_json() and not (yes or dry_run):
+        raise click.UsageError("it cannot ask with --json; add --yes or --dry-run")
+    if values and not split_names(values):
+        raise click.UsageError("--values names nothing; leave it out to get all values")
+    names = split_names(values), with_parts, split_names(relationships)
+    case = _assemble(CaseRequest(twin_id, from_us, to_us, *names, kilobytes), connection, files)
+    if not wants_json():
+        _print_disclosure(case)
+    if not (yes or dry_run):
+        _confirm()
+    path = None if dry_run else _save(case, out)
+    if wants_json():
+        saved = {"file": path and str(path), "bytes": len(case.proof.raw)}
+        print_json(case.proof.proven.as_json() | to_json(case.notes) | saved)
+    elif path is None:
+        click.echo("Nothing was saved.")
+    else:
+        _print_next_steps(path, connection)
+
+
+def _assemble(request: CaseRequest, connection: Connection, files: Files) -> Case:
+    try:  # the other commands of the group work without the mirror's libraries
+        from twinledger.cli.mirror.jobs import run_job
+        from twinledger.mirror.cases.assembling import assemble
+    except ModuleNotFoundError as error:
+        raise missing_extra("mirror", error) from error
+    try:
+        return run_job(connection, files, partial(assemble, request=request))
+    except LedgerError as error:
+        if error.code is not Code.CONFIG_INVALID or connection.target.devnet:
+            raise
+        advice = "or press Download evidence on the twin's page in that mirror's explorer"
+        raise LedgerError(error.code, f"{error.detail}, {advice}") from None
+
+
+def _print_disclosure(case: Case) -> None:
+    sections = {
+        f"This file of {len(case.proof.raw):,} bytes discloses:": case.notes.discloses,
+        "Chosen for you:": case.notes.choices,
+        "Left out:": case.notes.left_out,
+    }
+    for heading, sentences in sections.items():
+        if sentences:
+            click.echo("\n  ".join([heading, *sentences]) + "\n")
+
+
+def _confirm() -> None:
+    try:
+        is_wanted = click.confirm("Whoever gets the file can read all this. Save it?")
+    except click.Abort:
+        if sys.stdin.isatty():
+            raise
+        click.echo()
+        raise click.UsageError("nobody answered, so nothing was saved; add --yes") from None
+    if not is_wanted:
+        click.echo("Nothing was saved.")
+        click.get_current_context().exit(1)
+
+
+def _save(case: Case, out: Path | None) -> Path:
+    if out is not None:
+        save_proof(case.proof, out)
+        return out
+    stem = re.sub(r"[^\w.-]|^[.-]", "_", case.file_stem[-_STEM_LENGTH_MAX:])
+    paths = (Path(f"{stem}-{each}.proof" if each > 1 else f"{stem}.proof") for each in count(1))
+    path = next(each for each in paths if not os.path.lexists(each))
+    write_new_file(path, case.proof.raw)
+    return path
+
+
+def _print_next_steps(path: Path, connection: Connection) -> None:
+    # The chain id is that of the user's profile. A proof must never vouch for its own.
+    chain_id = connection.target.trusted.chain_id.hex()
+    click.echo(f"Saved {path}.")
+    click.echo(
+        "The recipient drops it on verifier.html, a page that every mirror serves and that works"
+        " offline. They should get the chain id from the members, and not only from you."
+    )
+    check = next_command(Step.VERIFY, proof_file=path, chain_id=chain_id)
+    click.echo(f"Or check it with: {check}")

@@ -1,0 +1,165 @@
+"""Puts a case together within its size.
+
+Each kind of content first gets a share, so that none crowds out the others. Alarms and work orders
+then take all that they need. Charts get only what is left after that.
+"""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Final
+
+from twinledger.mirror.cases import events
+from twinledger.mirror.cases.draft import Draft
+from twinledger.mirror.cases.related import Related
+from twinledger.mirror.cases.request import Case, CaseNotes, CaseRequest
+from twinledger.mirror.cases.scope import LARGER, Scope, choose_values, public_keys
+from twinledger.mirror.cases.states import States, end_height
+from twinledger.mirror.cases.totals import SeriesTotals
+from twinledger.mirror.past.jobs import Progress
+from twinledger.mirror.past.prover import Prover
+from twinledger.mirror.proofs.proving import proof_rights
+from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
+from twinledger.mirror.reading.models import models_of
+from twinledger.mirror.reading.view import View
+from twinledger.proofs.checking.case import MODELS_MAX
+from twinledger.proofs.claims import CaseClaim
+from twinledger.proofs.wording.phrases import name
+from twinledger.twins.models import model_key, read_model
+from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.twins.records import TwinRecord
+
+_BOTH_ENDS: Final = f"The first and the last ones are included. {LARGER}"
+
+
+def assemble(
+    view: View, progress: Progress, request: CaseRequest, head_bundle: bytes | None = None
+) -> Case:
+    """Returns the verified evidence for a request, with only what the view's reader may read.
+
+    Raises:
+        LedgerError: TWIN_NOT_FOUND, PROPERTY_NOT_FOUND, BAD_REQUEST, or an error of the archive.
+    """
+    request = replace(request, twin_id=view.twin(request.twin_id).twin_id)
+    prover = Prover(view, progress=progress, head_bundle=head_bundle)
+    scope = Scope(view, request, min(view.height, prover.builder.certified(None)))
+    size = request.kilobytes * 1_000
+    frame = len(prover.builder.bundle(CaseClaim(request.twin_id, (), ())))
+    draft = Draft(prover.builder, proof_rights(view), max(size - frame - 1, size // 2))
+    progress("Choosing the evidence", 0, 0)
+    assembly = _Assembly(scope, draft)
+    assembly.fill(progress)
+    progress("Verifying the file", 0, 0)
+    proof = prover.bundle(draft.claim(request.twin_id))
+    choices, left_out = dict.fromkeys(assembly.choices()), dict.fromkeys(assembly.omissions())
+    discloses = tuple(proof.proven.claim.facts["discloses"])
+    return Case(request.twin_id, proof, CaseNotes(discloses, tuple(choices), tuple(left_out)))
+
+
+class _Assembly:
+    """All kinds of content of one case."""
+
+    def __init__(self, scope: Scope, draft: Draft) -> None:
+        self._scope, self._draft = scope, draft
+        self._related = related = Related(scope)
+        choose_values(scope, [*dict.fromkeys(map(related.other_of, related.parts))])
+        self._states = States(scope, draft, end_height(scope, related.heights()))
+        own = public_keys(scope.view, scope.twin_id)
+        self._series = [
+            SeriesTotals(scope, draft, key.removeprefix(SERIES_PREFIX))
+            for key in scope.keys
+            if is_series(key) and key in own
+        ]
+        self._alarms, self._closings = events.alarms(scope, draft), events.closings(scope, draft)
+        self._ownership = events.ownership(scope, draft)
+        self._creation = events.creation(scope, draft)
+        self._orders = related.order_queue(draft, self._states)
+        self._parts = related.part_queue(draft, self._states)
+        self._models: dict[str, bool] = {}
+
+    def fill(self, progress: Progress) -> None:
+        """Adds everything that fits, the most important first."""
+        draft, room = self._draft, self._draft.room
+        self._states.add_ends(room // 5)
+        self._alarms.fill(draft, room // 5)
+        for queue in (self._ownership, self._orders, self._closings, self._parts):
+            progress("Choosing the evidence", 0, 0)
+            queue.fill(draft, room // 8)
+        share = draft.room * 2 // 3
+        for position, series in enumerate(self._series):
+            before = draft.room
+            series.add_coarsely(share // (len(self._series) - position))
+            share -= before - draft.room
+        self._add_models(room // 10, [self._scope.twin_id])
+        for queue in (self._alarms, self._orders, self._closings, self._ownership):
+            progress("Choosing the evidence", 0, 0)
+            queue.fill(draft, draft.room)
+        for series in self._series:
+            series.add_rest()
+        for queue in (self._parts, self._creation):
+            queue.fill(draft, draft.room)
+        charts = [each for each in self._series if each.is_chart]
+        self._states.add_between(draft.room // 2 if charts else draft.room)
+        self._add_models(room // 10, [slot.holder for slot, _ in draft.records("leaf")])
+        for position, series in enumerate(charts):
+            progress("Choosing the evidence", 0, 0)
+            series.refine(draft.room // (len(charts) - position))
+
+    def _add_models(self, bytes_max: int, twin_ids: list[str]) -> None:
+        """Adds the models of some twins in the draft, each with all that it builds on."""
+        draft, floor = self._draft, self._draft.room - bytes_max
+        height = self._scope.newest if self._series else self._states.end
+        records = [each for slot, each in draft.records("twin") if slot.holder in twin_ids]
+        for part in reversed(records):
+            model = TwinRecord.decode(part.id, part.record).model
+            if model.startswith(CHECKED_PREFIX) and model not in self._models:
+                needed = self._needed(model)
+                held = sum(map(len, map(self._needed, filter(self._models.get, self._models))))
+                self._models[model] = held + len(needed) <= MODELS_MAX and draft.add(
+                    draft.values(height, [*map(model_key, needed)]), draft.room - floor
+                )
+
+    def _needed(self, model_id: str) -> list[str]:
+        models, needed = models_of(self._scope.view), [model_id]
+        for each in needed:
+            if len(needed) <= MODELS_MAX:
+                needs = dict.fromkeys(read_model(models[each]).needs)
+                needed += [it for it in needs if it not in needed]
+        return needed
+
+    def choices(self) -> Iterator[str]:
+        """Yields the sentences of `CaseNotes.choices`."""
+        yield from self._scope.choices
+        if self._parts.added:
+            yield "Related twins show only their last values and samples, and none of their alarms."
+        for series in self._series:
+            yield from series.choices()
+            yield from series.resolution()
+
+    def omissions(self) -> Iterator[str]:
+        """Yields the sentences of `CaseNotes.left_out`, the gravest first."""
+        scope, view = self._scope, self._scope.view
+        yield from self._alarms.omissions("alarm", advice=_BOTH_ENDS)
+        yield from self._orders.omissions("work order", advice=_BOTH_ENDS)
+        yield from self._closings.omissions("closing of alarms", "closings of alarms")
+        yield from self._ownership.omissions("transfer or retirement", "transfers and retirements")
+        if view.history_from > 1:
+            yield f"Whatever happened before block {view.history_from:,}: the mirror lacks blocks."
+        if scope.newest < view.height:
+            yield f"Whatever happened after block {scope.newest:,}, which is not yet certified."
+        for series in self._series:
+            yield from series.omissions()
+        yield from self._states.omissions()
+        yield from self._states.absences()
+        advice = "Naming a relationship or a larger size gives more."
+        yield from self._parts.omissions("related twin", advice=advice)
+        if (scope.request.with_parts or scope.request.relationships) and not self._parts.total:
+            yield "Related twins: none that you may read was related in the period."
+        if not self._related.has_all:
+            yield f"Further related twins: there are too many to look at. {advice}"
+        yield from scope.left_out
+        yield from (f"The creation: {each}." for each in self._creation.refused)
+        if self._creation.cut:
+            yield f"The creation: there is no room. {LARGER}"
+        for model, is_added in self._models.items():
+            if not is_added:
+                yield f"The labels and units of the model {name(model)}: a larger size gives them."

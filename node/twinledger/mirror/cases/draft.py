@@ -1,0 +1,227 @@
+"""A case's claim while it grows. All enters through `Draft`, which checks rights and size."""
+
+from collections import defaultdict, deque
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import fields, is_dataclass, replace
+from functools import lru_cache
+from typing import Any, Final, Generic, NamedTuple, TypeAlias, TypeVar
+
+from twinledger.ledger.canonical import encode
+from twinledger.ledger.names import TwinId
+from twinledger.mirror.cases.scope import LARGER
+from twinledger.proofs import signed_transactions
+from twinledger.proofs.building.builder import Builder
+from twinledger.proofs.building.histories import BlockTrees
+from twinledger.proofs.building.reads import parts_claim, state_claim
+from twinledger.proofs.claims import (
+    BlockReceipts,
+    BlockState,
+    CaseClaim,
+    LeafProof,
+    PartProof,
+    ReceiptProof,
+)
+from twinledger.proofs.visibility import ProofVisibility
+from twinledger.proofs.wording.phrases import plural
+from twinledger.twins.effects import EffectRecord
+
+Item = TypeVar("Item")
+
+_MISSES_MAX: Final = 5
+"""A queue stops after so many items that do not fit: each try costs a proof."""
+
+
+class Slot(NamedTuple):
+    """The position of a record in the claim. Slots of one kind sort as the claim lists them."""
+
+    kind: str
+    height: int
+    holder: Any = None
+    key: Any = None
+
+
+Piece: TypeAlias = dict[Slot, Any]
+"""Records that enter the claim together or not at all, with the blocks and twins they need."""
+
+
+class Draft:
+    """The pieces of a claim so far.
+
+    Attributes:
+        room: The bytes that may still be added.
+    """
+
+    def __init__(self, builder: Builder, rights: ProofVisibility, room: int) -> None:
+        self.room = room
+        self._builder, self._rights = builder, rights
+        self._records: Piece = {}
+        self._trees = lru_cache(2)(lambda height: BlockTrees(builder, height))
+
+    @property
+    def state_heights(self) -> list[int]:
+        """The heights of the states that show a twin."""
+        return sorted({slot.height for slot in self._records if slot.kind == "twin"})
+
+    def records(self, kind: str) -> list[tuple[Slot, Any]]:
+        """Returns the records of one kind, in order."""
+        slots = sorted(slot for slot in self._records if slot.kind == kind)
+        return [(slot, self._records[slot]) for slot in slots]
+
+    def cost(self, piece: Piece) -> int:
+        """Returns the bytes that a piece would add."""
+        return sum(size_of(each) for slot, each in piece.items() if slot not in self._records)
+
+    def add(self, piece: Piece, bytes_max: int | None = None) -> bool:
+        """Adds a piece if it fits into the room and into `bytes_max`."""
+        fits = self.cost(piece) <= (self.room if bytes_max is None else min(self.room, bytes_max))
+        if fits:
+            self.insist(piece)
+        return fits
+
+    def insist(self, piece: Piece) -> None:
+        """Adds a piece whatever its size."""
+        self.room -= self.cost(piece)
+        self._records |= piece
+
+    def remove_values(self, piece: Piece) -> None:
+        """Takes the state values of an added piece out again."""
+        for slot in piece:
+            if slot.kind == "value":
+                self.room += size_of(self._records.pop(slot))
+
+    # Pieces.
+
+    def twin(
+        self,
+        height: int,
+        twin_id: str,
+        keys: Iterable[str] = (),
+        keeps: Callable[[LeafProof], bool] = lambda _: True,
+    ) -> Piece:
+        """Returns a twin's record with those leaves that exist, are readable and are kept."""
+        twin = TwinId(twin_id)
+        self._rights.require_twin(twin)
+        readable = self._rights.readable_keys(twin, [key.encode() for key in keys])
+        piece = self._state(height)
+        for part in parts_claim(self._builder, {twin: readable}, height).twins:
+            piece[Slot("twin", height, twin)] = replace(part, leaves=())
+            for each in filter(keeps, part.leaves):
+                piece[Slot("leaf", height, twin, each.leaf.key)] = each
+        return piece
+
+    def values(self, height: int, keys: Sequence[bytes]) -> Piece:
+        """Returns values of the state tree, or their absence."""
+        for key in keys:
+            self._rights.require_state(key)
+        claim = state_claim(self._builder, keys, height)
+        self._rights.require_no_neighbour(claim)
+        values = {Slot("value", height, key=each.key): each for each in claim.values}
+        return self._state(height) | values
+
+    def header(self, height: int) -> Piece:
+        """Returns a block without receipts, which proves its time."""
+        return {Slot("block", height): BlockReceipts(self._builder.block(height), ())}
+
+    def operation(self, height: int, index: int, signed: bytes, effect: bytes) -> Piece | None:
+        """Returns a receipt with one effect, or else with its transaction; None if it is hidden.
+
+        A receipt names the twins of all operations, so it needs the right to the transaction too.
+        """
+        if not self._rights.proves_outcome(height, index, signed):
+            return None
+        if effect and not self._rights.shows_effect(height, effect):
+            return None
+        outcome = self._trees(height).outcome(index, lambda _, each: each == effect)
+        receipt = ReceiptProof(outcome.receipt, outcome.receipt_path, outcome.sides, None)
+        piece = self.header(height) | {Slot("receipt", height, index): receipt}
+        if effect:
+            (raw,) = outcome.effects
+            return piece | {Slot("effect", height, index, EffectRecord.decode(raw).index): raw}
+        return piece | {Slot("transaction", height, index): signed_transactions.split(signed)}
+
+    def _state(self, height: int) -> Piece:
+        return {Slot("state", height): BlockState(self._builder.block(height), (), ())}
+
+    # The result.
+
+    def claim(self, twin_id: str) -> CaseClaim:
+        """Returns the claim of everything that was added."""
+        inside = defaultdict[tuple[Any, ...], list[Any]](list)
+        for kind in ("leaf", "value", "effect"):
+            for slot, each in self.records(kind):
+                inside[slot[:3]].append(each)
+        twins = defaultdict[int, list[PartProof]](list)
+        for (_, height, holder, _), part in self.records("twin"):
+            twins[height].append(replace(part, leaves=tuple(inside["leaf", height, holder])))
+        receipts = defaultdict[int, list[ReceiptProof]](list)
+        for (_, height, index, _), receipt in self.records("receipt"):
+            effects = inside["effect", height, index]
+            signed = self._records.get(Slot("transaction", height, index))
+            receipts[height].append(replace(receipt, transaction=signed, effects=tuple(effects)))
+        states = (
+            BlockState(each.block, tuple(twins[height]), tuple(inside["value", height, None]))
+            for (_, height, _, _), each in self.records("state")
+        )
+        blocks = (
+            BlockReceipts(each.block, tuple(receipts[slot.height]))
+            for slot, each in self.records("block")
+        )
+        return CaseClaim(twin_id, tuple(states), tuple(blocks))
+
+
+def size_of(record: Any) -> int:
+    """Returns at least the size of a claim's record in a bundle."""
+    if is_dataclass(record):
+        entries = (
+            size_of(each.name) + size_of(getattr(record, each.name)) for each in fields(record)
+        )
+        return len(encode({})) + sum(entries)
+    if isinstance(record, tuple):
+        return len(encode([])) + sum(map(size_of, record))
+    return len(encode(record))
+
+
+class Queue(Generic[Item]):
+    """Items that wait for room, the most important first.
+
+    Attributes:
+        total: The number of items, with those that were too many to list.
+        added: The items that are in the draft.
+        refused: How many could not be added for each reason but size.
+    """
+
+    def __init__(
+        self, items: Sequence[Item], piece_of: Callable[[Item], Piece | str | None], total: int = 0
+    ) -> None:
+        """`piece_of` returns an item's piece, or the reason why there is none; None if not yet."""
+        self.total = max(total, len(items))
+        self.added: list[Item] = []
+        self.refused = defaultdict[str, int](int)
+        self._waiting, self._piece_of = deque(items), piece_of
+
+    @property
+    def cut(self) -> int:
+        """How many are missing for lack of room."""
+        return self.total - len(self.added) - sum(self.refused.values())
+
+    def fill(self, draft: Draft, bytes_max: int) -> None:
+        """Adds items until they have used some bytes, or the draft is full."""
+        floor, missed = draft.room - bytes_max, list[Item]()
+        while self._waiting and len(missed) < _MISSES_MAX and draft.room > max(floor, 0):
+            item = self._waiting.popleft()
+            piece = self._piece_of(item)
+            if isinstance(piece, str):
+                self.refused[piece] += 1
+            elif piece is not None and draft.add(piece, draft.room - floor):
+                self.added.append(item)
+            else:
+                missed.append(item)
+        self._waiting.extendleft(reversed(missed))
+
+    def omissions(self, one: str, many: str = "", advice: str = LARGER) -> Iterator[str]:
+        """Yields a sentence for each reason for which items are missing; `one` is their noun."""
+        whole = plural(self.total, one, many)
+        for reason, count in self.refused.items():
+            yield f"{count:,} of {whole}: {reason}."
+        if self.cut:
+            yield f"{self.cut:,} of {whole}: there is no room. {advice}"

@@ -1,0 +1,82 @@
+"""A request for evidence, and the file that answers it."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Final
+
+from twinledger.client.proofs import Proof
+from twinledger.ledger.errors import Code, LedgerError
+
+KILOBYTES: Final = 100
+KILOBYTES_MIN: Final = 30
+KILOBYTES_MAX: Final = 2_000
+VALUES_MAX: Final = 20
+
+
+@dataclass(frozen=True, slots=True)
+class CaseRequest:
+    """The evidence that somebody asks for.
+
+    Attributes:
+        twin_id: The twin.
+        from_us: The beginning, by the time that an author stated, or else the block's.
+        to_us: The end, which is excluded.
+        values: Names of properties and series, as typed. None are all that the asker may read.
+        with_parts: Whether to include the directly related twins.
+        relationships: If there are any, only the twins related by these names are included.
+        kilobytes: The size that the file is to stay under.
+    """
+
+    twin_id: str
+    from_us: int | None = None
+    to_us: int | None = None
+    values: tuple[str, ...] = ()
+    with_parts: bool = False
+    relationships: tuple[str, ...] = ()
+    kilobytes: int = KILOBYTES
+
+    def __post_init__(self) -> None:
+        if self.from_us is not None and self.to_us is not None and self.to_us <= self.from_us:
+            detail = "the period must end after it begins; its end is excluded"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        if max(len(self.values), len(self.relationships)) > VALUES_MAX:
+            detail = f"name at most {VALUES_MAX} values, and as many relationships"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        if not KILOBYTES_MIN <= self.kilobytes <= KILOBYTES_MAX:
+            detail = f"the size is from {KILOBYTES_MIN} to {KILOBYTES_MAX:,} KB"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+
+
+def split_names(texts: Iterable[str]) -> tuple[str, ...]:
+    """Returns the names in lists such as ``soh, co2``, each once."""
+    names = (each.strip() for text in texts for each in text.split(","))
+    return tuple(dict.fromkeys(filter(None, names)))
+
+
+@dataclass(frozen=True, slots=True)
+class CaseNotes:
+    """Sentences that the sender of a file of evidence should read before passing it on.
+
+    Attributes:
+        discloses: All that the file discloses, as its verifier says it.
+        choices: The choices that the request left open, and the ranges that were widened.
+        left_out: The things that were asked for but are not in the file, each with the reason.
+    """
+
+    discloses: tuple[str, ...]
+    choices: tuple[str, ...]
+    left_out: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Case:
+    """A verified file of evidence about a twin."""
+
+    twin_id: str
+    proof: Proof
+    notes: CaseNotes
+
+    @property
+    def file_stem(self) -> str:
+        """The beginning of a name for the file."""
+        return f"{self.twin_id}-evidence"

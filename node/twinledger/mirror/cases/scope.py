@@ -1,0 +1,220 @@
+"""The scope of a case: its period, the heights that may be shown, and the chosen values."""
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from difflib import get_close_matches
+from typing import Any, Final
+
+from sqlalchemy import FromClause, Row, Select, and_, case, func, select, union
+
+from twinledger.ledger.canonical import INT_MAX, INT_MIN
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import escape_key, escape_path
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror.cases.request import VALUES_MAX, CaseRequest
+from twinledger.mirror.database import schema
+from twinledger.mirror.reading.answers import SERIES_PREFIX
+from twinledger.mirror.reading.sql.aliases import Sql
+from twinledger.mirror.reading.sql.lookups import clamped
+from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording import phrases
+
+LISTED_MAX: Final = 2_000
+"""The alarms, closings, work orders or parts that are looked at. No file has room for more."""
+LARGER: Final = "A shorter period or a larger size gives more."
+
+_PREFIXES: Final = ("reported/", "desired/", SERIES_PREFIX)
+_NAMED_MAX: Final = 10
+_CHANGES: Final = schema.changes.c
+
+
+@dataclass(slots=True)
+class Scope:
+    """The limits within which everything of one case is chosen.
+
+    Attributes:
+        view: The archive, with the asker's rights.
+        request: The request.
+        newest: The newest height that can be proven.
+        keys: The chosen keys of the twin's tree.
+        choices: As in `CaseNotes`.
+        left_out: As in `CaseNotes`.
+    """
+
+    view: View
+    request: CaseRequest
+    newest: int
+    keys: list[str] = field(default_factory=list)
+    choices: list[str] = field(default_factory=list)
+    left_out: list[str] = field(default_factory=list)
+
+    @property
+    def twin_id(self) -> TwinId:
+        """The twin that the case is about."""
+        return TwinId(self.request.twin_id)
+
+    @property
+    def from_us(self) -> int:
+        """The beginning; the earliest possible time if it is open."""
+        return INT_MIN if self.request.from_us is None else clamped(self.request.from_us)
+
+    @property
+    def to_us(self) -> int:
+        """The end; the latest possible time if it is open."""
+        return INT_MAX if self.request.to_us is None else clamped(self.request.to_us)
+
+    def has(self, time_us: int) -> bool:
+        """Returns whether a time lies in the period."""
+        return self.from_us <= time_us < self.to_us
+
+    def during(self, table: FromClause) -> Sql:
+        """Returns the condition that a row with an origin is provable, and dated in the period."""
+        time_us = event_time(table)
+        return and_(time_us >= self.from_us, time_us < self.to_us, table.c.height <= self.newest)
+
+    def last_height(self, twin_id: str) -> int:
+        """Returns the last height before a twin's first transfer or retirement after the period."""
+        later = select(func.min(_CHANGES.height)).where(
+            _CHANGES.twin_id == twin_id,
+            _CHANGES.key.in_(("owner", "retired")),
+            _CHANGES.version > 1,
+            _CHANGES.time_us >= self.to_us,
+        )
+        height = self.view.scalar(later)
+        return self.newest if height is None else min(self.newest, int(height) - 1)
+
+    def from_both_ends(self, query: Select[Any], *groups: str) -> tuple[Sequence[Row[Any]], int]:
+        """Returns rows with `time_us` and their number: the last, the first, the last but one...
+
+        The groups take turns, so that thousands of one alarm do not crowd out a single other one.
+        """
+        rows = query.subquery()
+        keys, order = [rows.c[name] for name in groups], [rows.c.time_us, rows.c.height, *rows.c]
+        ranked = select(
+            rows,
+            func.row_number().over(partition_by=keys, order_by=order).label("rank"),
+            func.count().over(partition_by=keys).label("alike"),
+            func.count().over().label("total"),
+        ).subquery()
+        early, late = 2 * ranked.c.rank, 2 * (ranked.c.alike - ranked.c.rank) + 1
+        turn = case((early < late, early), else_=late)
+        listed = self.view.rows(
+            select(ranked).order_by(turn, ranked.c.time_us.desc()).limit(LISTED_MAX)
+        )
+        return listed, listed[0].total if listed else 0
+
+
+def event_time(table: FromClause) -> Sql:
+    """Returns the time that a row's author stated, or else its block's."""
+    return func.coalesce(table.c.observed_at_us, table.c.block_time_us)
+
+
+def short_name(key: str) -> str:
+    """Returns a value's name as a user types it."""
+    return key if key.startswith("desired/") else key.partition("/")[2]
+
+
+def named(keys: Iterable[str]) -> str:
+    """Returns the first names of some values for a sentence."""
+    names = [phrases.name(each) for each in dict.fromkeys(map(short_name, keys))]
+    more = [f"{len(names) - VALUES_MAX:,} more"] if len(names) > VALUES_MAX else []
+    return phrases.listing(names[:VALUES_MAX] + more)
+
+
+def choose_values(scope: Scope, part_ids: Sequence[str]) -> None:
+    """Sets the scope's keys. Raises PROPERTY_NOT_FOUND, BAD_PATH or BAD_REQUEST."""
+    own, private = public_keys(scope.view, scope.twin_id), _private_keys(scope)
+    if scope.request.values:
+        chosen, private = _named_keys(scope, own, private, part_ids)
+    else:
+        own.sort(key=lambda key: not key.startswith(SERIES_PREFIX))
+        chosen, rest = own[:VALUES_MAX], own[VALUES_MAX:]
+        if chosen:
+            scope.choices.append(
+                f"No values were named, so it has those that you may read: {named(chosen)}."
+            )
+        if rest:
+            scope.left_out.append(
+                f"{named(rest)}: a file has at most {VALUES_MAX} values. Name those that you need."
+            )
+    if private:
+        scope.left_out.append(
+            f"{named(private)}: private. Only the proof of one property discloses a private value."
+        )
+    scope.keys = chosen
+
+
+def public_keys(view: View, twin_id: str) -> list[str]:
+    """Returns the readable keys of all properties and series that a twin has or had."""
+    ids, series = schema.series_ids.c, schema.series.c
+    is_property = _CHANGES.key.startswith("reported/") | _CHANGES.key.startswith("desired/")
+    query = union(
+        select(_CHANGES.key).where(_CHANGES.twin_id == twin_id, is_property),
+        select(SERIES_PREFIX + ids.series).where(ids.twin_id == twin_id),
+        select(SERIES_PREFIX + series.name).where(series.twin_id == twin_id),
+    )
+    keys = sorted(key for (key,) in view.rows(query))
+    return [key for key in keys if view.visibility.reads_leaf(TwinId(twin_id), key.encode())]
+
+
+def _private_keys(scope: Scope) -> list[str]:
+    view, contents = scope.view, schema.contents.c
+    rows = view.rows(select(contents.path).where(contents.twin_id == scope.twin_id))
+    paths = sorted(path for (path,) in rows if path.startswith(_PREFIXES))
+    return [each for each in paths if view.visibility.reads(scope.twin_id, each)]
+
+
+def _named_keys(
+    scope: Scope, own: Sequence[str], private: Sequence[str], part_ids: Sequence[str]
+) -> tuple[list[str], list[str]]:
+    """Returns the public keys that the request names, of the twin or its parts, and the private."""
+    view, chosen, secret = scope.view, list[str](), list[str]()
+
+    def of_parts() -> list[str]:
+        return sorted({key for each in part_ids for key in public_keys(view, each)})
+
+    for name in scope.request.values:
+        secret += (hidden := _matching(name, private))
+        keys = _matching(name, own) or _matching(name, view.once(_named_keys, of_parts))
+        if not keys and not hidden:
+            raise _no_such_value(scope, name, [*own, *private, *view.once(_named_keys, of_parts)])
+        chosen += keys
+    chosen = [*dict.fromkeys(chosen)]
+    if len(chosen) > VALUES_MAX:
+        detail = f"these names stand for {len(chosen):,} values; a file has at most {VALUES_MAX}"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    return chosen, secret
+
+
+def _candidates(name: str) -> list[str]:
+    if name.startswith(_PREFIXES):
+        return [escape_key(name)]
+    return [prefix + escape_path(name) for prefix in ("reported/", SERIES_PREFIX)]
+
+
+def _matching(name: str, keys: Iterable[str]) -> list[str]:
+    """Returns the keys at a name, and those below it."""
+    prefixes = tuple(f"{each}/" for each in _candidates(name))
+    return [key for key in keys if f"{key}/".startswith(prefixes)]
+
+
+def _no_such_value(scope: Scope, name: str, keys: Sequence[str]) -> LedgerError:
+    for key in keys:
+        if any(each.startswith(f"{key}/") for each in _candidates(name)):
+            detail = f"{short_name(key)} was written whole, so name it instead of {excerpt(name)}"
+            return LedgerError(Code.BAD_REQUEST, detail)
+    known = [*dict.fromkeys(map(short_name, keys))]
+    detail = f"{scope.twin_id} has no value {excerpt(name)} that you may read"
+    return LedgerError(Code.PROPERTY_NOT_FOUND, detail + suggestion(name, known))
+
+
+def suggestion(name: str, known: Sequence[str]) -> str:
+    """Returns the end of an error about an unknown name: the similar names, or else the first."""
+    by_folded = {each.casefold(): each for each in known}
+    near = [by_folded[each] for each in get_close_matches(name.casefold()[:200], by_folded)]
+    near += [each for each in known if each.endswith(f"/{name}") and each not in near]
+    if near:
+        return f"; did you mean {' or '.join(near[:_NAMED_MAX])}?"
+    more = ", ..." if len(known) > _NAMED_MAX else ""
+    return f"; it has {', '.join(known[:_NAMED_MAX])}{more}" if known else ""

@@ -1,0 +1,251 @@
+"""Chooses the totals of a series, its corrections, and the samples of a sparse one.
+
+Totals come from the newest state, so that later corrections count. An empty period costs as much as
+a full one, so only those with samples are divided.
+"""
+
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from typing import Final, NamedTuple
+
+from sqlalchemy import func, select
+
+from twinledger.ledger.limits import HOUR_US
+from twinledger.mirror.cases.draft import Draft, Piece, Queue
+from twinledger.mirror.cases.events import Company, update_piece
+from twinledger.mirror.cases.scope import LARGER, LISTED_MAX, Scope
+from twinledger.mirror.database import schema
+from twinledger.mirror.reading.sql.aliases import Sql
+from twinledger.mirror.reading.sql.lookups import of_series
+from twinledger.proofs.wording.phrases import moment, name, plural
+from twinledger.twins.series.corrections import correction_key
+from twinledger.twins.series.range_totals import PERIODS_MAX
+from twinledger.twins.series.totals import CALENDAR_END_US, Period, TotalsKey, periods_at
+
+SPARSE_MAX: Final = 20
+"""A series with at most so many samples in the period is shown sample by sample."""
+
+_MONTH, _DAY, _HOUR = range(3)
+"""The positions in `periods_at`."""
+_LAST_US: Final = CALENDAR_END_US - HOUR_US
+_PERIOD_BYTES_MIN: Final = 150
+_TOTALS: Final = schema.totals.c
+
+
+class _Range(NamedTuple):
+    from_us: int
+    to_us: int
+
+
+class SeriesTotals:
+    """One series in a draft."""
+
+    def __init__(self, scope: Scope, draft: Draft, series: str) -> None:
+        self._scope, self._draft, self._series = scope, draft, series
+        self._periods: Sequence[Period] = ()
+        self._piece: Piece = {}
+        self._is_cut = False
+        from_us, to_us = (max(0, min(each, _LAST_US)) for each in (scope.from_us, scope.to_us))
+        hours = _Range(from_us - from_us % HOUR_US, to_us + -to_us % HOUR_US)
+        first_us, last_us = self._filled(hours)
+        self._is_empty = first_us is None
+        if first_us is None or last_us is None:  # an open range then has one hour
+            first_us = last_us = hours.from_us if scope.request.from_us else hours.to_us - HOUR_US
+        self._sampled = _Range(first_us, last_us + HOUR_US)
+        self._asked = _Range(
+            first_us if scope.request.from_us is None else hours.from_us,
+            self._sampled.to_us if scope.request.to_us is None else hours.to_us,
+        )
+        self._corrections = self._correction_queue()
+        self._samples = self._sample_queue()
+
+    def add_coarsely(self, bytes_max: int) -> None:
+        """Adds the fewest periods, the corrections, and the samples of a sparse series."""
+        draft, floor = self._draft, self._draft.room - bytes_max
+        ranges = (self._widened(each, _MONTH) for each in (self._asked, self._sampled))
+        if not self._is_empty or self._is_in_calendar():
+            self._choose([(each, _MONTH) for each in ranges], bytes_max * 3 // 4)
+        self._corrections.fill(draft, draft.room - floor)
+        if not self._corrections.cut:  # or a sample might pass for what it no longer is
+            self._samples.fill(draft, draft.room - floor)
+
+    def add_rest(self) -> None:
+        """Adds the corrections and samples for which there was no room at first."""
+        self._corrections.fill(self._draft, self._draft.room)
+        if not self._corrections.cut:
+            self._samples.fill(self._draft, self._draft.room)
+
+    @property
+    def is_chart(self) -> bool:
+        """Whether shorter periods would show more."""
+        return not self._is_empty and not 0 < len(self._samples.added) == self._samples.total
+
+    def refine(self, bytes_max: int) -> None:
+        """Replaces the periods by the shortest that fit."""
+        room = self._draft.room
+        self._draft.remove_values(self._piece)
+        asked, sampled = self._asked, self._sampled
+        plans = [(asked, _HOUR), (asked, _DAY), (sampled, _HOUR), (sampled, _DAY)]
+        plans += [(asked, _MONTH), (sampled, _MONTH)]
+        choices = [(it, unit) for own, unit in plans for it in self._variants(own, unit)]
+        self._choose(choices, bytes_max + self._draft.room - room)
+
+    def _variants(self, own: _Range, unit: int) -> Iterator[_Range]:
+        """Yields a range that is widened only at an open end, and then at both."""
+        request, wide = self._scope.request, self._widened(own, unit)
+        from_us = wide.from_us if request.from_us is None else own.from_us
+        yield _Range(from_us, wide.to_us if request.to_us is None else own.to_us)
+        yield wide
+
+    def _choose(self, choices: Sequence[tuple[_Range, int]], bytes_max: int) -> None:
+        """Adds the first choice that fits, or else the newest periods of the last."""
+        bytes_max = min(bytes_max, self._draft.room)
+        count_max = min(PERIODS_MAX, max(bytes_max, 0) // _PERIOD_BYTES_MIN)
+        for own, unit in dict.fromkeys(choices):
+            periods = [*islice(self._cover(own, unit), count_max + 1)]
+            if len(periods) <= count_max and self._take(periods, bytes_max) == len(periods):
+                self._is_cut = False
+                break
+        else:
+            self._take([*self._cover(*choices[-1])][-PERIODS_MAX:], bytes_max)
+            self._is_cut = True
+        self._draft.insist(self._piece)
+
+    def _take(self, periods: Sequence[Period], bytes_max: int) -> int:
+        """Keeps the newest of some periods that fit, and returns their number."""
+        draft, piece, count = self._draft, Piece(), 0
+        for period in reversed(periods):
+            more = draft.values(self._scope.newest, [self._key(period).encode()])
+            bytes_max -= draft.cost({slot: it for slot, it in more.items() if slot not in piece})
+            if bytes_max < 0:
+                break
+            piece |= more
+            count += 1
+        self._piece, self._periods = piece, periods[len(periods) - count :]
+        return count
+
+    def _cover(self, own: _Range, unit: int) -> Iterator[Period]:
+        """Yields the periods of a range. Those with samples are no longer than the unit."""
+        time_us = own.from_us
+        while time_us < own.to_us:
+            period = next(
+                each
+                for position, each in enumerate(periods_at(time_us))
+                if each.from_us == time_us
+                and each.to_us <= own.to_us
+                and (position >= unit or not self._scope.view.state.get(self._key(each).encode()))
+            )
+            yield period
+            time_us = period.to_us
+
+    def _widened(self, own: _Range, unit: int) -> _Range:
+        """Returns a range rounded outwards to a unit, as far as that takes in no further sample."""
+        starts = (each.from_us for each in periods_at(own.from_us)[unit:])
+        ends = (each.to_us for each in periods_at(own.to_us - 1)[unit:])
+        return _Range(
+            next(it for it in starts if self._filled(_Range(it, own.from_us))[0] is None),
+            next(it for it in ends if self._filled(_Range(own.to_us, it))[0] is None),
+        )
+
+    def _filled(self, own: _Range) -> tuple[int | None, int | None]:
+        """Returns the first and the last hour of a range that ever had a sample."""
+        query = select(_TOTALS.from_us).where(*self._hours(own)).limit(1)
+        orders = (_TOTALS.from_us.asc(), _TOTALS.from_us.desc())
+        first_us, last_us = (self._scope.view.scalar(query.order_by(each)) for each in orders)
+        return first_us, last_us
+
+    def _hours(self, own: _Range) -> list[Sql]:
+        series = [_TOTALS.twin_id == self._scope.twin_id, _TOTALS.series == self._series]
+        within = [_TOTALS.from_us >= own.from_us, _TOTALS.from_us < own.to_us]
+        return [*series, _TOTALS.period == "hour", *within]
+
+    def _is_in_calendar(self) -> bool:
+        return 0 <= self._sampled.from_us < _LAST_US - HOUR_US
+
+    def _key(self, period: Period) -> TotalsKey:
+        return TotalsKey(self._scope.twin_id, self._series, period)
+
+    def _correction_queue(self) -> Queue[tuple[int, int]]:
+        scope, row = self._scope, schema.corrections.c
+        query = (
+            select(row.hour_us, row.revision)
+            .distinct()
+            .filter_by(twin_id=scope.twin_id, series=self._series)
+            .where(row.hour_us >= self._sampled.from_us, row.hour_us < self._sampled.to_us)
+            .where(row.height <= scope.newest)
+        )
+        total = scope.view.scalar(select(func.count()).select_from(query.subquery()))
+        rows = scope.view.rows(query.order_by(row.hour_us.desc(), row.revision).limit(LISTED_MAX))
+
+        def piece_of(correction: tuple[int, int]) -> Piece | None:
+            hour_us, revision = correction
+            if not self._periods or hour_us < self._periods[0].from_us:
+                return None
+            key = correction_key(self._key(periods_at(hour_us)[_HOUR]), revision)
+            return self._draft.values(scope.newest, [key])
+
+        return Queue([(each.hour_us, each.revision) for each in rows], piece_of, total)
+
+    def _sample_queue(self) -> Queue[int]:
+        """Returns the versions that recorded the samples of a sparse series, the newest first."""
+        scope, table = self._scope, schema.sample_rows
+        query = select(table.c.version).where(
+            of_series(scope.twin_id, self._series, table),
+            *(table.c.time_us >= scope.from_us, table.c.time_us < scope.to_us),
+            table.c.height <= scope.newest,
+        )
+        rows = scope.view.rows(query.order_by(table.c.time_us.desc()).limit(SPARSE_MAX + 1))
+        versions = [*dict.fromkeys(each for (each,) in rows)] if len(rows) <= SPARSE_MAX else []
+        return Queue(
+            versions, lambda it: update_piece(scope, self._draft, scope.twin_id, it, Company.CHOSEN)
+        )
+
+    def choices(self) -> Iterator[str]:
+        """Yields a sentence if the totals reach beyond the period."""
+        if not self._periods:
+            return
+        scope = self._scope
+        from_us, to_us = self._periods[0].from_us, self._periods[-1].to_us
+        if from_us < scope.from_us or to_us > scope.to_us:
+            extra = "That takes in no further sample."
+            if self._has_samples(from_us, scope.from_us) or self._has_samples(scope.to_us, to_us):
+                extra = "That takes in samples from outside the period, in its first or last hour."
+            yield (
+                f"The totals of {name(self._series)} are widened to whole hours, days or months:"
+                f" from {moment(from_us)} to {moment(to_us)}. {extra}"
+            )
+
+    def _has_samples(self, from_us: int, to_us: int) -> bool:
+        table = schema.sample_rows
+        query = select(table.c.version).where(of_series(self._scope.twin_id, self._series, table))
+        query = query.where(table.c.time_us >= from_us, table.c.time_us < to_us)
+        return self._scope.view.row(query.limit(1)) is not None
+
+    def omissions(self) -> Iterator[str]:
+        """Yields a sentence for each thing that is missing."""
+        series, periods = name(self._series), self._periods
+        if self._is_empty:
+            yield f"{series}: {name(self._scope.twin_id)} has no such sample in the period."
+        elif not periods:
+            yield f"The totals of {series}: there is no room. {LARGER}"
+        elif self._is_cut:
+            start = moment(periods[0].from_us)
+            yield f"The totals of {series} before {start}: there is no room. {LARGER}"
+        elif periods[0].from_us > self._asked.from_us or periods[-1].to_us < self._asked.to_us:
+            yield (
+                f"The proof that {series} has no sample in the period before"
+                f" {moment(periods[0].from_us)} or after {moment(periods[-1].to_us)}. {LARGER}"
+            )
+        if count := self._corrections.cut:
+            corrections = plural(count, "correction")
+            yield f"The details of {corrections} of {series}: there is no room. {LARGER}"
+        yield from self._samples.omissions(f"recording of {series}", f"recordings of {series}")
+
+    def resolution(self) -> Iterator[str]:
+        """Yields a sentence if the totals are coarser than hours."""
+        state = self._scope.view.state
+        filled = (each for each in self._periods if state.get(self._key(each).encode()))
+        longest_us = max((each.to_us - each.from_us for each in filled), default=0)
+        if longest_us > HOUR_US and self.is_chart:
+            unit = "day" if longest_us == 24 * HOUR_US else "month"
+            yield f"The totals of {name(self._series)} are by {unit}, for lack of room. {LARGER}"

@@ -1,0 +1,75 @@
+"""A chain in memory with a mirror's database, from which cases are assembled."""
+
+from pathlib import Path
+from typing import Any
+
+from tests.support.execution.chain import UTILITY, Judged
+from tests.support.mirror.mirrored import certified
+from tests.support.proofs.files import Ledger
+from tests.support.proofs.world import founded
+from twinledger.mirror.cases.assembling import assemble
+from twinledger.mirror.cases.request import Case, CaseRequest
+from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.database.writing import Writer
+from twinledger.mirror.past.archive import no_progress
+from twinledger.mirror.reading.view import View
+
+
+class Archive(Ledger):
+    """Its blocks reach the database when a case is asked for. Close it."""
+
+    def __init__(self, url: str | Path) -> None:
+        super().__init__(founded("three", ["maker", "plant", "utility"]))
+        self.database = Database.open(url)
+        self._writer = Writer(self.database, self.genesis.chain_id)
+        self._unstored = [certified(self.newest)]
+
+    def append(self, *transactions: bytes, time_us: int | None = None) -> list[Judged]:
+        results = super().append(*transactions, time_us=time_us)
+        self._unstored.append(certified(self.newest))
+        return results
+
+    def run(self, *operations: Any, by: Any = (UTILITY,)) -> None:
+        """Makes a block of one transaction, which must take effect."""
+        assert self.append(self.sign(*operations, by=by))[0].committed, self.newest.refusals
+
+    def wait_until(self, time_us: int) -> None:
+        """Makes an empty block at a time."""
+        self.append(time_us=time_us)
+
+    def case(self, *request: Any, by: str = "utility/admin", **options: Any) -> Case:
+        if self._unstored:
+            self._writer.append(self._unstored)
+            self._unstored = []
+        builder = self.builder()
+        head = builder.bundle(builder.head_claim())
+        with self.database.reading(None) as connection:
+            view = View.open(connection, by, self.now_us)
+            return assemble(view, no_progress, CaseRequest(*request, **options), head)
+
+    def close(self) -> None:
+        self._writer.close()
+        self.database.close()
+
+
+def facts(case: Case) -> dict[str, Any]:
+    return case.proof.proven.claim.facts
+
+
+def courses(case: Case) -> dict[str, list[Any]]:
+    """Returns the values of each property, under names such as `pack soh`."""
+    return {
+        f"{each['twin']} {each['path']}": [point["value"] for point in each["points"]]
+        for each in facts(case)["values"]
+    }
+
+
+def entries(case: Case, *kinds: str) -> list[tuple[str, int]]:
+    """Returns the kind and time of the timeline's entries."""
+    timeline = facts(case)["timeline"]
+    return [(it["kind"], it["time_us"]) for it in timeline if not kinds or it["kind"] in kinds]
+
+
+def owners(case: Case) -> list[str]:
+    twins = (it for state in facts(case)["states"] for it in state["twins"])
+    return [*dict.fromkeys(each["owner"] for each in twins if each["id"] == case.twin_id)]
