@@ -1,0 +1,71 @@
+"""`twinledger twin evidence`, with one node and its mirror in this process."""
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.support.cli.user import User
+from tests.support.mirror.followed import Followed, node_in, write
+from twinledger.client import operations as op
+from twinledger.ledger.catalogue.steps import Step
+
+
+@pytest.fixture(scope="module")
+def command(tmp_path_factory) -> Iterator[list[object]]:
+    """The command up to its own options, for a pack that has worn and was hot."""
+    folder = tmp_path_factory.mktemp("evidence")
+    with node_in(folder) as node, Followed(folder / "profile.toml", folder / "mirror") as mirror:
+        pack = op.create_twin("pack-7", set={"soh": 100, "co2": 4107, "price": 9})
+        cell = op.create_twin("cell-1", set={"soh": 99})
+        write(node, pack, cell, op.relate("pack-7", "contains", "cell-1"))
+        write(node, op.update_twin("pack-7", set={"soh": 83}))
+        mirror.reaches(write(node, op.raise_event("pack-7", "hot", 61)))
+        yield ["twin", "evidence", "pack-7", *mirror.where]
+
+
+@pytest.fixture(autouse=True)
+def in_empty_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def test_it_says_what_it_discloses_then_asks_and_overwrites_nothing(command):
+    Path("pack-7-evidence.proof").write_text("earlier")
+    options = ["--from", "now-1d", "--to", "now+1h", "--values", "soh,co2", "--with-parts"]
+    output = User().type(*command, *options, text="y\n")
+    assert output.index("2 twins: cell-1 and pack-7") < output.index("Save it?")
+    assert Path("pack-7-evidence.proof").read_text() == "earlier"
+    assert b"price" not in Path("pack-7-evidence-2.proof").read_bytes()
+    verdict = User().follow(Step.VERIFY, output)
+    assert verdict.startswith("PROVEN")
+    assert "held 83 as pack-7's soh" in verdict
+    assert "They include 1 alarm" in verdict
+
+
+@pytest.mark.parametrize(
+    ("options", "answer", "status", "ending"),
+    [
+        (["--dry-run"], None, 0, "Nothing was saved."),
+        ([], "n\n", 1, "Nothing was saved."),
+        ([], "", 2, "nothing was saved; add --yes"),
+        (["--json"], "y\n", 2, "add --yes or --dry-run"),
+        (["--values", "sho", "--yes"], None, 1, "did you mean soh?"),
+    ],
+)
+def test_nothing_is_saved_without_consent(command, options, answer, status, ending):
+    done = User().attempt(*command, *options, text=answer)
+    assert (done.exit_code, ending in done.output) == (status, True), done.output
+    assert [*Path().iterdir()] == []
+
+
+def test_a_program_gets_the_disclosure_with_the_files_name(command):
+    answer = json.loads(User().attempt(*command, "--json", "--yes", "--out", "a.proof").stdout)
+    assert (answer["file"], answer["bytes"]) == ("a.proof", Path("a.proof").stat().st_size)
+    assert answer["discloses"] == answer["facts"]["discloses"]
+    assert answer["choices"][0].endswith("co2, price and soh.")
+
+
+def test_without_a_mirror_it_says_where_to_turn(command):
+    output = User().fail("CONFIG_INVALID", *command[:5])
+    assert "--dir or --database, or press Download evidence" in output
