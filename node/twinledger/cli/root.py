@@ -97,6 +97,13 @@ COMMANDS = {
     "verify": LazyCommand(
         f"{_HERE}.verify", "verify", "client", "Check a proof file, offline.", _CHECKING
     ),
+    "verifier": LazyCommand(
+        f"{_HERE}.verifier",
+        "verifier",
+        "client",
+        "Write a web page that checks proof files, offline.",
+        _CHECKING,
+    ),
     "block": LazyCommand(
         f"{_HERE}.transactions.block",
         "block_commands",

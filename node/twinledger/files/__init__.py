@@ -6,5 +6,6 @@ the content of a file.
 Read in this order: ``durable`` (the writing and syncing; raises OSError), then ``user_files`` (the
 same for files that a user names; raises LedgerError), and ``paths`` (whether a file is there).
 ``text`` undoes what editors and mail do to a file, and ``signed_files`` reads with it.
-``settings`` reads a TOML file into a model, and needs pydantic.
+``settings`` reads a TOML file into a model, and needs pydantic. ``html_verifier`` writes the one
+file whose content the package itself ships.
 """

@@ -55,7 +55,9 @@ function licences(inputs) {
     // A library without such a file has its licence at the top of each source file.
     const notice = existsSync(`${folder}/LICENSE`)
       ? read(`${folder}/LICENSE`)
-      : /^(\/\/.*\n)+/.exec(read(path))?.[0].replace(/^\/\/ ?/gm, "");
+      : /^(\/\/.*\n)+?.*(under the|above) licen[sc]e\.\n/i
+          .exec(read(path))?.[0]
+          .replace(/^\/\/ ?/gm, "");
     if (!notice?.includes("Copyright")) throw new Error(`${path} has no licence`);
     notices.add(`It includes ${library}:\n\n${notice.trim()}`);
   }

@@ -205,6 +205,9 @@ def test_a_stranger_finds_who_delivered_most_yesterday_and_proves_it_offline(
     download.value.save_as(tmp_path / download.value.suggested_filename)
     dialog.get_by_role("button", name="Check it yourself").click()
     expect(dialog.locator("pre")).to_be_visible()
+    expect(dialog.get_by_text("the verifier for browsers")).to_have_attribute(
+        "href", "/verifier.html"
+    )
     program, *arguments = shlex.split(dialog.locator("pre").inner_text())
     monkeypatch.chdir(tmp_path)
     assert program == "twinledger"

@@ -129,9 +129,10 @@ def install_as_documented(
 @pytest.mark.full
 @pytest.mark.timeout(1800)
 class TestARealRelease:
-    def test_the_checksums_cover_both_wheels_the_source_and_the_bill(self, released: Path) -> None:
+    def test_the_checksums_cover_every_other_file(self, released: Path) -> None:
         checked = run("sha256sum --check SHA256SUMS", released / "dist").splitlines()
-        files = (COMPILED_WHEEL, WHEEL, f"{NAME}.cdx.json", f"{NAME}.tar.gz")
+        others = (f"{NAME}{end}" for end in ("-verifier.html", ".cdx.json", ".tar.gz"))
+        files = (COMPILED_WHEEL, WHEEL, *others)
         assert checked == [f"{name}: OK" for name in files]
 
     def test_the_compiled_wheel_adds_one_library_and_no_path_of_this_machine(

@@ -105,6 +105,12 @@ def test_the_source_archive_installs_compiled_nodes_whose_proof_the_bare_wheel_v
     assert (verified.returncode, "12.5" in verified.stdout) == (0, True), verified.stderr
 
 
+def test_the_base_alone_writes_the_html_verifier(bare: Installation, tmp_path: Path) -> None:
+    done = bare.run("twinledger", "verifier", "--out", tmp_path / "verifier.html")
+    assert done.returncode == 0, done.stderr
+    assert b"<title>twinledger verifier</title>" in (tmp_path / "verifier.html").read_bytes()
+
+
 def test_help_needs_no_extra(bare: Installation) -> None:
     done = bare.run("twinledger", "--help")
     assert done.returncode == 0, done.stderr

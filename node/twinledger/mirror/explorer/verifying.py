@@ -6,6 +6,7 @@ from typing import Final
 from nicegui import ui
 
 from twinledger.client.proofs import Proof
+from twinledger.files import html_verifier
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.explorer import elements, words
@@ -14,6 +15,7 @@ from twinledger.mirror.explorer.dialogs import Dialog
 from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.past import jobs
+from twinledger.mirror.proofs import verifier_page
 from twinledger.mirror.web.headers import file_name
 from twinledger.proofs.wording.phrases import without_escapes
 
@@ -154,7 +156,11 @@ def _next_steps(visit: Visit, claim: Claim, proof: Proof, *, whole: bool) -> Non
         elements.button("Save as file", save)
         opener = elements.button("Check it yourself", toggle, aria_expanded=False)
     with elements.line(classes="stack close") as steps:
-        elements.line("Save the file, and run this in its folder. It needs no network.")
+        with Tag("p", text="Save the file. Give it and the chain id to "):
+            elements.link("the verifier for browsers", verifier_page.PATH, target="_blank")
+            elements.text(", which you can ")
+            elements.link("save and pass on", verifier_page.PATH, download=html_verifier.FILE_NAME)
+            elements.text(". Or run this in its folder. Neither needs a network.")
         Tag("pre", text=command, tabindex=0)
         elements.note(
             "The long number is the ledger's chain id. To trust nobody, not even this mirror,"

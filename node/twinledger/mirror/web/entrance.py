@@ -1,4 +1,4 @@
-"""The only addresses that answer without a login: /login and below, /logout and /healthz.
+"""The only addresses that need no login: /login and below, /logout, /healthz and /verifier.html.
 
 They are no routes of the application, so a request without a login never reaches that.
 """
@@ -17,8 +17,10 @@ from starlette.responses import HTMLResponse, PlainTextResponse, RedirectRespons
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror import access_log
+from twinledger.mirror.proofs import verifier_page
 from twinledger.mirror.web import errors
 from twinledger.mirror.web.admission import Admission, cookie_name
+from twinledger.mirror.web.limits import TokenBucket
 from twinledger.mirror.web.logins import Login
 from twinledger.mirror.web.origins import is_encrypted
 from twinledger.mirror.web.passwords import browser_mark
@@ -33,7 +35,10 @@ OPEN_REQUESTS: Final = frozenset(
     {("GET", "/login"), ("POST", "/login"), ("POST", "/logout")}
     | {("GET", SSO_PATH), ("GET", SSO_RETURN_PATH)}
     | {("GET", "/healthz"), ("HEAD", "/healthz")}  # many uptime checks send HEAD
+    | {("GET", verifier_page.PATH), ("HEAD", verifier_page.PATH)}
 )
+VERIFIERS_OF_AN_ADDRESS: Final = (30, 0.5)
+"""The downloads that are allowed at once, and the seconds after which there is one more."""
 _OWN_TARGET: Final = re.compile(r"/(?!/)[!-\[\]-~]{0,2000}")
 """A path of this site. Browsers read a backslash as a slash and skip tabs, so neither may occur."""
 _STEP_UP: Final = re.compile(r"/(\.|%2e){2}(/|#|$)", re.IGNORECASE)
@@ -53,6 +58,7 @@ class Entrance:
 
     def __init__(self, admission: Admission, settings: Settings) -> None:
         self._admission = admission
+        self._verifiers = TokenBucket(*VERIFIERS_OF_AN_ADDRESS)
         self._flow = Flow(f"{settings.public_url}{SSO_RETURN_PATH}") if settings.sso else None
 
     async def answer(self, request: Request) -> Response:
@@ -60,6 +66,11 @@ class Entrance:
         path = request.scope["path"]
         if path == "/healthz":
             return PlainTextResponse("ok\n")
+        if path == verifier_page.PATH:
+            return self._verifier(request)
+        return await self._answer_about_login(request, path)
+
+    async def _answer_about_login(self, request: Request, path: str) -> Response:
         if not self._admission.demands_login:
             return RedirectResponse("/", HTTPStatus.SEE_OTHER)
         if path == "/logout":
@@ -70,6 +81,14 @@ class Entrance:
             step = self._go_to_provider if path == SSO_PATH else self._come_from_provider
             return await step(request, self._flow)
         return self._form(request, request.query_params.get("next", ""))
+
+    def _verifier(self, request: Request) -> Response:
+        address = self._admission.address_of(request)
+        if wait_s := self._verifiers.wait_s(address):
+            detail = f"{address} asks for the verifier too often"
+            raise LedgerError(Code.OVERLOADED, detail, int(wait_s * 1e6))
+        self._verifiers.take(address)
+        return verifier_page.response(request.headers)
 
     async def _log_in(self, request: Request) -> Response:
         fields = dict(parse_qsl((await request.body()).decode(errors="replace")))

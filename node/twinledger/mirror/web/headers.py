@@ -7,6 +7,7 @@ from starlette.datastructures import MutableHeaders
 from starlette.requests import HTTPConnection
 from starlette.types import Message
 
+from twinledger.mirror.proofs import verifier_page
 from twinledger.mirror.web.pages import is_page
 from twinledger.mirror.web.public_url import prefixed
 
@@ -51,6 +52,8 @@ def secure(start: Message, request: HTTPConnection) -> None:
         # At Basic a browser opens a dialog, and keeps the password where no logout reaches it.
         headers["WWW-Authenticate"] = "Bearer"
     policy = _EXPLORER_POLICY if is_page(request.scope) else _PLAIN_POLICY
+    if request.scope["path"] == verifier_page.PATH:
+        policy = verifier_page.policy()
     if headers.get("content-type") == PDF:
         policy, headers["X-Frame-Options"] = _PDF_POLICY, "SAMEORIGIN"
     headers["Content-Security-Policy"] = policy

@@ -7,7 +7,10 @@ from playwright.sync_api import Page, expect
 
 from tests.integration.mirror.web.served import PASSWORD, in_a_thread, serving
 from tests.support.certificates.web_certificate import write_certificate
-from tests.support.mirror.browser import DEADLINE_MS, chromium, settle
+from tests.support.mirror.browser import DEADLINE_MS, chromium, settle, watched
+from tests.support.proofs.files import published_files
+from tests.support.proofs.html_verifier import HtmlVerifier
+from twinledger.files import html_verifier
 from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.web import logins, origins
 from twinledger.mirror.web.server import Port
@@ -139,3 +142,14 @@ def test_a_page_of_an_allowed_origin_calls_the_api_with_a_password_but_not_with_
     session = served.log_in(name)
     assert served.get("/api/v1/twins", headers=session).ok
     assert served.get("/api/v1/twins", headers=session | {"Origin": other_site}).status_code == 401
+
+
+@pytest.mark.full
+def test_a_stranger_uses_the_mirrors_verifier_and_saves_it(served, chromium):
+    chromium.contexts[0].clear_cookies()
+    with watched(chromium.contexts[0].new_page()) as page:
+        verifier = HtmlVerifier(page, f"{served.url}/verifier.html")
+        with page.expect_download() as saved:
+            page.get_by_role("link", name="Save this page").click()
+        assert saved.value.path().read_bytes() == html_verifier.read()
+        assert verifier.check(next(published_files())) == "PROVEN"

@@ -34,6 +34,7 @@ from twinledger.client.operations import (
     revoke_identity,
     rotate_key,
 )
+from twinledger.files import html_verifier
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.read_token import make_token
 from twinledger.ledger.roles import Role
@@ -91,6 +92,26 @@ def test_no_sub_path_may_begin_as_a_route_does(served):
     for first in {path.split("/")[1] for path in paths_of(served.app.routes)} - {"", "x"}:
         with pytest.raises(LedgerError, match=r"--public-url"):
             PublicUrl.parse(f"https://example.com/{first}").require_unlike(OWN_PATHS)
+
+
+def test_a_stranger_gets_the_verifier_compressed_and_only_once(served):
+    url, whole = served.url + "/verifier.html", html_verifier.read()
+    with served.program() as stranger:
+        first = stranger.get(url)
+        plain = stranger.get(url, headers={"Accept-Encoding": "gzip;q=0, identity"})
+        again = stranger.get(url, headers={"If-None-Match": first.headers["ETag"]})
+        assert stranger.post(url).status_code == 401
+    assert (first.content, first.headers["Content-Encoding"]) == (whole, "gzip")
+    assert (plain.content, plain.headers.get("Content-Encoding")) == (whole, None)
+    assert (again.status_code, again.content) == (304, b"")
+    policy = first.headers["Content-Security-Policy"]
+    assert {"connect-src 'none'", "frame-ancestors 'none'"} <= set(policy.split("; "))
+
+
+def test_one_address_cannot_ask_for_the_verifier_without_end(served, monkeypatch):
+    monkeypatch.setattr(TokenBucket, "wait_s", lambda *_: 2.0)
+    refused = served.get("/verifier.html")
+    assert (refused.headers["Retry-After"], "OVERLOADED" in refused.text) == ("2", True)
 
 
 def test_no_route_answers_without_a_login(served):
