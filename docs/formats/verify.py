@@ -129,6 +129,16 @@ OUTCOME = {
     "receipt_path": bytes,
     "sides": int,
 }
+SIGNED = {"body": bytes, "signatures": [bytes]}
+VALUE = {"key": bytes, "value": (bytes, None), "proof": bytes}
+PART = {"id": str, "record": bytes, "proof": bytes, "leaves": [{"leaf": LEAF, "proof": bytes}]}
+RECEIPT = {
+    "receipt": bytes,
+    "path": bytes,
+    "sides": int,
+    "transaction": (SIGNED, None),
+    "effects": [bytes],
+}
 CLAIMS = {
     "head": {"block": BLOCK, "consortium": bytes},
     "twin": {"id": str, "twin": TWIN, "leaves": [LEAF]},
@@ -146,29 +156,21 @@ CLAIMS = {
         "twin": TWIN,
         "leaves": [LEAF],
         "updates": [UPDATE],
-        "transactions": [{"body": bytes, "signatures": [bytes]}],
+        "transactions": [SIGNED],
         "effects": [bytes],
     },
     "silence": {"id": str, "first": TWIN, "last": TWIN},
     "transaction": {"block": BLOCK, **OUTCOME},
     "block": {"block": BLOCK, "transactions": [bytes], "receipts": [bytes]},
-    "state": {
-        "block": BLOCK,
-        "values": [{"key": bytes, "value": (bytes, None), "proof": bytes}],
-    },
-    "parts": {
-        "block": BLOCK,
-        "twins": [
-            {
-                "id": str,
-                "record": bytes,
-                "proof": bytes,
-                "leaves": [{"leaf": LEAF, "proof": bytes}],
-            }
-        ],
-    },
+    "state": {"block": BLOCK, "values": [VALUE]},
+    "parts": {"block": BLOCK, "twins": [PART]},
     "transactions": {
         "blocks": [{"block": BLOCK, "transactions": [{**OUTCOME, "effects": [bytes]}]}]
+    },
+    "case": {
+        "id": str,
+        "states": [{"block": BLOCK, "twins": [PART], "values": [VALUE]}],
+        "blocks": [{"block": BLOCK, "receipts": [RECEIPT]}],
     },
 }
 CHANGE = {
@@ -836,21 +838,31 @@ def check_transaction(claim, head):
 
 def check_outcome(claim, header):
     """Checks a transaction and its receipt under the roots of their block."""
-    name, sides = "PROOF_TRANSACTION", claim["sides"]
+    name = "PROOF_TRANSACTION"
     for part in ("transaction", "receipt"):
-        path = hashes(claim[f"{part}_path"], name)
-        need(len(path) <= 32 and 0 <= sides < 1 << len(path), name)
-        node = leaf_hash(claim[part])
-        for level, sibling in enumerate(path):
-            pair = (sibling, node) if sides >> level & 1 else (node, sibling)
-            node = node_hash(*pair)
-        need(node == header[f"{part}s"], name)
+        check_in_block(header[f"{part}s"], claim[part], claim[f"{part}_path"], claim["sides"])
     transaction_id, outcome = read_receipt(claim["receipt"])
     # A copy that did not consume its id is not an outcome: the transaction may have one elsewhere.
     need(outcome in ("COMMITTED", "REJECTED"), name)
     body, signatures = read_message(claim["transaction"], SIGNED_TRANSACTION, name)
     need(transaction_id == domain("transaction", body), name)
     check_signatures(body, signatures, name)
+
+
+def check_in_block(root, leaf, raw_path, sides):
+    """Checks a leaf of a block's tree of transactions or of receipts."""
+    name = "PROOF_TRANSACTION"
+    path, node = hashes(raw_path, name), leaf_hash(leaf)
+    need(len(path) <= 32 and 0 <= sides < 1 << len(path), name)
+    for level, sibling in enumerate(path):
+        pair = (sibling, node) if sides >> level & 1 else (node, sibling)
+        node = node_hash(*pair)
+    need(node == root, name)
+
+
+def turns(raw_path, sides):
+    """Returns the turns from the root down to a leaf, which order leaves from left to right."""
+    return f"{sides:0{len(raw_path) // 32}b}" if raw_path else ""
 
 
 def ascending(items, name):
@@ -872,6 +884,11 @@ def check_block(claim, head):
 
 
 def check_values(claim, head):
+    check_records(claim, head)
+    totals_of(claim)
+
+
+def check_records(claim, head):
     header, name = check_inclusion(head, claim["block"]), "PROOF_STATE"
     ascending([each["key"] for each in claim["values"]], name)
     for each in claim["values"]:
@@ -880,7 +897,6 @@ def check_values(claim, head):
         value_hash = None if value is None else domain("state-value", value)
         path = domain("state-path", each["key"])
         check_state(header["state"], path, value_hash, each["proof"], name)
-    totals_of(claim)
 
 
 @reading("PROOF_STATE")
@@ -958,10 +974,57 @@ def check_transactions(claim, head):
         for outcome in each["transactions"]:
             check_outcome(outcome, header)
             check_effects(outcome, effect_ids(outcome["receipt"]), name)
-        # They must be ordered from left to right in the tree: by the turns from the root down.
-        levels = [len(outcome["receipt_path"]) // 32 for outcome in each["transactions"]]
-        sides = [outcome["sides"] for outcome in each["transactions"]]
-        ascending([f"{s:0{n}b}" if n else "" for s, n in zip(sides, levels)], name)
+        ascending([turns(it["receipt_path"], it["sides"]) for it in each["transactions"]], name)
+
+
+def check_case(claim, head):
+    states, blocks, name = claim["states"], claim["blocks"], "PROOF_STATE"
+    heights = [check_inclusion(head, each["block"])["height"] for each in states]
+    headers = [check_inclusion(head, each["block"]) for each in blocks]
+    need(len(states) <= 100, name)
+    ascending(heights, name)
+    need(any(twin["id"] == claim["id"] for state in states for twin in state["twins"]), name)
+    need(not any(state["values"] for state in states[:-1]), name)
+    for state in states:
+        ascending([each["id"].encode() for each in state["twins"]], name)
+        ascending([each["key"] for each in state["values"]], name)
+    for state in states:
+        check_parts(state, head)
+    check_records(states[-1], head)
+    totals_of_case(claim)
+    ascending([header["height"] for header in headers], "PROOF_TRANSACTION")
+    for header, block in zip(headers, blocks):
+        for each in block["receipts"]:
+            check_receipt(each, header)
+        ascending([turns(it["path"], it["sides"]) for it in block["receipts"]], "PROOF_TRANSACTION")
+
+
+@reading("PROOF_STATE")
+def totals_of_case(claim):
+    """Describes the totals of each series in a case. Its other values must be models."""
+    by_series, models = {}, []
+    for each in claim["states"][-1]["values"]:
+        if each["key"].startswith(b"model/"):
+            models.append(each["value"])
+        else:
+            key = each["key"].decode()
+            match = re.fullmatch(TOTALS_KEY, key) or re.fullmatch(CORRECTION_KEY, key)
+            by_series.setdefault(match["series"], []).append(each)
+    totals = [totals_of({"values": values}) for values in by_series.values()]
+    need(len(models) <= 100 and all(models) and all(totals), "PROOF_STATE")
+    return [phrase for each in totals for phrase in each]
+
+
+def check_receipt(proof, header):
+    """Checks the receipt of a committed transaction, and what is disclosed of it."""
+    name, signed = "PROOF_TRANSACTION", proof["transaction"]
+    check_in_block(header["receipts"], proof["receipt"], proof["path"], proof["sides"])
+    transaction_id, outcome = read_receipt(proof["receipt"])
+    need(outcome == "COMMITTED" and (signed or "effects" in proof), name)
+    if signed:
+        need(transaction_id == domain("transaction", signed["body"]), name)
+        check_signatures(signed["body"], signed["signatures"], name)
+    check_effects(proof, effect_ids(proof["receipt"]), name)
 
 
 CHECKS = {
@@ -976,6 +1039,7 @@ CHECKS = {
     "state": check_values,
     "parts": check_parts,
     "transactions": check_transactions,
+    "case": check_case,
 }
 
 
@@ -1180,6 +1244,8 @@ def about(raw):
     if "receipt" in claim:
         transaction_id, outcome = read_receipt(claim["receipt"])
         names += [transaction_id.hex(), outcome]
+    if claim["kind"] == "case":
+        names += ["as chosen by its sender", *totals_of_case(claim)]
     return ", ".join([claim["kind"], *names, *totals_of(claim)])
 
 
