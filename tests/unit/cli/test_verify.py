@@ -1,6 +1,11 @@
 """`twinledger verify`: its text, its JSON, its exit codes, and files that are not proofs."""
 
 import json
+import os
+import pty
+import subprocess
+import sys
+from contextlib import suppress
 from hashlib import sha256
 from html.parser import HTMLParser
 from pathlib import Path
@@ -10,6 +15,7 @@ import pytest
 from tests.support.cli.running import Run
 from tests.support.ledger.wire import create, set_
 from tests.support.proofs.cases import DAY, Case, cases, claim_of, until_the_second_change, world
+from tests.support.proofs.machine import machine_files
 from tests.support.proofs.world import World
 from tests.unit.cli.written_commands import commands_of
 from twinledger.ledger.names import TwinId
@@ -257,3 +263,45 @@ def test_a_long_statement_does_not_push_the_signers_off_the_first_sheet(tmp_path
     assert run("verify", proof, "--chain-id", CHAIN, "--html", out).exit_code == 0
     text = Page(out).text
     assert text.index("made 20 changes") < text.index("Who signed") < text.index("Change 20:")
+
+
+def passport(folder: Path) -> list[str]:
+    """Returns the words that verify a long history."""
+    file = machine_files()["passport"]
+    assert file.chain_id is not None
+    (folder / "a.proof").write_bytes(file.raw)
+    return ["verify", str(folder / "a.proof"), "--chain-id", file.chain_id.hex()]
+
+
+def titles_in(output: str) -> list[str]:
+    return [line for line in output.splitlines() if line and not line.startswith("  ")]
+
+
+def test_a_long_statement_follows_the_overview_the_signers_and_the_limits(tmp_path: Path, run: Run):
+    output, brief = run(*passport(tmp_path)).output, run(*passport(tmp_path), "--brief").output
+    result = json.loads(run(*passport(tmp_path), "--json").output)
+
+    assert titles_in(brief) == ["PROVEN", "WHO SIGNED", "WHAT THIS DOES NOT PROVE"]
+    assert titles_in(output.removeprefix(brief)) == ["THE STATEMENT IN FULL", "TECHNICAL DETAILS"]
+    assert brief.startswith("\n  ".join(["PROVEN", *result["overview"]]) + "\n\n")
+    assert "\n  ".join(["THE STATEMENT IN FULL", *result["summary"]]) in output
+
+
+def test_long_details_do_not_push_the_overview_out_of_a_terminal(tmp_path: Path):
+    ours, terminal = pty.openpty()
+    command, raw = [Path(sys.executable).with_name("twinledger"), *passport(tmp_path)], b""
+    with subprocess.Popen(command, stdout=terminal), os.fdopen(ours, "rb", 0) as screen:
+        os.close(terminal)
+        with suppress(OSError):  # the end of a terminal's output
+            while chunk := screen.read(4096):
+                raw += chunk
+
+    output = raw.decode()
+    assert titles_in(output) == ["PROVEN", "WHO SIGNED", "WHAT THIS DOES NOT PROVE", "DETAILS"]
+    assert "more lines are not shown. To read them, send the output to a file" in output
+
+
+def test_the_page_of_a_history_has_its_alarms_before_the_signers(tmp_path: Path, run: Run):
+    assert run(*passport(tmp_path), "--html", tmp_path / "a.html").exit_code == 0
+    text = Page(tmp_path / "a.html").text
+    assert text.index("raised the event smoke") < text.index("Who signed") < text.index("Change 1,")

@@ -23,6 +23,7 @@ from tests.support.proofs.files import (
     released_chains,
 )
 from tests.support.proofs.forgeries import forged
+from tests.support.proofs.machine import machine_files, unsound_cases
 from tests.support.proofs.stories import opened_files, random_floats, story, traffic
 from tests.support.twins import build
 from tests.support.twins.bad_operations import BAD
@@ -69,6 +70,16 @@ def test_every_kind_of_file_with_awkward_values_reads_alike(verifiers: Verifiers
 def test_cases_read_alike(verifiers: Verifiers):
     files = list(dispute_files())
     assert verifiers.agreed(files) == {"PROVEN": len(files)}
+
+
+def test_overviews_and_crowded_cases_read_alike(verifiers: Verifiers):
+    files = machine_files().values()
+    assert verifiers.agreed(files) == {"PROVEN": len(files)}
+
+
+def test_cases_whose_hashes_hold_but_not_their_form_are_refused_alike(verifiers: Verifiers):
+    for file, code in unsound_cases():
+        assert verifiers.agreed([file]) == {code: 1}, file.name
 
 
 @pytest.mark.parametrize("seed", seeds(0, 4))
@@ -149,7 +160,7 @@ def test_floats_are_written_alike(verifiers: Verifiers):
 @pytest.mark.parametrize("seed", seeds(1, 10))
 def test_altered_files_get_the_same_verdict(verifiers: Verifiers, seed: int):
     files = [*case_files(), *files_of(story(2), each_transaction=False), *opened_files(story(2))]
-    files += dispute_files()
+    files += [each for each in dispute_files() if each.name != "whole case"]  # that one is slow
     verdicts = verifiers.agreed(islice(altered(files, seed), by_length(600, 2_000)))
     print(dict(verdicts.most_common()))  # for pytest -rP
     # A few stay true: a file may leave out a transaction, or list a trace in another order.

@@ -6,12 +6,16 @@ from base64 import b64decode
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import replace
+from itertools import islice
 
 import pytest
 
-from tests.support.lengths import endurance
+from tests.support.lengths import by_length, endurance
+from tests.support.proofs.alterations import altered
 from tests.support.proofs.cases import Case, cases
 from tests.support.proofs.corruptions import CLASSES
+from tests.support.proofs.disputes import dispute_files
+from tests.support.proofs.machine import unsound_cases
 from tests.support.proofs.verdicts import PAGE, REFERENCE, both, reference_verdict, verdict
 from tests.support.proofs.world import World
 from tests.unit.proofs.bundles import text
@@ -75,6 +79,31 @@ def test_both_verifiers_prove_the_published_effects_openings_and_trace():
         assert (b"opening" if "opened" in each["name"] else b"raise_event") in raw, each["name"]
     twins = [twin["id"] for twin in verify_trace(trace, chain_id).claim.facts["twins"]]
     assert list(REFERENCE.verify_trace(trace, chain_id)) == twins
+
+
+def test_the_reference_verifier_proves_cases_and_names_their_totals():
+    files = list(dispute_files())
+    assert {reference_verdict(each.raw, each.chain_id, None) for each in files} == {"PROVEN"}
+    assert REFERENCE.about(files[0].raw).startswith(
+        "case, id 'pack-7', as chosen by its sender, totals of pack-7/heat from 2026-03-01"
+    )
+
+
+def test_the_reference_verifier_refuses_cases_whose_hashes_hold_but_not_their_form():
+    for file, code in unsound_cases():
+        assert reference_verdict(file.raw, file.chain_id, None) == code, file.name
+
+
+def test_both_verifiers_give_altered_cases_the_same_verdict():
+    files = [each for each in dispute_files() if each.name != "whole case"]  # that one is slow
+    verdicts = Counter[str]()
+    for file in islice(altered(files, seed=0), by_length(100, 3_000)):
+        ours = verdict(file.raw, file.chain_id, None)
+        assert reference_verdict(file.raw, file.chain_id, None) == ours, file.name
+        verdicts[ours] += 1
+    # A few stay true: a case may leave out any item.
+    assert verdicts["PROVEN"] < verdicts.total() / 10
+    assert verdicts.keys() >= {"PROOF_INCLUSION", "PROOF_STATE", "PROOF_TRANSACTION"}
 
 
 def is_another_truth(case: Case, raw: bytes) -> bool:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from twinledger.ledger.json_form import value_from_json
@@ -19,7 +19,7 @@ from twinledger.ledger.untrusted import legible
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.claims import Claim, HistoryClaim
 from twinledger.proofs.wording.operations import describe
-from twinledger.proofs.wording.phrases import day, listing, moment, name, names, plural, value
+from twinledger.proofs.wording.phrases import day, listing, moment, name, names, plural, some, value
 from twinledger.twins.effects import EffectRecord
 from twinledger.v1.operation_pb2 import Operation
 
@@ -27,7 +27,7 @@ SENTENCES_MAX: Final = 12
 CHARACTERS_MAX: Final = 1_500
 _MAIN_MAX: Final = 500
 _OTHER_MAX: Final = 300
-_CUT: Final = " [...]"
+_CUT: Final = "[...]"
 _WORD: Final = re.compile(r'"[^"]*"| ')
 _QUOTE: Final = re.compile(r'"[^"]*"')
 _LISTED_MAX: Final = 4
@@ -121,11 +121,11 @@ def _shortened(sentence: str, length_max: int) -> str:
         return sentence
     end = 0
     for match in _WORD.finditer(sentence):
-        if match.start() > length_max - len(_CUT):
+        if match.start() >= length_max - len(_CUT):
             break
         if match[0] == " ":
             end = match.start()
-    return sentence[:end] + _CUT
+    return f"{sentence[:end]} {_CUT}"
 
 
 def _warnings(sentence: str) -> list[_Warning]:
@@ -144,17 +144,28 @@ def _excerpt(opening: list[str], sentences: Sequence[str]) -> tuple[str, ...]:
     total = Counter(each for kinds in warnings for each in kinds)
     longest_closing = _closing(len(sentences), total)
     others = range(len(opening), len(sentences))
-    alone = [index for index in others if any(each.stands_alone for each in warnings[index])]
+    alone = {
+        index
+        for kind in _WARNINGS
+        if kind.stands_alone
+        for index in [each for each in others if kind in warnings[each]][:_LISTED_MAX]
+    }
     kept: dict[int, str] = {}
-    for indexes in (alone, others):
+    for indexes in (sorted(alone), others):
         for index in indexes:
             more = kept | {index: _shortened(sentences[index], _OTHER_MAX)}
-            if not _fits([*opening, *more.values(), longest_closing]):
+            if not _fits([*opening, *_with_gaps(more), longest_closing]):
                 break
             kept = more
-    excerpt = [*opening, *(kept[index] for index in sorted(kept))]
-    visible = Counter(each for sentence in excerpt for each in _warnings(sentence))
-    return (*excerpt, _closing(len(sentences), total - visible))
+    visible = Counter(each for it in (*opening, *kept.values()) for each in _warnings(it))
+    return (*opening, *_with_gaps(kept), _closing(len(sentences), total - visible))
+
+
+def _with_gaps(kept: Mapping[int, str]) -> Iterator[str]:
+    """Yields the sentences after the first two in order, and marks where some are skipped."""
+    present = {1, *kept}
+    for index in sorted(kept):
+        yield kept[index] if index - 1 in present else f"{_CUT} {kept[index]}"
 
 
 # Histories.
@@ -168,7 +179,7 @@ def _history(claim: HistoryClaim, twin: dict[str, Any]) -> Iterator[tuple[int, s
         yield 0, f"{left_out} may hold alarms, corrections or transfers that are not counted here."
     first, last = (day(claim.updates[index].time.us) for index in (0, -1))
     span = f"All were on {first}" if first == last else f"They date from {first} to {last}"
-    yield 3, f"{span}{_kinds(changes)}."
+    yield 3, f"{span}: {_kinds(changes, hidden)}."
     if changes:
         yield 6, f"Who made them: {_authors(changes)}."
     yield 1, _owners(twin, changes)
@@ -177,12 +188,13 @@ def _history(claim: HistoryClaim, twin: dict[str, Any]) -> Iterator[tuple[int, s
     alarms = [each for each in changes if each.kind == "raise_event"]
     yield 0, f"This file shows {_alarms(alarms, changes)}, and {_corrections(changes)}."
     # One of each name, so that an alarm which repeats does not hide the others.
-    newest: dict[str, _Change] = {}
+    by_name: dict[str, list[_Change]] = {}
     for alarm in reversed(alarms):
-        newest.setdefault(alarm.operation.raise_event.name, alarm)
-    counts = Counter(each.operation.raise_event.name for each in alarms)
-    for rank, (event, alarm) in zip((2, 4, 7), newest.items(), strict=False):
-        label = f"Newest of {counts[event]:,} such alarms" if counts[event] > 1 else "Alarm"
+        by_name.setdefault(alarm.operation.raise_event.name, []).append(alarm)
+    for rank, (alarm, *older) in zip((2, 4, 7), by_name.values(), strict=False):
+        label = "Alarm"
+        if older:
+            label = f"Newest of {len(older) + 1:,} such alarms since {day(older[-1].time_us)}"
         raised = describe(alarm.operation, done=True)
         yield rank, f"{label}: on {moment(alarm.time_us)} {alarm.who} {raised}."
     if values := _values(twin):
@@ -209,12 +221,12 @@ def _changes(claim: HistoryClaim) -> Iterator[_Change]:
             yield _Change(version, update.time.us, who, effect.operation())
 
 
-def _kinds(changes: Sequence[_Change]) -> str:
+def _kinds(changes: Sequence[_Change], hidden: int) -> str:
     counts = Counter(each.kind for each in changes if each.kind in _KINDS).most_common(_LISTED_MAX)
     phrases = [plural(count, *_KINDS[kind]) for kind, count in counts]
     if others := len(changes) - sum(count for _, count in counts):
         phrases.append(plural(others, "other change"))
-    return f": {listing(phrases)}" if phrases else ""
+    return listing([*phrases, f"{hidden:,} left out"] if hidden else phrases)
 
 
 def _authors(changes: Sequence[_Change]) -> str:
@@ -231,11 +243,11 @@ def _owners(twin: dict[str, Any], changes: Sequence[_Change]) -> str:
     transfers = [each for each in changes if each.kind == "transfer_twin"]
     if not transfers:
         return sentence
-    newest = _first_few(
+    newest = [
         f"to {name(each.operation.transfer_twin.new_owner)} on {day(each.time_us)}"
         for each in reversed(transfers)
-    )
-    return f"{sentence} Its transfers, newest first: {newest}."
+    ]
+    return f"{sentence} Its transfers, newest first: {some(newest, _LISTED_MAX)}."
 
 
 def _alarms(alarms: Sequence[_Change], changes: Sequence[_Change]) -> str:
@@ -259,10 +271,5 @@ def _values(twin: dict[str, Any]) -> str:
     labelled = [(name(each["path"]), each) for each in reported]
     labelled += [(f"the latest sample of {name(each['name'])}", each) for each in twin["series"]]
     labelled.sort(key=lambda each: -each[1]["origin"]["height"])
-    return _first_few(f"{label} = {value(value_from_json(it['value']))}" for label, it in labelled)
-
-
-def _first_few(phrases: Iterable[str]) -> str:
-    items = list(phrases)
-    more = [f"{len(items) - _LISTED_MAX:,} more"] if len(items) > _LISTED_MAX else []
-    return listing([*items[:_LISTED_MAX], *more])
+    phrases = [f"{label} = {value(value_from_json(it['value']))}" for label, it in labelled]
+    return some(phrases, _LISTED_MAX)

@@ -19,7 +19,7 @@ const SENTENCES_MAX = 12;
 const CHARACTERS_MAX = 1_500;
 const MAIN_MAX = 500;
 const OTHER_MAX = 300;
-const CUT = " [...]";
+const CUT = "[...]";
 const LISTED_MAX = 4;
 
 /** A kind of sentence that must not go unnoticed. */
@@ -86,15 +86,15 @@ export function overviewOf(summary: readonly string[], claim: CheckedClaim): rea
   for (const { index, sentence } of ranked.sort((one, other) => one.rank - other.rank)) {
     if (fits([...opening, ...kept.values(), sentence, end])) kept.set(index, sentence);
   }
-  return [...opening, ...inOrder(kept), end];
+  return [...opening, ...inOrder(kept).map(([, sentence]) => sentence), end];
 }
 
 function fits(sentences: readonly string[]): boolean {
   return sentences.length <= SENTENCES_MAX && sentences.join("").length <= CHARACTERS_MAX;
 }
 
-function inOrder(kept: ReadonlyMap<number, string>): string[] {
-  return [...kept].sort(([one], [other]) => one - other).map(([, sentence]) => sentence);
+function inOrder(kept: ReadonlyMap<number, string>): [number, string][] {
+  return [...kept].sort(([one], [other]) => one - other);
 }
 
 /** Cuts a long sentence between words: half a number or an open quote would mislead. */
@@ -102,10 +102,10 @@ function shortened(sentence: string, lengthMax: number): string {
   if (sentence.length <= lengthMax) return sentence;
   let end = 0;
   for (const { 0: match, index } of sentence.matchAll(/"[^"]*"| /g)) {
-    if (index > lengthMax - CUT.length) break;
+    if (index >= lengthMax - CUT.length) break;
     if (match === " ") end = index;
   }
-  return sentence.slice(0, end) + CUT;
+  return `${sentence.slice(0, end)} ${CUT}`;
 }
 
 function warningsIn(sentence: string): Warning[] {
@@ -128,17 +128,26 @@ function excerpt(opening: readonly string[], summary: readonly string[]): string
   const warnings = all.flatMap(({ kinds }) => kinds);
   const longestClosing = closing(summary.length, warnings, []);
   const others = all.slice(opening.length);
-  const alone = others.filter(({ kinds }) => kinds.some((kind) => !kind.needsContext));
+  const alone = WARNINGS.filter((kind) => !kind.needsContext)
+    .flatMap((kind) => others.filter(({ kinds }) => kinds.includes(kind)).slice(0, LISTED_MAX))
+    .sort((one, other) => one.index - other.index);
   let kept = new Map<number, string>();
   for (const candidates of [alone, others]) {
     for (const { sentence, index } of candidates) {
       const more = new Map(kept).set(index, shortened(sentence, OTHER_MAX));
-      if (!fits([...opening, ...more.values(), longestClosing])) break;
+      if (!fits([...opening, ...withGaps(more), longestClosing])) break;
       kept = more;
     }
   }
-  const sentences = [...opening, ...inOrder(kept)];
-  return [...sentences, closing(summary.length, warnings, sentences.flatMap(warningsIn))];
+  const visible = [...opening, ...kept.values()].flatMap(warningsIn);
+  return [...opening, ...withGaps(kept), closing(summary.length, warnings, visible)];
+}
+
+/** Returns the sentences after the first two in order, and marks where some are skipped. */
+function withGaps(kept: ReadonlyMap<number, string>): string[] {
+  return inOrder(kept).map(([index, sentence]) =>
+    index === 2 || kept.has(index - 1) ? sentence : `${CUT} ${sentence}`,
+  );
 }
 
 // Histories.
@@ -156,13 +165,14 @@ type Alarm = Change & { readonly event: string };
 /** Yields the sentences in the order of reading, each with its rank: 0 is kept first. */
 function* history({ twin, leaves, updates }: CheckedHistory): Generator<[number, string]> {
   const changes = updates.flatMap(changeOf);
-  if (changes.length < updates.length) {
-    const leftOut = `The ${plural(updates.length - changes.length, "change")} LEFT OUT`;
+  const hidden = updates.length - changes.length;
+  if (hidden) {
+    const leftOut = `The ${plural(hidden, "change")} LEFT OUT`;
     yield [0, `${leftOut} may hold alarms, corrections or transfers that are not counted here.`];
   }
   const [first, last] = [updates[0], updates.at(-1)].map((each) => each && day(each.blockTimeUs));
   const span = first === last ? `All were on ${first}` : `They date from ${first} to ${last}`;
-  yield [3, `${span}${kinds(changes)}.`];
+  yield [3, `${span}: ${kinds(changes, hidden)}.`];
   if (changes.length) yield [6, `Who made them: ${authors(changes)}.`];
   yield [1, owners(twin, changes)];
   if (twin.successorId) {
@@ -178,7 +188,10 @@ function* history({ twin, leaves, updates }: CheckedHistory): Generator<[number,
   for (const [index, rank] of [2, 4, 7].entries()) {
     const [newest, ...older] = byName[index] ?? [];
     if (!newest) break;
-    const label = older.length ? `Newest of ${grouped(older.length + 1)} such alarms` : "Alarm";
+    const oldest = older.at(-1);
+    const label = oldest
+      ? `Newest of ${grouped(older.length + 1)} such alarms since ${day(oldest.timeUs)}`
+      : "Alarm";
     yield [rank, `${label}: on ${moment(newest.timeUs)} ${newest.who} ${done(newest.operation)}.`];
   }
   const values = newestValues(leaves);
@@ -201,12 +214,13 @@ function mostCommon<K>(keys: readonly K[], total: number): [[K, number][], numbe
   return [most, most.reduce((left, [, count]) => left - count, total)];
 }
 
-function kinds(changes: readonly Change[]): string {
+function kinds(changes: readonly Change[], hidden: number): string {
   const nouns = changes.map((it) => KINDS.get(it.operation.kind.case)).filter((it) => !!it);
   const [most, others] = mostCommon(nouns, changes.length);
   const phrases = most.map(([noun, count]) => plural(count, ...noun));
   if (others) phrases.push(plural(others, "other change"));
-  return phrases.length ? `: ${listing(phrases)}` : "";
+  if (hidden) phrases.push(`${grouped(hidden)} left out`);
+  return listing(phrases);
 }
 
 function authors(changes: readonly Change[]): string {
