@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from tests.support.proofs.disputes import PACK, dispute, dispute_files, fair_case
+from tests.support.proofs.machine import machine_files
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.proofs.building.reads import state_claim
@@ -35,7 +36,7 @@ def entries(claim, kind):
 def test_the_summary_says_that_a_warning_came_before_the_failure_and_who_says_so():
     headline, signed, alarm, fire, *_ = proven(fair_case()).summary
 
-    assert "They include 1 alarm." in headline
+    assert "They include 1 alarm: hot." in headline
     assert signed == "2 of the 2 companies signed this ledger state."
     assert alarm == (
         "Dated 2 March 2026 at 01:00:00 UTC: the rule utility/rule@1 of the company utility raised"
@@ -53,7 +54,7 @@ def test_a_warning_that_was_dated_back_is_told_from_one_that_came_in_time():
     _, _, alarm, fire, *_ = proven(claim).summary
 
     assert alarm.endswith("It reached the ledger LATER than an entry with a later date.")
-    assert "after the alarm smoke, which was NOT recorded first." in fire
+    assert "after the alarm smoke, which was recorded LATER." in fire
 
 
 def test_a_file_without_alarms_does_not_pass_for_proof_that_there_were_none():
@@ -84,7 +85,7 @@ def test_a_course_is_complete_only_if_no_value_can_be_missing(before, values, co
 
     assert [each["value"] for each in course["points"]] == values
     assert course["complete"] is complete
-    assert ("Others may lie between" in proven(claim).summary[2]) is not complete
+    assert ("Others may lie between" in proven(claim).summary[3]) is not complete
 
 
 def test_a_value_held_until_the_next_block_only_if_the_file_has_that_block():
@@ -145,7 +146,8 @@ def test_the_summary_of_a_large_case_stays_short_and_keeps_its_alarms():
     (file,) = [each for each in dispute_files() if each.name == "whole case"]
     summary = verify(file.raw, file.chain_id).summary
 
-    assert len(summary) <= 20
+    assert sum(map(len, summary)) <= 2_400
+    assert summary[-1] == "The details show that 1 sample was CORRECTED."
     assert sum(" raised the event " in each for each in summary) == 2
     assert "by approval 1, transferred the twin pack-7 to maker." in " ".join(summary)
 
@@ -194,3 +196,31 @@ def test_a_case_with_misplaced_receipts_is_refused():
     ]
     codes = [refusal(replace(fair, blocks=each)) for each in blocks]
     assert codes == [Code.PROOF_TRANSACTION] * len(blocks)
+
+
+def test_a_repeating_alarm_does_not_push_the_others_out_of_the_summary():
+    file = machine_files()["crowded case"]
+    summary = " ".join(verify(file.raw, file.chain_id).summary)
+
+    assert [f"raised the event {each}" in summary for each in ("hot", "smoke", "noise")] == [
+        True
+    ] * 3
+
+
+def test_a_series_gets_no_unit_from_a_model_that_is_shown_only_before_its_samples():
+    ledger = dispute()
+    values = [f"model/{PACK}".encode(), *ledger.totals("heat")]
+
+    def unit(block):
+        claim = ledger.case({ledger.heights[block]: SOH, ledger.size - 1: {}}, values)
+        return facts(claim)["series"][0]["unit"]
+
+    assert (unit("made"), unit("burnt")) == ("", "degreeCelsius")
+
+
+def test_a_file_names_the_series_of_which_it_holds_single_samples():
+    ledger = dispute()
+    discloses = facts(ledger.case({ledger.size - 1: SOH}, signed=["hot"]))["discloses"]
+
+    assert "Single samples in those operations, of pack-7's heat." in discloses
+    assert "Of those operations, 1 is about OTHER twins or matters." in discloses

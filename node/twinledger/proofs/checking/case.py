@@ -72,7 +72,7 @@ def check_case(claim: CaseClaim, head: Checkpoint) -> CheckedClaim:
         models, series = _records(claim.states[-1])
     meanings = _Meanings(models)
     for totals in series:
-        totals.update(meanings.of_series(states, totals["twin"], totals["series"]))
+        totals.update(meanings.of_series(states, totals))
     with errors_as(Code.PROOF_TRANSACTION):
         check_ascending([each.height for each in block_headers])
         happenings = [
@@ -161,10 +161,12 @@ class _Meanings:
         texts = () if keys else part.content.labels.display_name
         return {"label": preferred_text(texts) if texts else "", "unit": part.unit(keys)}
 
-    def of_series(self, states: Sequence[Facts], twin_id: str, path: str) -> Facts:
-        """The same for a series, whose samples have no model: only if its twin shows just one."""
-        models = {it["model"] for state in states for it in state["twins"] if it["id"] == twin_id}
-        return self.of(models.pop() if len(models) == 1 else "", path)
+    def of_series(self, states: Sequence[Facts], totals: Facts) -> Facts:
+        """The same for a series, if its twin is shown with one model, and after the last sample."""
+        twins = [it for state in states for it in state["twins"] if it["id"] == totals["twin"]]
+        is_known = len({it["model"] for it in twins}) == 1
+        is_known = is_known and twins[-1]["version"] >= totals["last_version"]
+        return self.of(twins[-1]["model"] if is_known else "", totals["series"])
 
     def _is_whole(self, model_id: str) -> bool:
         needed = [model_id]

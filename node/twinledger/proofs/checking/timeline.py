@@ -1,13 +1,15 @@
 """The timeline of a case: its checked operations and corrections, in the order of their dates.
 
 An entry's date is its author's word, and its block is the ledger's. A warning can be dated back, so
-an alarm or a sample says when it reached the ledger after one with a later date.
+an alarm or a sample says when it reached the ledger after one of its twin with a later date.
 """
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Iterator, Sequence
-from math import inf
+from math import isfinite
+from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
 from twinledger.ledger import values
@@ -106,17 +108,18 @@ def _entries(happening: Happening) -> Iterator[Facts]:
 def _samples(batch: telemetry_pb2.Batch) -> Iterator[tuple[int, CanonicalValue]]:
     others = [values.from_wire(each, _ANY_DEPTH) for each in batch.values]
     contents = [*batch.doubles, *batch.ints, *others]
-    if len(contents) != len(batch.times_us) or not all(abs(it) < inf for it in batch.doubles):
+    if len(contents) != len(batch.times_us) or not all(map(isfinite, batch.doubles)):
         raise LedgerError(Code.BAD_BATCH)
     return zip(batch.times_us, contents, strict=True)
 
 
 def _is_corrected(sample: Facts, totals: Facts | None) -> bool | None:
     """Returns whether a sample's period has corrections, or None if the file does not show that."""
-    for period in totals["periods"] if totals else ():
-        if period["from_us"] <= sample["time_us"] < period["to_us"]:
-            return bool(period["corrections"])
-    return None
+    periods = totals["periods"] if totals else []
+    index = bisect_right(periods, sample["time_us"], key=itemgetter("to_us"))
+    if index == len(periods) or sample["time_us"] < periods[index]["from_us"]:
+        return None
+    return bool(periods[index]["corrections"])
 
 
 def _correction(totals: Facts, record: Facts) -> Facts:
@@ -136,10 +139,10 @@ def _correction(totals: Facts, record: Facts) -> Facts:
 def _compare(entries: Sequence[Facts]) -> None:
     """Adds `late` to alarms and samples, and `after_alarm` to the first sample after an alarm."""
     compared = [each for each in entries if each["kind"] in _COMPARED]
-    least_height = inf
+    least_heights: dict[str, int] = {}
     for entry in reversed(compared):
-        entry["late"] = entry["height"] > least_height
-        least_height = min(least_height, entry["height"])
+        least = min(least_heights.get(entry["twin"], entry["height"]), entry["height"])
+        least_heights[entry["twin"]], entry["late"] = least, entry["height"] > least
     alarms: dict[str, Facts] = {}
     for entry in compared:
         if entry["kind"] == "alarm":

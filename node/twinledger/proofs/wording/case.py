@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from itertools import groupby
+from itertools import accumulate, groupby
 from typing import Any, Final
 
 from twinledger.ledger.canonical import CanonicalValue
@@ -11,18 +11,17 @@ from twinledger.ledger.json_form import value_from_json
 from twinledger.ledger.names import Section
 from twinledger.proofs.wording.leaves import LEAF_WORDS
 from twinledger.proofs.wording.operations import describe, link_phrase, property_phrase
-from twinledger.proofs.wording.phrases import listing, moment, name, names, plural, some, value
+from twinledger.proofs.wording.phrases import day, listing, moment, name, names, plural, some, value
 from twinledger.proofs.wording.totals import corrected, correction_phrase, figures_phrase
 from twinledger.twins import state_kinds
 from twinledger.twins.effects import EffectRecord
 from twinledger.v1 import operation_pb2
 
-_ENTRIES_MAX: Final = 6
-_VALUES_MAX: Final = 4
-_SERIES_MAX: Final = 2
-_OTHERS_MAX: Final = 3
-_SUMMARIZED: Final = ("closing", "sample", "transfer", "retirement")
-"""The kinds of entries that a summary has, besides alarms."""
+_ENTRIES_MAX: Final = 5
+_ALARM_NAMES_MAX: Final = 3
+_TEXT_CHARACTERS_MAX: Final = 240
+_SUMMARY_CHARACTERS_MAX: Final = 2_200
+"""Beyond the headline and the timeline, a summary has the sentences that fit into this."""
 _MINUTE_US: Final = 60_000_000
 _PROMPT_US: Final = 10 * _MINUTE_US
 """An entry that reached the ledger this close to its date needs no second date in a sentence."""
@@ -33,20 +32,28 @@ Facts = dict[str, Any]
 def case_summary(facts: Facts) -> Iterator[str]:
     """Yields the summary: the twin, what happened, its values and series, and the other twins."""
     subject = facts["case"]
-    yield _headline(facts)
-    yield from _newest_entries([each for each in facts["timeline"] if each["twin"] == subject])
-    courses = [each for each in facts["values"] if each["twin"] == subject]
-    series = [each for each in facts["series"] if each["twin"] == subject]
-    yield from map(_course, courses[:_VALUES_MAX])
-    yield from (_series(each, facts["states"][-1]) for each in series[:_SERIES_MAX])
-    rest = [_short(each) for each in courses[_VALUES_MAX:]]
-    if rest := rest + [name(each["series"]) for each in series[_SERIES_MAX:]]:
-        yield f"The details also have its {some(rest)}."
-    further = series[_SERIES_MAX:] + [each for each in facts["series"] if each["twin"] != subject]
-    if count := sum(each["corrections"] for each in further):
-        yield f"In further series {plural(count, 'sample was', 'samples were')} CORRECTED."
-    yield from _owners(facts)
-    yield from _others(facts)
+    entries = [each for each in facts["timeline"] if each["twin"] == subject]
+    sentences = [_headline(facts), *_weightiest(entries)]
+    further = [
+        *_owners(facts),
+        *(_course(each) for each in facts["values"] if each["twin"] == subject),
+        *(
+            _series(each, facts["states"][-1])
+            for each in facts["series"]
+            if each["twin"] == subject
+        ),
+        *_others(facts),
+    ]
+    room = _SUMMARY_CHARACTERS_MAX - sum(map(len, sentences))
+    fitting = sum(total <= room for total in accumulate(map(len, further)))
+    yield from (*sentences, *further[:fitting])
+    is_cut = fitting < len(further)
+    if is_cut:
+        rest = plural(len(further) - fitting, "more statement")
+        yield f"The details have {rest} about its owners, values and related twins."
+    unsaid = [each for each in facts["series"] if is_cut or each["twin"] != subject]
+    if count := sum(each["corrections"] for each in unsaid):
+        yield f"The details show that {plural(count, 'sample was', 'samples were')} CORRECTED."
 
 
 def case_statements(facts: Facts) -> Iterator[str]:
@@ -77,7 +84,7 @@ def case_limits(facts: Facts) -> Iterator[str]:
     if facts["series"]:
         yield (
             "That every reading was recorded, in one unit, or who recorded those that are only"
-            " counted. More can be recorded or corrected later."
+            f" counted. More can be recorded or corrected after {_when(facts['states'][-1])}."
         )
 
 
@@ -112,9 +119,9 @@ def correction_text(totals: Facts, record: Facts) -> str:
 def remarks(entry: Facts) -> Iterator[str]:
     """Yields the sentences that must accompany an entry."""
     if alarm := entry.get("after_alarm"):
-        order = (
-            "was recorded first" if alarm["height"] < entry["height"] else "was NOT recorded first"
-        )
+        order = "was recorded first" if alarm["height"] < entry["height"] else "was recorded LATER"
+        if alarm["height"] == entry["height"]:
+            order = "was recorded in the same block"
         later = _duration(entry["time_us"] - alarm["time_us"])
         yield f"That is {later} after the alarm {name(alarm['name'])}, which {order}."
     if entry.get("late"):
@@ -132,17 +139,29 @@ def _duration(span_us: int) -> str:
     return listing(plural(*each) for each in parts if each[0]) or "less than a minute"
 
 
-def _newest_entries(timeline: Sequence[Facts]) -> Iterator[str]:
-    """Yields the newest entries of weight. Alarms get half of the room, if they need it."""
-    alarms = [index for index, each in enumerate(timeline) if each["kind"] == "alarm"]
-    others = [index for index, each in enumerate(timeline) if each["kind"] in _SUMMARIZED]
-    chosen = alarms[-max(_ENTRIES_MAX // 2, _ENTRIES_MAX - len(others)) :]
-    omitted = len(alarms) - len(chosen)
-    chosen += others[len(chosen) - _ENTRIES_MAX :]
-    yield from (_entry(timeline[index]) for index in sorted(chosen))
-    if len(chosen) < len(alarms) + len(others):
-        more = plural(len(timeline) - len(chosen), "more entry", "more entries")
-        yield f"Its timeline has {more}, with {plural(omitted, 'earlier alarm')}."
+def _weightiest(timeline: Sequence[Facts]) -> Iterator[str]:
+    """Yields the entries that weigh most, by date, so that none is hidden by a repeating alarm."""
+    newest = {it["name"]: index for index, it in enumerate(timeline) if it["kind"] == "alarm"}
+    first = sorted(newest.values())[-_ALARM_NAMES_MAX:]
+    kinds = ("closing", "transfer", "retirement")
+    tiers = (
+        lambda index, _: index in first,
+        lambda _, entry: entry["kind"] in kinds or "after_alarm" in entry,
+        lambda _, entry: entry["kind"] == "alarm",
+        lambda _, entry: entry["kind"] == "sample",
+    )
+    newest_first = [*enumerate(timeline)][::-1]
+    ranked = [*dict.fromkeys(it[0] for is_in in tiers for it in newest_first if is_in(*it))]
+    for entry in (timeline[index] for index in sorted(ranked[:_ENTRIES_MAX])):
+        if len(entry["text"]) > _TEXT_CHARACTERS_MAX:
+            who = some([*map(name, entry["authors"])], 2)
+            yield _entry({**entry, "text": f"the {entry['kind']} by {who} is in the details"})
+        else:
+            yield _entry(entry)
+    if rest := ranked[_ENTRIES_MAX:]:
+        more = plural(len(timeline) - _ENTRIES_MAX, "more entry", "more entries")
+        alarms = plural(sum(timeline[index]["kind"] == "alarm" for index in rest), "alarm")
+        yield f"Its timeline has {more}, with {alarms}."
 
 
 def _entry(entry: Facts) -> str:
@@ -165,9 +184,10 @@ def _of_subject(facts: Facts) -> list[tuple[Facts, Facts]]:
 
 def _headline(facts: Facts) -> str:
     state, twin = _of_subject(facts)[-1]
-    count = sum(it["kind"] == "alarm" and it["twin"] == twin["id"] for it in facts["timeline"])
-    alarms = f"They include {plural(count, 'alarm')}."
-    if not count:
+    own = (each for each in facts["timeline"] if each["twin"] == twin["id"])
+    raised = [name(each["name"]) for each in own if each["kind"] == "alarm"]
+    alarms = f"They include {plural(len(raised), 'alarm')}: {some([*dict.fromkeys(raised)])}."
+    if not raised:
         alarms = "They include no alarm, which does not prove that there was none."
     return (
         f"This file shows chosen records of {_twin(twin)}. {alarms}"
@@ -200,7 +220,7 @@ def _owners(facts: Facts) -> Iterator[str]:
 
 
 def _others(facts: Facts) -> Iterator[str]:
-    """Yields a sentence about each of the first other twins, as the last state with it shows it."""
+    """Yields a sentence about each other twin, as the last state with it shows it."""
     subject, links = facts["case"], dict[str, str]()
     twins: dict[str, Facts] = {}
     for state in facts["states"]:
@@ -211,20 +231,17 @@ def _others(facts: Facts) -> Iterator[str]:
                     other = link["target"] if twin["id"] == subject else twin["id"]
                     phrase = link_phrase(twin["id"], link["name"], link["target"])
                     links[other] = f"On {_when(state)} there was a {phrase}."
-    others = sorted((twins.keys() | links.keys()) - {subject})
-    for other in others[:_OTHERS_MAX]:
+    held: dict[str, list[str]] = {}
+    for course in facts["values"]:
+        point = course["points"][-1]
+        phrase = f"{_short(course)} {_quantity(point)} until at least {day(point['until_us'])}"
+        held.setdefault(course["twin"], []).append(phrase)
+    for other in sorted((twins.keys() | links.keys()) - {subject}):
         sentence = links.get(other, f"This file shows no link to {name(other)}.")
         if twin := twins.get(other):
-            held = [
-                f"{_short(each)} {_quantity(each['points'][-1])}"
-                for each in facts["values"]
-                if each["twin"] == other
-            ]
-            values = f", with {some(held)} as last shown" if held else ""
+            values = f", with {some(held[other], 3)}" if other in held else ""
             sentence += f" That is {_twin(twin)} of {name(twin['owner'])}{values}."
         yield sentence
-    if rest := others[_OTHERS_MAX:]:
-        yield f"The details have {plural(len(rest), 'more twin')}: {some(list(map(name, rest)))}."
 
 
 # Values and series.

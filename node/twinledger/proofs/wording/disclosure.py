@@ -8,7 +8,6 @@ from typing import Any
 from twinledger.ledger.receipt import Receipt
 from twinledger.proofs.claims import CaseClaim
 from twinledger.proofs.wording.phrases import moment, name, plural, some
-from twinledger.twins import state_kinds
 from twinledger.twins.effects import Applied
 from twinledger.v1 import operation_pb2
 
@@ -33,7 +32,6 @@ def disclosure(
             entries = _counted({key.removeprefix("reported/") for key in own}, "entry", "entries")
             yield f"Of {whose}, with who wrote each value and when, {entries}."
     for totals in facts["series"]:
-        keys.setdefault(totals["twin"], set()).add(_series_key(totals["series"]))
         yield _totals(totals)
     yield from _operations(operations, keys)
     receipts = [Receipt.decode(it.receipt) for block in claim.blocks for it in block.receipts]
@@ -62,6 +60,11 @@ def _operations(operations: Sequence[Applied], keys: dict[str, set[str]]) -> Ite
     kinds = {each.operation.WhichOneof("kind") or "unknown" for each in operations}
     listed = some([each.replace("_", " ") for each in sorted(kinds)], _NAMED_MAX)
     yield f"{plural(len(operations), 'operation')} in full, with authors and times: {listed}."
+    if series := {each for it in operations for each in _sampled(it.operation)}:
+        phrases = [f"{name(twin_id)}'s {name(path)}" for twin_id, path in sorted(series)]
+        yield f"Single samples in those operations, of {some(phrases, _NAMED_MAX)}."
+    if count := sum(not (it.event.version and it.event.subject in keys) for it in operations):
+        yield f"Of those operations, {plural(count, 'is', 'are')} about OTHER twins or matters."
     further = {
         f"{name(each.event.subject)}'s {name(key.removeprefix('reported/'))}"
         for each in operations
@@ -78,11 +81,14 @@ def _written(operation: operation_pb2.Operation) -> Iterator[str]:
         for change in message.changes:
             is_desired = change.section == operation_pb2.SECTION_DESIRED
             yield f"{'desired' if is_desired else 'reported'}/{change.path}"
-    yield from (_series_key(each.series) for each in operation.record.batches)
 
 
-def _series_key(series: str) -> str:
-    return state_kinds.SERIES.prefix.decode() + series
+def _sampled(operation: operation_pb2.Operation) -> Iterator[tuple[str, str]]:
+    """Yields the twin and the series of the samples that an operation holds."""
+    yield from ((operation.record.twin_id, each.series) for each in operation.record.batches)
+    for message in (operation.recount_samples, operation.correct_samples):
+        if message.series:
+            yield message.twin_id, message.series
 
 
 def _counted(texts: Iterable[str], one: str, many: str = "") -> str:
