@@ -81,7 +81,7 @@ function plot(
     svg("line", { class: "grid", x1: left, x2: right, y1: y(value), y2: y(value) }),
     svg("text", { x: left - 6, y: y(value) + 4, "text-anchor": "end" }, label),
   ]);
-  const vertical = timeTicks(times, Math.floor((right - left) / 95))
+  const vertical = timeTicks(times, Math.ceil((right - left) / 95))
     .filter(([ms]) => x(ms) > left + 10 && x(ms) < right - 70)
     .flatMap(([ms, label]) => [
       svg("line", { class: "grid", x1: x(ms), x2: x(ms), y1: TOP, y2: bottom + 4 }),

@@ -1,10 +1,10 @@
 /** Derives what a verified claim shows over time, and bounds it for the page. */
 
-import { natural } from "../core/bytes.js";
 import type { CheckedClaim, ProvenTotals } from "../verify/result.js";
 import { partPhrase, plural } from "../wording/phrases.js";
+import { ofCase } from "./case.js";
 import { ofHistory } from "./history.js";
-import { type Course, dateOf, type Entry } from "./report.js";
+import { byDate, type Course, type Entry } from "./report.js";
 import { ofPeriods } from "./series.js";
 
 /** Of each kind, so that a flood of one cannot displace the others. */
@@ -13,6 +13,7 @@ const SERIES_MAX = 12;
 const NOUNS: Record<Entry["kind"], string> = {
   alarm: "alarm",
   sample: "reading",
+  value: "new value",
   closing: "closing",
   transfer: "transfer",
   retirement: "retirement",
@@ -21,6 +22,7 @@ const NOUNS: Record<Entry["kind"], string> = {
 };
 
 export function courseOf(claim: CheckedClaim): Course {
+  if (claim.kind === "case") return bounded(ofCase(claim));
   if (claim.kind === "history") return bounded(ofHistory(claim));
   if (claim.kind === "state" && claim.totals) return bounded(ofTotals(claim.totals));
   return { timeline: [], series: [], omissions: [] };
@@ -34,9 +36,7 @@ function ofTotals(totals: ProvenTotals): Course {
 function bounded({ timeline, series, omissions }: Course): Course {
   const counts = new Map<Entry["kind"], number>();
   const latest = timeline
-    .toSorted(
-      (one, other) => natural(dateOf(one), dateOf(other)) || natural(one.height, other.height),
-    )
+    .toSorted(byDate)
     .reverse()
     .filter(({ kind }) => {
       const count = (counts.get(kind) ?? 0) + 1;

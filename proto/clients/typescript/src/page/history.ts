@@ -3,18 +3,18 @@
 import { equal, natural } from "../core/bytes.js";
 import { type CanonicalValue, encode } from "../core/canonical.js";
 import { attempt } from "../core/errors.js";
-import { memberOf } from "../core/names.js";
 import { fromWire } from "../core/values.js";
 import { type Operation, type PropertyChange, Section } from "../v1/operation_pb.js";
 import type { Batch, CorrectSamples } from "../v1/telemetry_pb.js";
+import { compareDates } from "../verify/claims/timeline.js";
 import type { CheckedHistory, Update } from "../verify/result.js";
+import { authorPhrase, orderRemarks, undated } from "../wording/entries.js";
 import { done } from "../wording/operations.js";
-import { name, names, partPhrase, plural, propertyPhrase, value } from "../wording/phrases.js";
-import type { Course, Entry } from "./report.js";
-import { ofPoints, type Point } from "./series.js";
+import { partPhrase, plural, propertyPhrase, value } from "../wording/phrases.js";
+import { byDate, type Course, companiesOf, dateOf, type Entry } from "./report.js";
+import { datesOf, isNumber, ofPoints, type Point, RARE } from "./series.js";
 
-/** A series with no more samples, such as a log of incidents, is listed instead of drawn. */
-const RARE = 8;
+const NOT_IN_THE_FILE = "whose content is not in this file: perhaps alarms or corrections.";
 const KINDS: Partial<Record<Operation["kind"]["case"] & string, Entry["kind"]>> = {
   raiseEvent: "alarm",
   closeAlarm: "closing",
@@ -23,36 +23,56 @@ const KINDS: Partial<Record<Operation["kind"]["case"] & string, Entry["kind"]>> 
   correctSamples: "correction",
 };
 
-interface Sample extends Point {
+interface Written extends Point {
   readonly update: Update;
+}
+
+interface Sample extends Written {
   readonly isCorrected: boolean;
 }
 
 export function ofHistory({ twin, updates }: CheckedHistory): Course {
   const samples = [...samplesOf(updates)];
   const rare = new Map(samples.filter(([, each]) => each.length <= RARE));
+  const properties = [...propertiesOf(twin.id, updates)];
+  // No chart can show a status that became "failed".
+  const changesOfState = new Set(
+    properties
+      .flatMap(([, points]) => (points.length <= RARE ? points : []))
+      .filter(({ value, update }) => update.version > 1n && value !== null && !isNumber(value))
+      .map(({ update }) => update),
+  );
   const pruned = updates.filter(({ operation }) => !operation).length;
-  const dotIsReading =
-    "Each dot is one reading, after corrections, at the date that its author states.";
+  const readings = "Each dot is one reading, as corrected, at the date that its author states.";
+  const isStated = ({ update }: Written) => statedUs(update) !== null;
   return {
-    timeline: [
-      ...updates.flatMap(entryOf),
+    timeline: withOrder([
+      ...updates.flatMap((each) => entryOf(each, changesOfState.has(each) ? "value" : "other")),
       ...[...rare].flatMap(([series, some]) => some.map((it) => sampleEntry(twin.id, series, it))),
-    ],
+    ]),
     series: [
       ...samples
         .filter(([series]) => !rare.has(series))
-        .flatMap(([series, some]) => ofPoints(partPhrase(twin.id, series), some, dotIsReading)),
-      ...[...propertiesOf(twin.id, updates)]
+        .flatMap(([series, some]) => ofPoints(partPhrase(twin.id, series), some, readings)),
+      ...properties
         .filter(([, points]) => points.length > 1)
-        .flatMap(([title, points]) => ofPoints(title, points, datesOf(points))),
+        .flatMap(([title, points]) => ofPoints(title, points, datesOf(points.map(isStated)))),
     ].sort((one, other) => natural(other.marks.length, one.marks.length)),
-    omissions: pruned
-      ? [
-          `${plural(pruned, "change")}, whose content is not in this file: perhaps alarms or corrections.`,
-        ]
-      : [],
+    omissions: pruned ? [`${plural(pruned, "change")}, ${NOT_IN_THE_FILE}`] : [],
   };
+}
+
+/** Adds the remarks of a case's timeline on what followed an alarm, and on what was dated back. */
+function withOrder(entries: readonly Entry[]): Entry[] {
+  const dated = entries.toSorted(byDate).map((entry) => {
+    const { kind, name, height } = entry;
+    return { entry, kind, name, height, timeUs: dateOf(entry), twinId: "", late: false };
+  });
+  compareDates(dated);
+  return dated.map(({ entry, ...order }) => ({
+    ...entry,
+    remarks: [...orderRemarks(order), ...entry.remarks],
+  }));
 }
 
 function statedUs({ operation }: Update): bigint | null {
@@ -60,31 +80,23 @@ function statedUs({ operation }: Update): bigint | null {
   return (message && "observedAtUs" in message ? message.observedAtUs : null) ?? null;
 }
 
-function origin(update: Update) {
-  const { transaction, effect, blockTimeUs, height } = update;
+function origin({ transaction, effect, blockTimeUs, height }: Update) {
   const authors = (effect ?? transaction)?.authors ?? [];
-  let who = names(authors);
-  if (effect) who = effect.approval ? `${who}, by approval ${effect.approval},` : `the rule ${who}`;
-  const companies = [...new Set(authors.map(memberOf))].map(name);
-  return { who, companies, recordedUs: blockTimeUs, height };
+  const who = authorPhrase({ authors, effect });
+  return { who, companies: companiesOf(authors), recordedUs: blockTimeUs, height };
 }
 
-function entryOf(update: Update): Entry[] {
-  const kind = update.operation?.kind;
-  if (!update.operation || !kind?.case || kind.case === "record") return [];
+function entryOf(update: Update, otherwise: Entry["kind"]): Entry[] {
+  const { operation } = update;
+  if (!operation?.kind.case || operation.kind.case === "record") return [];
   const { who, ...rest } = origin(update);
-  // The entry's own date says it.
-  const undated = {
-    ...update.operation,
-    kind: { ...kind, value: { ...kind.value, observedAtUs: undefined } },
-  };
   return [
     {
       ...rest,
-      kind: KINDS[kind.case] ?? "other",
+      kind: KINDS[operation.kind.case] ?? otherwise,
       statedUs: statedUs(update),
-      name: kind.case === "raiseEvent" ? name(kind.value.name) : "",
-      text: `${who} ${done(undated as Operation)}`,
+      name: operation.kind.case === "raiseEvent" ? operation.kind.value.name : "",
+      text: `${who} ${done(undated(operation))}`,
       remarks: [],
     },
   ];
@@ -96,7 +108,7 @@ function sampleEntry(twinId: string, series: string, sample: Sample): Entry {
     ...rest,
     kind: "sample",
     statedUs: sample.timeUs,
-    name: name(series),
+    name: series,
     text: `${who} recorded ${value(sample.value)} as ${partPhrase(twinId, series)}`,
     remarks: sample.isCorrected ? ["That is its value after a CORRECTION."] : [],
   };
@@ -146,16 +158,8 @@ function isSame(one: CanonicalValue, other: CanonicalValue): boolean {
   return equal(encode(one), encode(other));
 }
 
-function isNumber(content: CanonicalValue | undefined): content is number | bigint {
-  return typeof content === "number" || typeof content === "bigint";
-}
-
 function readable(wire: Parameters<typeof fromWire>[0]): CanonicalValue {
   return attempt(() => fromWire(wire)) ?? null;
-}
-
-interface Written extends Point {
-  readonly isStated: boolean;
 }
 
 /** Returns the values that each property was given, by its title. An unknown one is null. */
@@ -177,12 +181,7 @@ function propertiesOf(twinId: string, updates: readonly Update[]): Map<string, W
       const content = after(each, current.has(title) ? current.get(title) : absent);
       current.set(title, content);
       if (each.change.case === "delete") continue;
-      const stated = statedUs(update);
-      const point = {
-        timeUs: stated ?? update.blockTimeUs,
-        value: content,
-        isStated: stated !== null,
-      };
+      const point = { timeUs: statedUs(update) ?? update.blockTimeUs, value: content, update };
       if (!written.get(title)?.push(point)) written.set(title, [point]);
     }
   }
@@ -196,13 +195,4 @@ function after({ change }: PropertyChange, before: CanonicalValue | undefined): 
   if (change.case !== "increment") return amount;
   if (typeof before === "bigint" && typeof amount === "bigint") return before + amount;
   return isNumber(before) && isNumber(amount) ? Number(before) + Number(amount) : null;
-}
-
-/** Returns the caption for a property's values. */
-export function datesOf(points: readonly Pick<Written, "isStated">[]): string {
-  const [stated, recorded] = ["the date that its author states", "the time when it was recorded"];
-  let date = `${stated}, or else at ${recorded}`;
-  if (points.every((it) => it.isStated)) date = stated;
-  if (!points.some((it) => it.isStated)) date = recorded;
-  return `Each dot is one value that was written, at ${date}.`;
 }

@@ -11,8 +11,10 @@ import { twinName } from "../core/escapes.js";
 import { MAX_BYTES } from "../verify/bundle.js";
 import { verifyFile } from "../verify/files.js";
 import type { CheckedParts, VerifiedFile } from "../verify/result.js";
-import { describe, describeFailure } from "../wording/describe.js";
+import { describeFailure, signaturesOf } from "../wording/describe.js";
 import { legible } from "../wording/formats.js";
+import { originSentence, present } from "../wording/leaves.js";
+import { limits } from "../wording/limits.js";
 import { name, names, plural, when } from "../wording/phrases.js";
 import { type Comparison, compare } from "./comparison.js";
 import { bullets, byId, html, sentence } from "./dom.js";
@@ -95,7 +97,11 @@ function report(file: VerifiedFile, claim: CheckedParts, comparison: Comparison)
 }
 
 function confirm(file: VerifiedFile, claim: CheckedParts): void {
-  const { summary, signatures, quorumSentence, notProven } = describe(file);
+  // Not `describe`: with the words for every other kind of claim, the script would be too large.
+  const signatures = signaturesOf(file.proven).map(({ company, words }) => `${company}: ${words}`);
+  const held = claim.twins.flatMap(({ twin, leaves }) =>
+    leaves.map((leaf) => `The ledger held ${present(twin.id, leaf)}. ${originSentence(leaf)}`),
+  );
   const { certificate, witnessSet } = file.proven;
   const signers = witnessSet.seats
     .map(({ member }) => member)
@@ -108,9 +114,9 @@ function confirm(file: VerifiedFile, claim: CheckedParts): void {
     line(`${signers.length} of the ${companies} signed that state: ${names(signers)}.`),
     line("Your browser checked this. It took the following from this site, unproven:"),
     bullets(FROM_THIS_SITE),
-    folded("What this does not prove", notProven),
-    folded("Who signed", [...signatures.map((it) => `${it.company}: ${it.words}`), quorumSentence]),
-    folded("What the proof itself says", summary),
+    folded("What this does not prove", [...limits(file)]),
+    folded("Who signed", signatures),
+    folded("What the proof itself says", held),
   );
 }
 

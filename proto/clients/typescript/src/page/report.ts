@@ -5,11 +5,14 @@
  * and series), and `view.ts`, `timeline.ts` and `chart.ts`, which draw a report. `public.ts` is a
  * second program: the button Verify of a public product page. scripts/gen_verifier builds both.
  *
- * Every text in a report was written by `../wording`, so it has no control character, and a
+ * Every sentence in a report was written by `../wording`, so it has no control character, and a
  * signer's own words stand between double quotes.
  */
 
+import { natural } from "../core/bytes.js";
+import { memberOf } from "../core/names.js";
 import type { Description } from "../wording/describe.js";
+import { name } from "../wording/phrases.js";
 
 export interface Request {
   readonly proof: File;
@@ -56,6 +59,7 @@ export interface Entry {
   readonly kind:
     | "alarm"
     | "sample"
+    | "value"
     | "closing"
     | "transfer"
     | "retirement"
@@ -65,7 +69,7 @@ export interface Entry {
   readonly statedUs: bigint | null;
   readonly recordedUs: bigint;
   readonly height: bigint;
-  /** The name of an alarm, or of a sample's series. */
+  /** The ledger's name of an alarm, a series or a property, not yet worded; otherwise empty. */
   readonly name: string;
   /** The companies whose keys or rule made it. */
   readonly companies: readonly string[];
@@ -93,4 +97,13 @@ export interface Mark {
 /** Returns the time by which an entry is sorted and drawn. */
 export function dateOf(entry: Entry): bigint {
   return entry.statedUs ?? entry.recordedUs;
+}
+
+/** Returns the companies of some keys or rules. */
+export function companiesOf(authors: readonly string[]): string[] {
+  return [...new Set(authors.map(memberOf))].map(name);
+}
+
+export function byDate(one: Entry, other: Entry): number {
+  return natural(dateOf(one), dateOf(other)) || natural(one.height, other.height);
 }

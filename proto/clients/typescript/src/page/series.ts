@@ -6,6 +6,8 @@ import { grouped } from "../wording/formats.js";
 import { plural } from "../wording/phrases.js";
 import type { Mark, Series } from "./report.js";
 
+/** A series with no more samples, such as a log of incidents, is listed instead of drawn. */
+export const RARE = 8;
 /** About one for each pixel of a chart's width. */
 const SLICES = 700;
 /** The years 1 to 9999, and the ledger's own limit for samples: beyond, a range would overflow. */
@@ -20,7 +22,7 @@ export interface Point {
 export function ofPoints(title: string, points: readonly Point[], caption: string): Series[] {
   const all = points
     .flatMap(({ timeUs, value }): Mark[] => {
-      if (typeof value !== "number" && typeof value !== "bigint") return [];
+      if (!isNumber(value)) return [];
       const [ms, number] = [Number(timeUs) / 1000, Number(value)];
       const fits = DRAWABLE.fromUs <= timeUs && timeUs < DRAWABLE.toUs;
       return fits && Math.abs(number) <= DRAWABLE.size
@@ -70,4 +72,17 @@ export function ofPeriods(title: string, periods: readonly Totals[]): Series[] {
     "Each bar spans the lowest to the highest reading of a period, and its line is their mean." +
     " The readings' authors state the dates.";
   return marks.length > 0 ? [{ title, caption, marks }] : [];
+}
+
+/** Returns the caption for a property's values, each of which has a stated date or not. */
+export function datesOf(areStated: readonly boolean[]): string {
+  const [stated, recorded] = ["the date that its author states", "the time when it was recorded"];
+  let date = `${stated}, or else at ${recorded}`;
+  if (!areStated.includes(false)) date = stated;
+  if (!areStated.includes(true)) date = recorded;
+  return `Each dot is one value that was written, at ${date}.`;
+}
+
+export function isNumber(content: CanonicalValue | undefined): content is number | bigint {
+  return typeof content === "number" || typeof content === "bigint";
 }

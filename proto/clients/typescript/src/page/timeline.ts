@@ -1,6 +1,7 @@
 /** Draws the timeline: what happened when, who says so, and when the ledger recorded it. */
 
 import { grouped, moment } from "../wording/formats.js";
+import { listing, name } from "../wording/phrases.js";
 import { html, sentence } from "./dom.js";
 import type { Entry } from "./report.js";
 
@@ -10,13 +11,14 @@ export type Flags = ReadonlyMap<Entry, number>;
 const LABELS: Record<Entry["kind"], string> = {
   alarm: "Alarm",
   sample: "Reading",
+  value: "New value",
   closing: "Alarms closed",
   transfer: "New owner",
   retirement: "Retired",
   correction: "Correction",
   other: "Change",
 };
-const FLAGGED: readonly Entry["kind"][] = ["alarm", "sample", "transfer", "retirement"];
+const FLAGGED: readonly Entry["kind"][] = ["alarm", "sample", "value", "transfer", "retirement"];
 /** With more entries than these, ordinary changes are listed only on request. */
 const SHORT = 6;
 
@@ -26,7 +28,7 @@ export function numbered(entries: readonly Entry[]): Flags {
 }
 
 export function timeline(entries: readonly Entry[], flags: Flags): HTMLElement[] {
-  const titles = ["No.", "When, says its author", "What, and who says so", "When recorded"];
+  const titles = ["No.", "Its author's date", "What, and who says so", "Recorded by the ledger"];
   const head = html("tr", {}, ...titles.map((title) => html("th", { scope: "col" }, title)));
   const rows = entries.map((entry) => row(entry, flags.get(entry)));
   const table = html("table", {}, html("thead", {}, head), html("tbody", {}, ...rows));
@@ -48,8 +50,9 @@ export function timeline(entries: readonly Entry[], flags: Flags): HTMLElement[]
 }
 
 function row(entry: Entry, number: number | undefined): HTMLElement {
-  const { kind, name, companies, statedUs, recordedUs, height } = entry;
-  const label = `${LABELS[kind]}${name && ` ${name}`}, from ${companies.join(" and ")}`;
+  const { kind, companies, statedUs, recordedUs, height } = entry;
+  const from = `from the ${companies.length > 1 ? "companies" : "company"} ${listing(companies)}`;
+  const label = `${LABELS[kind]}${entry.name && `: ${name(entry.name)}`}, ${from}`;
   const stated =
     statedUs === null ? [html("span", { class: "note" }, "not stated")] : time(statedUs);
   return html(
@@ -69,8 +72,7 @@ function row(entry: Entry, number: number | undefined): HTMLElement {
       { class: "recorded" },
       narrowOnly("Recorded: "),
       ...time(recordedUs),
-      html("br"),
-      ` block ${height}`,
+      `, block ${height}`,
     ),
   );
 }

@@ -119,7 +119,8 @@ function* summarySentences(file: VerifiedFile): Generator<string> {
   yield* others;
 }
 
-function signaturesOf({ certificate, witnessSet }: Proven): Description["signatures"] {
+/** Returns each company that could sign, with words on whether it did. */
+export function signaturesOf({ certificate, witnessSet }: Proven): Description["signatures"] {
   return witnessSet.seats.map(({ member }) => {
     const signed = certificate.cosignatures.find((each) => memberOf(each.name) === member);
     const words = signed

@@ -4,6 +4,7 @@ import { clone } from "@bufbuild/protobuf";
 import { partition } from "../core/names.js";
 import { type Operation, OperationSchema } from "../v1/operation_pb.js";
 import type { Applied, TimelineEntry } from "../verify/case-result.js";
+import type { Dated } from "../verify/claims/timeline.js";
 import { moment } from "./formats.js";
 import { done } from "./operations.js";
 import { listing, name, names, partPhrase, plural, value } from "./phrases.js";
@@ -46,7 +47,8 @@ function textOf(entry: TimelineEntry): string {
   return `${who} ${done(undated(entry.applied.operation))}`;
 }
 
-function authorPhrase({ authors, effect }: Applied): string {
+/** Returns the words for who made an operation: keys, a rule, or an approval's parties. */
+export function authorPhrase({ authors, effect }: Pick<Applied, "authors" | "effect">): string {
   if (!effect) return names(authors);
   if (effect.approval) return `${names(authors)}, by approval ${effect.approval},`;
   const [company] = partition(authors[0] ?? "", "/");
@@ -54,22 +56,27 @@ function authorPhrase({ authors, effect }: Applied): string {
 }
 
 /** The entry's date already says when it was observed. */
-function undated(operation: Operation): Operation {
+export function undated(operation: Operation): Operation {
   const copy = clone(OperationSchema, operation);
   if (copy.kind.value && "observedAtUs" in copy.kind.value)
     copy.kind.value.observedAtUs = undefined;
   return copy;
 }
 
-function* remarksOn(entry: TimelineEntry): Generator<string> {
-  const sample = entry.kind === "sample" ? entry : undefined;
-  if (sample?.afterAlarm) {
-    const alarm = sample.afterAlarm;
+/** Yields the sentences on what `compareDates` found. */
+export function* orderRemarks(entry: Dated): Generator<string> {
+  const alarm = entry.afterAlarm;
+  if (alarm) {
     const order = alarm.height < entry.height ? "was recorded first" : "was NOT recorded first";
     const later = duration(entry.timeUs - alarm.timeUs);
     yield `That is ${later} after the alarm ${name(alarm.name)}, which ${order}.`;
   }
   if (entry.late) yield "It reached the ledger LATER than an entry with a later date.";
+}
+
+function* remarksOn(entry: TimelineEntry): Generator<string> {
+  const sample = entry.kind === "sample" ? entry : undefined;
+  yield* orderRemarks(entry);
   if (sample?.corrected) yield "Samples of that period were CORRECTED, perhaps this one.";
   if (sample?.corrected === null) yield "This file does not show whether it was corrected.";
 }

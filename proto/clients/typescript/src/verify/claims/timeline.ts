@@ -109,15 +109,22 @@ function correctionsOf({ twinId, series, corrections }: ProvenTotals): Correctio
   });
 }
 
-/** Sets `late` and `afterAlarm`. */
-function compareDates(timeline: readonly Draft[]): void {
+/** The parts of an entry that say whether its date fits the order of recording. */
+export interface Dated extends Pick<TimelineEntry, "twinId" | "name" | "timeUs" | "height"> {
+  readonly kind: string;
+  late: boolean;
+  afterAlarm?: Dated | null;
+}
+
+/** Sets `late` and `afterAlarm` in entries that are sorted by date. */
+export function compareDates(timeline: readonly Dated[]): void {
   const compared = timeline.filter(({ kind }) => kind === "alarm" || kind === "sample");
   let leastHeight: bigint | undefined;
   for (const entry of compared.toReversed()) {
     entry.late = leastHeight !== undefined && entry.height > leastHeight;
     if (!entry.late) leastHeight = entry.height;
   }
-  const alarms = new Map<string, OperationEntry>();
+  const alarms = new Map<string, Dated>();
   for (const entry of compared) {
     if (entry.kind === "alarm") alarms.set(entry.twinId, entry);
     if (entry.kind !== "sample") continue;
