@@ -194,6 +194,7 @@ def test_an_address_that_is_unfit_for_a_label_or_ends_labels_is_announced(owner:
     owner.fail("printed for http://example.com stop working", *words)
     owner.type(*words, "--yes")
     assert "stop working" not in owner.type("publish", "address", "--listen", "127.0.0.1:7999")
+    owner.fail("needs --tls-certificate", "publish", "address", "--listen", "0.0.0.0:7999")
     fit = owner.type("twin", "qr", "pack-7")
     assert fit.startswith("https://example.com/x/p/pack-7/")
     assert "Before you print" not in fit

@@ -31,6 +31,7 @@ from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.public import addresses, choosing
 from twinledger.mirror.public.settings import PARTS_MAX, VALUES_MAX, PublicSettings
 from twinledger.mirror.reading.view import View
+from twinledger.mirror.web.settings import Settings
 from twinledger.mirror.web.tls import server_context
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.models.family import abbreviated_by
@@ -267,6 +268,7 @@ def address(
     site = Site.open(connection, files)
     old = site.stored_or_new()
     new = old.changed(**fields)
+    _require_tls_beyond_loopback(new)
     with site.reader():  # it is a mirror, and the user may manage it
         pass
     warnings = address_warnings(site, new)
@@ -277,6 +279,17 @@ def address(
     warnings += site.save(new)
     text = f"Addresses begin with {new.base_url}{addresses.PREFIX}"
     _report(site, new, {}, text, warnings, _START_SECONDS)
+
+
+def _require_tls_beyond_loopback(new: PublicSettings) -> None:
+    """Applies the server's rule now, before its refusal would take the pages down."""
+    try:
+        Settings(new.listen, certificate=new.tls_certificate, key=new.tls_key)
+    except LedgerError as error:
+        if error.code is not Code.MIRROR_EXPOSED:  # whose advice is about logins too
+            raise
+        detail = f"{new.listen} needs --tls-certificate and --tls-key; behind a proxy use 127.0.0.1"
+        raise LedgerError(Code.CONFIG_INVALID, detail) from None
 
 
 def _report(

@@ -54,7 +54,7 @@ def _rows(twin: PublicTwin, relationship: str | None) -> list[tuple[str | None, 
         (words.label(it.key), MISSING.get(it.status) or str(words.text(it.key, it.value)))
         for it in twin.values
     ]
-    return [(twin.record.twin_id, relationship, *each) for each in cells or [(None, None)]]
+    return [(twin.record.twin_id, relationship, *each) for each in cells or [("-", "-")]]
 
 
 def _json(twin: PublicTwin) -> dict[str, Any]:

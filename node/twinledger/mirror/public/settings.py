@@ -64,7 +64,7 @@ def _value_key(key: str) -> str:
 
 def _listen_address(text: str) -> str:
     if not names.is_address(text):
-        raise ValueError(f"{excerpt(text)} is not HOST:PORT with a fixed port, like 0.0.0.0:7482")
+        raise ValueError(f"{excerpt(text)} is not HOST:PORT with a fixed port, like 127.0.0.1:7482")
     return text
 
 
@@ -91,8 +91,10 @@ class Publication(Section):
     """
 
     model: Annotated[str, Field(min_length=1), _checked(names.model)]
-    values: tuple[Annotated[str, _checked(_value_key)], ...] = Field((), max_length=VALUES_MAX)
-    parts: tuple[Parts, ...] = Field((), max_length=PARTS_MAX)
+    values: tuple[Annotated[str, _checked(_value_key)], ...] = Field(
+        default=(), max_length=VALUES_MAX
+    )
+    parts: tuple[Parts, ...] = Field(default=(), max_length=PARTS_MAX)
 
 
 class PublicSettings(Section):
@@ -119,9 +121,9 @@ class PublicSettings(Section):
     url: Annotated[str, _checked(addresses.base_url)] | None = None
     tls_certificate: Path | None = None
     tls_key: Path | None = None
-    publications: tuple[Publication, ...] = Field((), max_length=PUBLICATIONS_MAX)
+    publications: tuple[Publication, ...] = Field(default=(), max_length=PUBLICATIONS_MAX)
     withdrawn: frozenset[Annotated[str, _checked(names.twin_id)]] = Field(
-        frozenset(), max_length=WITHDRAWN_MAX
+        default=frozenset(), max_length=WITHDRAWN_MAX
     )
 
     @model_validator(mode="after")

@@ -7,6 +7,7 @@ import pytest
 from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.public import settings
 from twinledger.mirror.public.settings import Parts, Publication, PublicSettings
+from twinledger.twins.records import TwinRecord
 
 PACK = Publication(model="Pack", values=("reported/soh",), parts=(Parts(name="contains"),))
 STORED = PublicSettings.new(bytes(32), "utility").changed(publications=[PACK], withdrawn=["p-1"])
@@ -24,6 +25,22 @@ def test_the_file_is_private_and_is_refused_once_it_is_not(path: Path) -> None:
     path.chmod(0o644)
     with pytest.raises(LedgerError, match="chmod 600"):
         settings.read(path)
+
+
+@pytest.mark.parametrize(
+    ("twin_id", "model", "owner", "expected"),
+    [
+        ("p-2", "Pack", "utility", PACK),
+        ("p-1", "Pack", "utility", None),
+        ("p-2", "Pack", "maker", None),
+        ("p-2", "dtmi:utility:Pack;1", "utility", None),
+    ],
+)
+def test_only_an_own_twin_of_that_model_that_is_not_withdrawn_has_a_page(
+    twin_id, model, owner, expected
+) -> None:
+    twin = TwinRecord(twin_id, model, owner, 1, b"", False, None, 0, b"", 0)
+    assert STORED.publication_of(twin) == expected
 
 
 def test_a_command_that_was_overtaken_replaces_neither_a_secret_nor_a_withdrawal(path: Path):
