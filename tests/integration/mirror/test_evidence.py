@@ -6,9 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.cli.user import User
+from tests.support.cli.user import User, printed
 from tests.support.mirror.followed import Followed, node_in, write
+from twinledger.cli.twins import proving
 from twinledger.client import operations as op
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.catalogue.steps import Step
 
 
@@ -69,3 +71,16 @@ def test_a_program_gets_the_disclosure_with_the_files_name(command):
 def test_without_a_mirror_it_says_where_to_turn(command):
     output = User().fail("CONFIG_INVALID", *command[:5])
     assert "--dir or --database, or press Download evidence" in output
+
+
+def test_the_proof_of_an_idle_time_leads_to_evidence_that_covers_it(command, monkeypatch):
+    monkeypatch.setattr(proving, "_NOTABLY_OLDER_US", 0)
+    user = User(TWINLEDGER_MIRROR__DIR=str(command[6]))
+    whole = json.loads(user.attempt(*command, "--json", "--dry-run").stdout)
+    made_us, worn_us = (each["time_us"] for each in whole["facts"]["values"][-1]["points"])
+    options = ["--property", "soh", "--at", Timestamp(made_us + 1).isoformat(), "--out", "a.proof"]
+    output = user.type("twin", "prove", *command[2:5], *options)
+    saved = user.follow(Step.MAKE_EVIDENCE, output, answer="y\n")
+    verdict = json.loads(user.attempt(*printed(Step.VERIFY, saved), "--json").stdout)
+    ((point,),) = (each["points"] for each in verdict["facts"]["values"])
+    assert (point["value"], point["until_us"]) == (100, worn_us)

@@ -9,6 +9,7 @@ import click
 
 from twinledger.cli.mirror.options import Files, files_options, with_variables
 from twinledger.cli.mirror.proving import prove_at_any_age
+from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
@@ -24,6 +25,7 @@ from twinledger.client import (
     TrustedHead,
     proofs,
 )
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.content.reference import FILE
 from twinledger.ledger.escapes import escape_key, escape_path
 from twinledger.ledger.limits import MINUTE_US
@@ -122,7 +124,7 @@ def prove(
         question = proofs.twin(twin_id, at=height)
     trusted = None if head is None else TrustedHead.load(head)
     proof = prove_at_any_age(partial(_answer, question), trusted, connection, files)
-    deliver_proof(proof, head, out, connection, _warn_of_older_block(twin_id, proof, at))
+    deliver_proof(proof, head, out, connection, _warn_of_older_block(path, proof, at))
 
 
 def _key_of(path: str) -> str:
@@ -153,7 +155,7 @@ def _answer(question: Question, ask: Callable[[Question], Proof]) -> Proof:
     return ask(proofs.content(twin_id, key, at=height))
 
 
-def _warn_of_older_block(twin_id: str, proof: Proof, at: int | Timestamp | None) -> list[str]:
+def _warn_of_older_block(path: str | None, proof: Proof, at: int | Timestamp | None) -> list[str]:
     """Warns if the ledger was idle, so that the file's date is not the one asked for."""
     header = proof.proven.claim.header
     if not isinstance(at, Timestamp) or at.us - header.time_us < _NOTABLY_OLDER_US:
@@ -165,4 +167,6 @@ def _warn_of_older_block(twin_id: str, proof: Proof, at: int | Timestamp | None)
     )
     if proof.proven.certificate.checkpoint.height == header.height:
         return [f"{warning}, which needs a later block."]
-    return [f"{warning}; a file of evidence up to that time does."]
+    chosen = {} if path is None else {"names": path}
+    step = next_command(Step.MAKE_EVIDENCE, time=Timestamp(at.us + 1).isoformat(), **chosen)
+    return [f"{warning}; `{step}` does."]

@@ -276,9 +276,10 @@ async def get_evidence(
     """
     if values and not split_names(values):
         raise LedgerError(Code.BAD_REQUEST, "values names nothing; leave it out to get all values")
-    period = time_of("from", start), time_of("to", to)
-    names = split_names(values or ()), with_parts, split_names(relationship or ())
-    work = partial(assemble, request=CaseRequest(twin, *period, *names, max_kb))
+    from_us, to_us = time_of("from", start), time_of("to", to)
+    names, links = split_names(values or ()), split_names(relationship or ())
+    request = CaseRequest(twin, from_us, to_us, names, with_parts, links, max_kb)
+    work = partial(assemble, request=request)
     case = await jobs.run(asker.mirror, asker.identity, work)
     proof = case.proof if options.wanted else None
     response = await options.proven(case.notes, case.file_stem, proof)

@@ -192,6 +192,9 @@ class States:
                 )
             if course.is_removed:
                 yield f"That {named([key])} was removed in the period: a file shows only values."
+        newest_us = scope.view.scalar(select(schema.blocks.c.time_us).filter_by(height=self.end))
+        if scope.request.to_us is not None and self.end == scope.newest and newest_us < scope.to_us:
+            yield f"That nothing changed after {moment(newest_us)}: there is no later block yet."
         if self._unreachable:
             yield f"Some earlier states. {self._unreachable}"
 

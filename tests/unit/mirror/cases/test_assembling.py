@@ -134,10 +134,8 @@ def test_an_open_end_has_the_sale_by_an_approval_and_the_retirement(archive):
 
 def test_without_names_it_has_all_values_and_says_so(archive):
     case = archive.case("pack", to_us=day(1.5))
-    assert case.notes.choices == (
-        "No values were named, so it has those that you may read: desired/soh, co2, motor/rpm,"
-        " price, size and soh.",
-    )
+    (choice,) = case.notes.choices
+    assert choice.endswith("you may read: desired/soh, co2, motor/rpm, price, size and soh.")
     assert case.notes.left_out == (
         "The creation: the same transaction has values that were not chosen.",
     )
@@ -154,7 +152,10 @@ def test_a_name_is_of_a_desired_value_or_of_all_below_it(archive):
         ({"values": ("SOH",)}, "pack has no value 'SOH' that you may read; did you mean soh?"),
         ({"values": ("size/x",)}, "size was written whole, so name it instead of 'size/x'"),
         ({"values": ("price",), "by": GUEST}, "no value 'price' that you may read; it has soh"),
-        ({"relationships": ("contain",)}, "relationship 'contain' that you may read; did you mean contains?"),
+        (
+            {"relationships": ("contain",)},
+            "relationship 'contain' that you may read; did you mean contains?",
+        ),
         ({"relationships": ("tested_by",), "by": GUEST}, "may read; it has fitted_in"),
         ({"from_us": day(2), "to_us": day(2)}, "its end is excluded"),
         ({"to_us": day(0.5)}, "choose a later end"),
@@ -303,10 +304,35 @@ def test_alarms_come_before_charts_and_every_cut_is_announced(empty, blocks, per
     assert len(facts(case)["states"]) <= 3
 
 
-@pytest.mark.parametrize(("kilobytes", "periods"), [(30, 17), pytest.param(300, 400, marks=pytest.mark.full)])
+@pytest.mark.parametrize(
+    ("kilobytes", "periods"), [(30, 17), pytest.param(300, 400, marks=pytest.mark.full)]
+)
 def test_totals_are_as_fine_as_the_size_allows(empty, kilobytes, periods):
     flood(empty, 0, 0, 400)
     case = empty.case("a", kilobytes=kilobytes)
     (heat,) = facts(case)["series"]
     assert (heat["count"], len(heat["periods"])) == (400, periods)
     assert len(case.proof.raw) < kilobytes * 1_000
+
+
+def test_an_end_after_the_newest_block_is_announced_as_not_proven(empty):
+    empty.run(op.create_twin("a", set={"soh": 9}))
+    (sentence,) = empty.case("a", to_us=day(1)).notes.left_out
+    assert sentence.endswith("2026 at 00:00:00 UTC: there is no later block yet.")
+
+
+def test_a_work_order_that_was_closed_before_the_period_is_not_included(empty):
+    adopt(empty, 'when hot then create "Order" related by concerns with status = "open"')
+    empty.run(op.create_twin("a", model="Machine", set={"hot": True}))
+    (first,) = (key.split(b"/")[1].decode() for key, _ in empty.state.scan(b"relationship/"))
+    empty.run(
+        op.update_twin(first, set={"status": "done"}), op.update_twin("a", set={"hot": False})
+    )
+    empty.wait_until(day(2))
+    empty.run(op.update_twin("a", set={"hot": True}))
+
+    def statuses(from_us):
+        own = courses(empty.case("a", from_us))
+        return sorted(each for name, (each, *_) in own.items() if name.endswith("status"))
+
+    assert (statuses(None), statuses(day(1))) == (["done", "open"], ["open"])

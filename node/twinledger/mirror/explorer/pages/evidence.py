@@ -97,7 +97,7 @@ def _request(twin_id: str, fields: forms.Fields, *, has_values: bool) -> CaseReq
     ticked = [name.removeprefix(_VALUE) for name in fields if name.startswith(_VALUE)]
     values = (*ticked, *split_names([fields.get("values", "")]))
     if has_values and not values:  # a request without any would get all of them
-        raise inputs.missing("choose at least one value")
+        raise LedgerError(Code.BAD_REQUEST, "choose at least one value")
     size = fields.get("size", "")
     return CaseRequest(
         twin_id,
