@@ -37,6 +37,8 @@ PATIENCE_SECONDS: Final = 120.0
 ACCEPTED: Final = "accepted"
 """The result of an attempt that was not refused."""
 
+EVIDENCE: Final = "evidence.proof"
+
 _COMMAND: Final = ("-m", "twinledger.cli")
 _POLL_SECONDS: Final = 0.05
 
@@ -224,6 +226,19 @@ class Stage:
         """
         trust = ("--chain-id", self.devnet.layout.chain_id.hex())
         return json.loads(await self.run("verify", proof, *options, *trust, "--json", offline=True))
+
+    async def evidence(self, twin_id: str, *options: object) -> Any:
+        """Writes a twin's evidence and the verifier for browsers, and returns the file's facts."""
+        await self.mirror()
+        await self.run("twin", "evidence", twin_id, *options, "--out", EVIDENCE, "--yes")
+        await self.run("verifier", offline=True)
+        verdict = await self.verify(EVIDENCE)
+        self.say("\n".join(verdict["summary"]))
+        self.say(
+            f"An outsider opens verifier.html in a browser, drops {EVIDENCE} on it, and enters the"
+            f" chain id {verdict['chain_id']}."
+        )
+        return verdict["facts"]
 
     async def run(self, *arguments: object, offline: bool = False) -> str:
         """Prints a `twinledger` command, runs it in `folder`, and returns its output.

@@ -13,7 +13,10 @@ def test_the_model_announces_an_incident_that_the_rule_misses(tmp_path):
     assert figures["readings in the verified passport"] == 23 * 288
     assert figures["incidents"] == 2
     assert figures["announced by the rule"] == figures["work orders"] == 1
-    assert figures["announced by the model"] == 2
+    assert figures["announced by the model"] == figures["warnings in the evidence"] == 2
+    assert {"evidence.proof", "verifier.html"} < {
+        it.name for it in (tmp_path / "D/files").iterdir()
+    }
 
 
 @pytest.mark.full

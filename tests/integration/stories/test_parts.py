@@ -21,6 +21,10 @@ def test_the_recall_names_exactly_the_affected_cars(
     assert figures["needlessly on that list"] == needless
     assert figures["a file that lacks one car"] == "TRACE_INCOMPLETE"
     assert figures["members"] == 4
+    assert figures["inflators in one car's evidence"] == 3
+    assert {"evidence.proof", "verifier.html"} < {
+        it.name for it in (tmp_path / "D/files").iterdir()
+    }
 
 
 def test_every_vin_is_unique_and_has_its_check_digit() -> None:

@@ -20,6 +20,8 @@ from twinledger.ledger.limits import HOUR_US
 MACHINE: Final = "machine-1"
 PREDICTOR: Final = "machine-1-watch"
 LIMIT: Final = 40
+ORDERED: Final = "service_ordered"
+ANOMALY: Final = "anomaly"
 RULE: Final = f"""\
 rule repair
 for model "dtmi:plant:Machine;1"
@@ -27,7 +29,7 @@ when temperature < {LIMIT}
 at most once in 1d
 then
   create "WorkOrder" related by concerns with status = "open", reading = temperature
-  raise service_ordered(temperature)
+  raise {ORDERED}(temperature)
 """
 HORIZON_HOURS: Final = 48
 """How soon an incident must follow an alarm."""
@@ -59,6 +61,9 @@ async def play(stage: Stage) -> Ending:
             *await count_warnings(stage, readings),
             *passport,
         ]
+
+    with stage.step("The plant claims for the last failure. Its two files need no installation"):
+        figures += await make_claim(stage)
     return Ending(figures, view=f"/twins/{MACHINE}?chart=telemetry/temperature&range=All")
 
 
@@ -69,7 +74,8 @@ async def agree_on_service(stage: Stage) -> None:
     await plant.twins.create(MACHINE, model="dtmi:plant:Machine;1")
     operators = "member:service:operator"
     await plant.access.grant(MACHINE, operators, [Permission.READ])
-    await plant.access.grant(MACHINE, operators, [Permission.WRITE], path="event/service_ordered")
+    for event in (ORDERED, ANOMALY):
+        await plant.access.grant(MACHINE, operators, [Permission.WRITE], path=f"event/{event}")
     await service.linearize()
     rule = await service.rules.add(RULE, offer_to=["plant"])
     await plant.linearize()
@@ -131,6 +137,9 @@ class Analyst:
             time = Timestamp(time_us).to_datetime()
             if score >= ALARM_SCORE and time > self._quiet_until:
                 self._quiet_until = time + timedelta(hours=HORIZON_HOURS)
+                await self.ledger.twins.raise_event(
+                    MACHINE, ANOMALY, round(score, 2), observed_at=time
+                )
                 narrate(self._stage, time, f"the model raises an alarm (score {score:.2f})")
 
 
@@ -148,7 +157,7 @@ async def check_passport(stage: Stage, readings: Sequence[Reading]) -> list[Figu
         if batch["series"] == "temperature"
         for value in batch["doubles"]
     ]
-    events = sum(each["operation"] == "raise_event" for each in operations)
+    events = sum(it["operation"] == "raise_event" and it["name"] == ORDERED for it in operations)
 
     coldest = min(proven)
     stage.say(f"Somebody changes the lowest reading in the file from {coldest:.1f} to 85.0.")
@@ -159,6 +168,21 @@ async def check_passport(stage: Stage, readings: Sequence[Reading]) -> list[Figu
         Figure("work orders in it", events, cold_spells(readings)),
         Figure("a forged passport", refusal, "PROOF_HISTORY", "refused"),
     ]
+
+
+async def make_claim(stage: Stage) -> list[Figure]:
+    """Writes the evidence of the days around the last incident, and counts its warnings."""
+    failure = INCIDENTS[-1]
+    start, end = (f"{failure + timedelta(days=days):%Y-%m-%d}T00:00Z" for days in (-2, 1))
+    values = "temperature,incident"
+    facts = await stage.evidence(MACHINE, "--from", start, "--to", end, "--values", values)
+    (incident,) = [each for each in facts["timeline"] if each["name"] == "incident"]
+    warnings = [
+        each["name"]
+        for each in facts["timeline"]
+        if each["kind"] == "alarm" and each["height"] < incident["height"]
+    ]
+    return [Figure("warnings in the evidence", len(warnings), 2, " and ".join(warnings))]
 
 
 async def count_records(stage: Stage, readings: Sequence[Reading]) -> list[Figure]:

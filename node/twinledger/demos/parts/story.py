@@ -68,6 +68,8 @@ async def play(stage: Stage) -> Ending:
         shortened = await stage.attempt("The shortened file", stage.verify("shortened.proof"))
     with stage.step("The garage fits the second supplier's inflators into the recalled cars"):
         repaired_at = await commit(garage, map(replacement, remedies(recalled, new_inflators)))
+    with stage.step("An owner asks what was in their car. The two files need no installation"):
+        evidence = await car_evidence(stage, fleet.repairs[-1], recalled, new_inflators)
 
     members = len((await maker.consortium()).consortium.members)
     return Ending(
@@ -77,6 +79,7 @@ async def play(stage: Stage) -> Ending:
             Figure("a file that lacks one car", shortened, "TRACE_INCOMPLETE", "refused"),
             Figure("members", members, len(STORY.members) + 1),
             *await remedy_figures(fleet, maker, repaired_at),
+            evidence,
         ],
         view=f"/graph?question=downstream&twin={BAD_LOT}&at={verdict['block_time_us']}",
     )
@@ -184,6 +187,18 @@ def recall_figures(fleet: Fleet, recalled: Twins, as_built: Twins) -> list[Figur
         Figure("missed by the factory's list", len(cars - listed), len(truly - at_first)),
         Figure("needlessly on that list", len(listed - cars), len(at_first - truly)),
     ]
+
+
+async def car_evidence(
+    stage: Stage, repair: Repair, recalled: Twins, new_inflators: Sequence[str]
+) -> Figure:
+    """Writes the evidence of the car that got its inflator out of a wreck."""
+    (remedy,) = [each for each in remedies(recalled, new_inflators) if each.vin == repair.vin]
+    facts = await stage.evidence(repair.vin, "--values", "state", "--with-parts")
+    twins = (twin for state in facts["states"] for twin in state["twins"])
+    fitted = {twin["id"] for twin in twins if twin["relationships"]}
+    known = fitted & {repair.old, repair.new, remedy.new}
+    return Figure("inflators in one car's evidence", len(known), 3, "as built, used and new")
 
 
 async def remedy_figures(fleet: Fleet, maker: Ledger, height: int) -> list[Figure]:
