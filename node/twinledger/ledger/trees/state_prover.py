@@ -45,7 +45,7 @@ def prove_path(reader: PageReader, root: Branch, path: bytes, tree: bytes = b"")
         page = load_page(reader, key, subtree[:32])
         subtree = _descend(page, slot_of(path, digits), siblings)
         digits += 1
-    return _ended(subtree, path, tuple(siblings))
+    return proof_ending_in(subtree, path, tuple(siblings))
 
 
 def _descend(page: Page, slot: int, siblings: list[bytes]) -> Subtree:
@@ -59,7 +59,8 @@ def _descend(page: Page, slot: int, siblings: list[bytes]) -> Subtree:
     return page[WIDTH + slot]
 
 
-def _ended(subtree: Subtree, path: bytes, siblings: tuple[bytes, ...]) -> StateProof:
+def proof_ending_in(subtree: Subtree, path: bytes, siblings: tuple[bytes, ...]) -> StateProof:
+    """Returns the proof of a branch that ends in one leaf or none."""
     if not subtree:
         return StateProof(End.EMPTY, siblings)
     if leaf_path(subtree) == path:

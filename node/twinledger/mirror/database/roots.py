@@ -74,39 +74,35 @@ class Roots:
                     yield twin_id
 
 
-def tree_root(leaves: Iterable[tuple[bytes, bytes]]) -> bytes:
+def tree_root(leaves: Iterable[tuple[bytes, bytes]], depth: int = 0) -> bytes:
     """Returns the root over leaves, each a path and its hash, in ascending order of paths.
 
-    The stack holds the finished subtrees left of the newest leaf, each with a path in it and the
-    depth of its top node. A single leaf has no depth: it hashes alike wherever it hangs.
+    With a depth it is the root of the subtree there, whose leaves share that many bits. The stack
+    holds the nodes that still wait for their right half, each with its depth and its left half.
     """
-    stack: list[tuple[int, int | None, bytes]] = []
-
-    def join_top_two() -> None:
-        right, left = stack.pop(), stack.pop()
-        depth = _shared_bits(left[0], right[0])
-        stack.append((right[0], depth, node_hash(_at(left, depth + 1), _at(right, depth + 1))))
-
-    for raw_path, digest in leaves:
-        path = int.from_bytes(raw_path, "big")
-        while len(stack) > 1 and _shared_bits(stack[-2][0], stack[-1][0]) > _shared_bits(
-            stack[-1][0], path
-        ):
-            join_top_two()
-        stack.append((path, None, digest))
-    while len(stack) > 1:
-        join_top_two()
-    return _at(stack[0], 0) if stack else EMPTY
-
-
-def _shared_bits(first: int, second: int) -> int:
-    return _PATH_BITS - (first ^ second).bit_length()
+    stack: list[tuple[int, bytes]] = []
+    remaining = iter(leaves)
+    leaf = next(remaining, None)
+    if leaf is None:
+        return EMPTY
+    path = int.from_bytes(leaf[0])
+    while leaf is not None:
+        digest, top = leaf[1], 0  # a single leaf hashes alike wherever it hangs
+        leaf = next(remaining, None)
+        next_path = int.from_bytes(leaf[0]) if leaf else 0
+        fork = _PATH_BITS - (path ^ next_path).bit_length() if leaf else depth - 1
+        while stack and stack[-1][0] > fork:
+            level, left = stack.pop()
+            right = _lifted(digest, path, top, level + 1) if top > level + 1 else digest
+            digest, top = node_hash(left, right), level
+        stack.append((fork, _lifted(digest, path, top, fork + 1) if top > fork + 1 else digest))
+        path = next_path
+    return stack[0][1]
 
 
-def _at(subtree: tuple[int, int | None, bytes], depth: int) -> bytes:
-    """Returns the hash of a subtree as seen from a lesser depth, with nothing else beside it."""
-    path, own_depth, digest = subtree
-    for level in range((own_depth or 0) - 1, depth - 1, -1):
+def _lifted(digest: bytes, path: int, top: int, depth: int) -> bytes:
+    """Returns the hash of the node at `top` on a path, as seen from a lesser depth."""
+    for level in range(top - 1, depth - 1, -1):
         turns_right = path >> (_PATH_BITS - 1 - level) & 1
         digest = node_hash(EMPTY, digest) if turns_right else node_hash(digest, EMPTY)
     return digest

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from functools import cached_property
 from itertools import groupby
 from operator import itemgetter
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 from sqlalchemy import select
 
@@ -19,13 +19,12 @@ from twinledger.ledger.receipt import Receipt, receipts_match
 from twinledger.ledger.trees import history_tree
 from twinledger.ledger.trees.merkle import node_hash, tree_hash
 from twinledger.ledger.trees.state_proof import End, StateProof
-from twinledger.ledger.trees.state_prover import prove
-from twinledger.ledger.trees.state_tree_page import Branch
+from twinledger.ledger.trees.state_tree_page import path_of
 from twinledger.mirror.database import schema, subtrees
 from twinledger.mirror.database.blocks import Body
 from twinledger.mirror.database.versions.lookups import PastState, covered_ranges
 from twinledger.mirror.past.advice import uncovered, with_members
-from twinledger.mirror.past.trees import Progress, Trees
+from twinledger.mirror.past.trees import Progress, Tree, Trees
 from twinledger.mirror.reading.view import View
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import twin_key
@@ -37,10 +36,14 @@ from twinledger.twins.state_kinds import (
     twin_leaf,
     twin_leaves,
 )
-from twinledger.twins.tree import TwinLeaf, leaf_change, prove_leaf
+from twinledger.twins.tree import TwinLeaf, leaf_change
+from twinledger.twins.tree import path_of as twin_path_of
 from twinledger.twins.tree_proof import property_root, verify_leaf
 
 _LEVELS_IN_A_TILE: Final = subtrees.WIDTH.bit_length() - 1
+_TREES_KEPT: Final = 64
+"""Of states, and of twins. A large one takes 300 kB."""
+_Key = TypeVar("_Key")
 
 
 class ProvenValue(NamedTuple):
@@ -96,8 +99,8 @@ class ArchiveChain:
     def __init__(self, view: View, progress: Progress = no_progress) -> None:
         """`progress` is called while trees are built, and may raise to cancel that."""
         self._view, self._progress = view, progress
-        self._state_roots: dict[int, Branch] = {}
-        self._twin_roots: dict[bytes, Branch] = {}
+        self._state_trees: dict[int, Tree] = {}
+        self._twin_trees: dict[bytes, Tree] = {}
         self._history_hashes: dict[history_tree.SubtreeId, bytes] = {}
         self._last_body: tuple[int, Body] | None = None
 
@@ -137,7 +140,7 @@ class ArchiveChain:
     def state(self, key: bytes, height: int) -> ProvenValue:
         """Proves a value after a block; raises BAD_REQUEST unless it is of the state tree."""
         state_leaf_kind(key, Code.BAD_REQUEST)
-        proof = prove(self._trees, self._state_root(height), key)
+        proof = self._trees.prove(self._state_tree(height), path_of(key))
         return ProvenValue(self.get(key, height) if proof.end is End.LEAF else None, proof)
 
     def twin(self, twin_id: TwinId, height: int) -> ProvenTwin:
@@ -156,33 +159,33 @@ class ArchiveChain:
         twin = self.state(twin_key(twin_id), height)
         if twin.value is None:
             return ProvenLeaf(twin, None, None)
-        root = self._twin_root(TwinRecord.decode(twin_id, twin.value), height)
-        proof = prove_leaf(self._trees, TwinId(""), root, key)  # `Trees` puts no id into pages
+        tree = self._twin_tree(TwinRecord.decode(twin_id, twin.value), height)
+        proof = self._trees.prove(tree, twin_path_of(key))
         if proof.end is not End.LEAF:
             return ProvenLeaf(twin, None, proof)
         leaf = twin_leaf(key, self.get(record_key, height) or b"")
         try:  # the tree may have been built from the rows of another height
-            verify_leaf(root.hash, leaf, proof)
+            verify_leaf(tree.root, leaf, proof)
         except LedgerError:
             raise _mismatch(f"the records of {twin_id}", height) from None
         return ProvenLeaf(twin, leaf, proof)
 
-    def _state_root(self, height: int) -> Branch:
-        if height not in self._state_roots:
-            root = self._trees.state_tree(self._range_of(height), height)
-            if root.hash != self.header(height).state_root:
+    def _state_tree(self, height: int) -> Tree:
+        if height not in self._state_trees:
+            tree = self._trees.state_tree(self._range_of(height), height)
+            if tree.root != self.header(height).state_root:
                 raise _mismatch("the records", height)
-            self._state_roots[height] = root
-        return self._state_roots[height]
+            _keep(self._state_trees, height, tree)
+        return self._state_trees[height]
 
-    def _twin_root(self, twin: TwinRecord, height: int) -> Branch:
-        if twin.property_root not in self._twin_roots:
+    def _twin_tree(self, twin: TwinRecord, height: int) -> Tree:
+        if twin.property_root not in self._twin_trees:
             records = leaf_records(self.state_at(height).scan, twin.twin_id)
-            root = self._trees.twin_tree(leaf_change(*twin_leaf(*each)) for each in records)
-            if root.hash != twin.property_root:
+            tree = self._trees.twin_tree(leaf_change(*twin_leaf(*each)) for each in records)
+            if tree.root != twin.property_root:
                 raise _mismatch(f"the records of {twin.twin_id}", height)
-            self._twin_roots[root.hash] = root
-        return self._twin_roots[twin.property_root]
+            _keep(self._twin_trees, tree.root, tree)
+        return self._twin_trees[twin.property_root]
 
     def _range_of(self, height: int) -> range:
         self._require_sizes(height, height + 1)
@@ -306,6 +309,12 @@ class ArchiveChain:
         ):
             raise _mismatch("the transactions", height)
         return body
+
+
+def _keep(trees: dict[_Key, Tree], key: _Key, tree: Tree) -> None:
+    if len(trees) >= _TREES_KEPT:
+        del trees[next(iter(trees))]
+    trees[key] = tree
 
 
 def _mismatch(subject: str, height: int) -> LedgerError:
