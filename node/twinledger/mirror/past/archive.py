@@ -5,6 +5,7 @@ damaged table gives an error, and never a wrong claim. No rights apply here.
 """
 
 from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from functools import cached_property
 from itertools import groupby
 from operator import itemgetter
@@ -38,7 +39,7 @@ from twinledger.twins.state_kinds import (
 )
 from twinledger.twins.tree import TwinLeaf, leaf_change
 from twinledger.twins.tree import path_of as twin_path_of
-from twinledger.twins.tree_proof import property_root, verify_leaf
+from twinledger.twins.tree_proof import verify_leaf, verify_leaves
 
 _LEVELS_IN_A_TILE: Final = subtrees.WIDTH.bit_length() - 1
 _TREES_KEPT: Final = 64
@@ -148,9 +149,9 @@ class ArchiveChain:
         twin = self.state(twin_key(twin_id), height)
         if twin.value is None:
             return ProvenTwin(twin, ())
-        leaves = tuple(sorted(twin_leaves(self.state_at(height).scan, twin_id).values()))
-        if property_root(leaves) != TwinRecord.decode(twin_id, twin.value).property_root:
-            raise _mismatch(f"the records of {twin_id}", height)
+        with _checking_leaves(twin_id, height):
+            leaves = tuple(sorted(twin_leaves(self.state_at(height).scan, twin_id).values()))
+            verify_leaves(TwinRecord.decode(twin_id, twin.value).property_root, leaves)
         return ProvenTwin(twin, leaves)
 
     def twin_property(self, twin_id: TwinId, key: bytes, height: int) -> ProvenLeaf:
@@ -163,11 +164,9 @@ class ArchiveChain:
         proof = self._trees.prove(tree, twin_path_of(key))
         if proof.end is not End.LEAF:
             return ProvenLeaf(twin, None, proof)
-        leaf = twin_leaf(key, self.get(record_key, height) or b"")
-        try:  # the tree may have been built from the rows of another height
+        with _checking_leaves(twin_id, height):  # the tree may be from the rows of another height
+            leaf = twin_leaf(key, self.get(record_key, height) or b"")
             verify_leaf(tree.root, leaf, proof)
-        except LedgerError:
-            raise _mismatch(f"the records of {twin_id}", height) from None
         return ProvenLeaf(twin, leaf, proof)
 
     def _state_tree(self, height: int) -> Tree:
@@ -181,7 +180,8 @@ class ArchiveChain:
     def _twin_tree(self, twin: TwinRecord, height: int) -> Tree:
         if twin.property_root not in self._twin_trees:
             records = leaf_records(self.state_at(height).scan, twin.twin_id)
-            tree = self._trees.twin_tree(leaf_change(*twin_leaf(*each)) for each in records)
+            with _checking_leaves(twin.twin_id, height):
+                tree = self._trees.twin_tree(leaf_change(*twin_leaf(*each)) for each in records)
             if tree.root != twin.property_root:
                 raise _mismatch(f"the records of {twin.twin_id}", height)
             _keep(self._twin_trees, tree.root, tree)
@@ -315,6 +315,17 @@ def _keep(trees: dict[_Key, Tree], key: _Key, tree: Tree) -> None:
     if len(trees) >= _TREES_KEPT:
         del trees[next(iter(trees))]
     trees[key] = tree
+
+
+@contextmanager
+def _checking_leaves(twin_id: TwinId, height: int) -> Iterator[None]:
+    """Blames the database for a leaf that cannot be read, or that is not in its twin's tree."""
+    try:
+        yield
+    except LedgerError as error:
+        if error.code in (Code.DATA_DAMAGED, Code.PROOF_INVALID):
+            raise _mismatch(f"the records of {twin_id}", height) from None
+        raise
 
 
 def _mismatch(subject: str, height: int) -> LedgerError:

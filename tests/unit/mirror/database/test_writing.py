@@ -25,6 +25,7 @@ from twinledger.mirror.database import state, writing
 from twinledger.mirror.database.blocks import Body
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.state import StoredState
+from twinledger.mirror.database.versions.storing import ReplayedBlock
 
 
 @postgresql_in_the_long_suite
@@ -136,6 +137,7 @@ def test_without_changed_records_history_goes_on_and_a_copy_brings_the_state(
     assert writer.append(blocks[5:]).height is None
     monkeypatch.setattr(writing, "CHUNK_BYTES", 10_000)
     assert writer.replace_state(story().height, iter(story().states[-1])).height == story().height
+    writer.store_replayed([ReplayedBlock(each.header, each.writes) for each in blocks[3:]])
     assert content(filled) == expected
 
 

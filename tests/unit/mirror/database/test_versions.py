@@ -1,0 +1,82 @@
+"""Each covered height has its true state, by whatever route its versions came."""
+
+import random
+
+import pytest
+
+from tests.support.mirror.story import (
+    content,
+    postgresql_in_the_long_suite,
+    refused,
+    story,
+    without_writes,
+)
+from twinledger.ledger.errors import Code
+from twinledger.mirror.database.versions.lookups import PastState, covered_ranges, gaps
+from twinledger.mirror.database.versions.storing import ReplayedBlock
+
+
+def replayed(first, last):
+    return [ReplayedBlock(it.header, it.writes) for it in story().blocks[first : last + 1]]
+
+
+def coverage(database):
+    """Returns the covered ranges and the gaps, after comparing every covered state."""
+    with database.reading(None) as connection:
+        for covered in covered_ranges(connection):
+            for height in covered:
+                state = PastState(connection, covered, height)
+                assert list(state.scan(b"")) == story().states[height], height
+        return covered_ranges(connection), gaps(connection)
+
+
+def test_a_filled_gap_leaves_the_rows_that_following_every_block_gives(filled, writer):
+    expected, blocks = content(filled), story().blocks
+    writer.clear()
+    writer.append([*without_writes(*blocks[:4]), *blocks[4:6]])
+    assert coverage(filled) == ([], [range(6)])
+    writer.replace_state(5, story().states[5])  # block 5 deletes what earlier ones wrote
+    writer.append(blocks[6:])
+    writer.store_replayed(replayed(0, 2))
+    assert coverage(filled) == ([range(3), range(5, 8)], [range(3, 5)])
+    writer.store_replayed(replayed(3, 7))
+    assert content(filled) == expected
+
+
+@postgresql_in_the_long_suite
+def test_copying_a_state_that_is_known_adds_no_row(filled, writer):
+    expected = content(filled)
+    for _ in range(2):
+        writer.forget_state()
+        writer.replace_state(story().height, story().states[-1])
+    assert content(filled) == expected
+
+
+@postgresql_in_the_long_suite
+def test_replayed_blocks_must_be_the_stored_ones_at_the_start_of_a_gap(database, writer):
+    writer.append([*story().blocks[:2], *without_writes(*story().blocks[2:5])])
+    for blocks in (replayed(1, 2), replayed(3, 4), replayed(2, 4)[::2], replayed(5, 5)):
+        with refused(Code.BLOCK_OUT_OF_ORDER):
+            writer.store_replayed(blocks)
+    assert coverage(database) == ([range(2)], [range(2, 5)])
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("seed", range(4))
+def test_any_order_of_blocks_copies_cuts_and_replays_keeps_covered_heights_true(
+    database, writer, seed
+):
+    some = random.Random(seed)
+    for _ in range(25):
+        size, step = writer.position().next_height, some.choice("aawwccxrr")
+        _, missing = coverage(database)
+        if step in "aw":
+            blocks = story().blocks[size : size + some.choice((1, 2))]
+            writer.append(blocks if step == "a" else without_writes(*blocks))
+        elif step == "c" and size:
+            writer.replace_state(size - 1, story().states[size - 1])
+        elif step == "x" and size:
+            writer.cut(some.randrange(size))
+        elif step == "r" and missing:
+            first = some.choice(missing).start
+            writer.store_replayed(replayed(first, first + some.randrange(3)))
