@@ -11,13 +11,14 @@ import psycopg
 
 from scripts.benchmark.machine import machine
 
-from . import graphs, questions, replay, triggers, writes
+from . import graphs, past, questions, replay, triggers, writes
 from .parts import Figure, Setting
 
 PARTS: dict[str, Callable[[Setting], Iterable[Figure]]] = {
     "replay": replay.measure,
     "questions": questions.measure,
     "graphs": graphs.measure,
+    "past": past.measure,
     "triggers": triggers.measure,
     "writes": writes.measure,
 }

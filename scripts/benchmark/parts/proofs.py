@@ -38,6 +38,7 @@ from twinledger.proofs.building.histories import history_claim, transaction_clai
 from twinledger.proofs.checking.trust import TrustState
 from twinledger.proofs.claims import Claim
 from twinledger.proofs.verify import verify
+from twinledger.storage.chain.reader import ChainReader
 from twinledger.v1 import operation_pb2
 
 NAMES = ("utility", "maker", "plant", "regulator")
@@ -87,7 +88,7 @@ def main(twins: str, times: int) -> None:
     rows: list[Row] = []
     for size in [int(number) for number in twins.split(",")]:
         with tempfile.TemporaryDirectory(prefix="twinledger-bench-") as folder:
-            chain = Chain.create(Path(folder) / "chain", members=_members())
+            chain = Chain.create(Path(folder) / "chain", members=four_members())
             _fill(chain, size)
             rows += _measured(chain, size, times)
             chain.close()
@@ -100,7 +101,8 @@ def main(twins: str, times: int) -> None:
     Console().print(table)
 
 
-def _members() -> list[Member]:
+def four_members() -> list[Member]:
+    """Returns the members of the chain."""
     return [
         member(name, f"127.0.0.1:{2 * number + 1}", f"127.0.0.1:{2 * number + 2}")
         for number, name in enumerate(NAMES)
@@ -129,24 +131,30 @@ def _block(chain: Chain, *operations: operation_pb2.Operation) -> None:
     chain.extend([(EntryKind.BLOCK, body)])
 
 
+def certified_builder(chain: Chain, reader: ChainReader) -> Builder:
+    """Returns a builder under the newest head, which all of `four_members` have signed."""
+    view = ProvenSnapshot(reader)
+    witnesses = witness_set(chain.genesis.consortium)
+    origin = origin_of(chain.genesis.chain_id)
+    head = Checkpoint(origin, view.size, view.history_root(view.size))
+    signed = [
+        cosign(key, each.name, head, TIME_US // 1_000_000)
+        for each in witnesses.witnesses
+        for key in map(witness_key, NAMES)
+        if key.public_key == each.public_key
+    ]
+    certificate = certify(witnesses, head, signed).encode()
+    return Builder(
+        view,
+        ChangePaths(NoChanges(), chain.genesis.body, partial(find_endorsement, reader)),
+        certificate,
+    )
+
+
 def _measured(chain: Chain, twins: int, times: int) -> list[Row]:
     with chain.stores.chain.snapshot() as reader:
-        view = ProvenSnapshot(reader)
-        witnesses = witness_set(chain.genesis.consortium)
-        origin = origin_of(chain.genesis.chain_id)
-        head = Checkpoint(origin, view.size, view.history_root(view.size))
-        signed = [
-            cosign(key, each.name, head, TIME_US // 1_000_000)
-            for each in witnesses.witnesses
-            for key in map(witness_key, NAMES)
-            if key.public_key == each.public_key
-        ]
-        certificate = certify(witnesses, head, signed).encode()
-        builder = Builder(
-            view,
-            ChangePaths(NoChanges(), chain.genesis.body, partial(find_endorsement, reader)),
-            certificate,
-        )
+        builder = certified_builder(chain, reader)
+        head = builder.head
         updated = Receipt.decode(reader.receipts(head.height - 6)[0]).transaction_id
         makers: dict[str, Callable[[], Claim]] = {
             "head": builder.head_claim,

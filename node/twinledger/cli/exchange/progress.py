@@ -28,7 +28,7 @@ def progress_bar(line_seconds: float | None = None) -> Iterator[Callable[[str, i
         *columns, console=console, transient=True, disable=not console.is_terminal
     )
     current: dict[str, progress.TaskID] = {}
-
+    explained: set[str] = set()
     printed_at = time.monotonic()
 
     def show(stage: str, done: int, total: int) -> None:
@@ -39,7 +39,8 @@ def progress_bar(line_seconds: float | None = None) -> Iterator[Callable[[str, i
                 bar.remove_task(task)
             current.clear()
             current[stage] = bar.add_task(stage, total=total or None, count="")
-            if stage.startswith("Waiting") and not console.is_terminal:
+            if stage.startswith("Waiting") and not console.is_terminal and stage not in explained:
+                explained.add(stage)
                 click.echo(f"{stage}.", err=True)
         count = f"{done:,} of {total:,}" if total else f"{done:,}" if done else ""
         bar.update(current[stage], completed=done, count=count)
