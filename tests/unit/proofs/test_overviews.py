@@ -37,8 +37,8 @@ def test_a_short_summary_is_its_own_overview():
 def test_the_overview_of_a_history_counts_its_changes_and_has_an_alarm_of_each_name():
     assert overview("passport")[2:] == (
         (
-            "They date from 23 November 2026 to 4 December 2026: 41 updates of values, 19 new links,"
-            " 9 alarms, 2 recordings of samples and 5 other changes."
+            "They date from 23 November 2026 to 4 December 2026: 41 updates of values, 19 new"
+            " links, 9 alarms, 2 recordings of samples and 5 other changes."
         ),
         (
             "Who made them: utility/admin (73); the rule utility/rule@1 (1); utility/admin and"
@@ -58,12 +58,12 @@ def test_the_overview_of_a_history_counts_its_changes_and_has_an_alarm_of_each_n
             " utility/admin raised the event noise on pack-7."
         ),
         (
-            "Alarm: on 29 November 2026 at 00:00:00 UTC the rule utility/rule@1 raised the event hot on"
-            " pack-7, stating that this was observed on 3 March 2026 at 02:00:00 UTC."
+            "Alarm: on 29 November 2026 at 00:00:00 UTC the rule utility/rule@1 raised the event"
+            " hot on pack-7, stating that this was observed on 3 March 2026 at 02:00:00 UTC."
         ),
         (
-            "Alarm: on 28 November 2026 at 00:00:00 UTC utility/admin raised the event smoke on pack-7,"
-            " stating that this was observed on 1 March 2026 at 00:00:00 UTC."
+            "Alarm: on 28 November 2026 at 00:00:00 UTC utility/admin raised the event smoke on"
+            " pack-7, stating that this was observed on 1 March 2026 at 00:00:00 UTC."
         ),
         (
             "The values written last: the latest sample of wear = 1.0, the latest sample of heat ="

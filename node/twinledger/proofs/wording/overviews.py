@@ -202,7 +202,7 @@ def _history(claim: HistoryClaim, twin: dict[str, Any]) -> Iterator[tuple[int, s
 
 
 def _changes(claim: HistoryClaim) -> Iterator[_Change]:
-    signed = {
+    signed: dict[bytes, tuple[str, dict[int, Operation]]] = {
         transaction_id(each.body): (
             names(signed_transactions.authors(each)),
             dict(enumerate(operation_messages(each.body))),
