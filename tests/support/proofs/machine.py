@@ -42,6 +42,7 @@ def _models():
         build.component("motor", _MOTOR),
         extends=[_BASE],
     )
+    pack.contents[7].telemetry.unit = "percent"
     pack.contents[0].labels.display_name.add(language="de", text="Alter")
     pack.contents[0].labels.display_name.add(language="en-GB", text="Age")
     return map(operations.register_model, (motor, base, pack))
@@ -68,9 +69,10 @@ def machine() -> Dispute:
     ledger.commit("work", *(update(_ID, set_("a", n)) for n in range(40)))
     ledger.commit("wish", operations.update_twin(_ID, desired={"b": 5}, observed_at=MARCH_US))
     ledger.commit("smoke", _alarm("smoke", MARCH_US))
-    ledger.commit("hot", record(_ID, batch("heat", [MARCH_US + 50 * HOUR_US], [70.0])))
+    heat = batch("heat", [MARCH_US + 50 * HOUR_US], [70.0])
+    ledger.commit("hot", record(_ID, heat, batch("load", [MARCH_US + 51 * HOUR_US], [5.0])))
     ledger.commit("noise", *(_alarm("noise") for _ in range(7)))
-    closing = operations.close_alarm(_ID, "smoke", 63, reason="a test")
+    closing = operations.close_alarm(_ID, "smoke", 63, reason="a test " * 50)
     ledger.commit("closed", closing, record(_ID, batch("wear", [MARCH_US], [9.0])))
     change = SampleChange(MARCH_US, 9.0, 1.0)
     ledger.commit("slip", *correcting(_ID, "wear", [(MARCH_US, 9.0)], change))
@@ -99,6 +101,7 @@ def machine_files() -> dict[str, ProofFile]:
         "block": block_claim(builder, newest),
         "crowded case": ledger.case(states, models + totals, at.keys(), at.keys()),
         "case without a needed model": ledger.case(states, models[:2], ["noise"]),
+        "case of an old model": ledger.case(states | {newest: {}}, models + totals, [], ["hot"]),
         "case of a part": ledger.case({newest: twins}, twin_id="cell-0"),
     }
     files = {name: ledger.file(name, claim) for name, claim in claims.items()}

@@ -67,9 +67,9 @@ def test_the_overview_of_a_history_counts_its_changes_and_has_an_alarm_of_each_n
         ),
         (
             "The values written last: the latest sample of wear = 1.0, the latest sample of heat ="
-            " 70.0, a = 39, b = 1 and 5 more."
+            " 70.0, the latest sample of load = 5.0, a = 39 and 6 more."
         ),
-        "This is an overview. The statement in full has 108 sentences.",
+        "This is an overview. The statement in full has 109 sentences.",
     )
 
 

@@ -99,7 +99,7 @@ interface Entry {
   readonly height: bigint;
   readonly blockTimeUs: bigint;
   readonly authors: readonly string[];
-  /** Whether this alarm or sample reached the ledger after one with a later date. */
+  /** Whether this alarm or sample reached the ledger after one of its twin with a later date. */
   readonly late: boolean;
 }
 

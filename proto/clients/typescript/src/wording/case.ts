@@ -1,40 +1,62 @@
 /** The plain sentences of a case. The summary stays within about half a page. */
 
-import type { CaseSeries, CheckedCase, Course, Point } from "../verify/case-result.js";
+import type {
+  CaseSeries,
+  CheckedCase,
+  Course,
+  Point,
+  TimelineEntry,
+} from "../verify/case-result.js";
 import type { BlockHeader, TwinRecord } from "../verify/result.js";
 import { describeDisclosure } from "./disclosure.js";
-import { describeEntry, isPrompt } from "./entries.js";
-import { moment } from "./formats.js";
+import { briefSentence, describeEntry, isPrompt } from "./entries.js";
+import { day, moment } from "./formats.js";
 import { byKind, present } from "./leaves.js";
 import { unitText } from "./models.js";
-import { linkPhrase, name, names, plural, propertyPhrase, some, value, when } from "./phrases.js";
+import {
+  grouping,
+  linkPhrase,
+  name,
+  names,
+  plural,
+  propertyPhrase,
+  some,
+  value,
+  when,
+} from "./phrases.js";
 import { corrected, figuresPhrase } from "./totals.js";
 
-const ENTRIES_MAX = 6;
-const VALUES_MAX = 4;
-const SERIES_MAX = 2;
-const OTHERS_MAX = 3;
-/** The kinds of entries that a summary has, besides alarms. */
-const SUMMARIZED: readonly string[] = ["closing", "sample", "transfer", "retirement"];
+const ENTRIES_MAX = 5;
+const ALARM_NAMES_MAX = 3;
+/** Beyond the headline and the timeline, a summary has the sentences that fit into this. */
+const SUMMARY_CHARACTERS_MAX = 2_200;
 
 /** Yields the summary: the twin, what happened, its values and series, and the other twins. */
 export function* caseSummary(claim: CheckedCase): Generator<string> {
   const isOwn = ({ twinId }: { twinId: string }) => twinId === claim.id;
-  const [courses, series] = [claim.values.filter(isOwn), claim.series.filter(isOwn)];
-  yield headline(claim);
-  yield* newestEntries(claim.timeline.filter(isOwn));
-  yield* courses.slice(0, VALUES_MAX).map(courseSentence);
-  yield* series.slice(0, SERIES_MAX).map((each) => seriesSentence(each, claim));
-  const rest = [
-    ...courses.slice(VALUES_MAX).map(short),
-    ...series.slice(SERIES_MAX).map((each) => name(each.series)),
+  const sentences = [headline(claim), ...weightiest(claim.timeline.filter(isOwn))];
+  const further = [
+    ...owners(claim),
+    ...claim.values.filter(isOwn).map(courseSentence),
+    ...claim.series.filter(isOwn).map((each) => seriesSentence(each, claim)),
+    ...others(claim),
   ];
-  if (rest.length) yield `The details also have its ${some(rest)}.`;
-  const further = [...series.slice(SERIES_MAX), ...claim.series.filter((it) => !isOwn(it))];
-  const count = further.reduce((sum, { whole }) => sum + whole.corrections, 0n);
-  if (count) yield `In further series ${plural(count, "sample was", "samples were")} CORRECTED.`;
-  yield* owners(claim);
-  yield* others(claim);
+  yield* sentences;
+  let room = SUMMARY_CHARACTERS_MAX - sentences.join("").length;
+  let left = further.length;
+  for (const sentence of further) {
+    room -= sentence.length;
+    if (room < 0) break;
+    yield sentence;
+    left--;
+  }
+  if (left) {
+    yield `The details have ${plural(left, "more statement")} about its owners, values and related twins.`;
+  }
+  const unsaid = claim.series.filter((each) => left || !isOwn(each));
+  const count = unsaid.reduce((sum, { whole }) => sum + whole.corrections, 0n);
+  if (count)
+    yield `The details show that ${plural(count, "sample was", "samples were")} CORRECTED.`;
 }
 
 /** Yields everything that the file shows, and then what it discloses. */
@@ -55,7 +77,7 @@ export function* caseStatements(claim: CheckedCase): Generator<string> {
 }
 
 /** Yields what a reader might wrongly take a case to prove. */
-export function* caseLimits({ timeline, values, series }: CheckedCase): Generator<string> {
+export function* caseLimits({ timeline, values, series, states }: CheckedCase): Generator<string> {
   yield "That nothing else happened. The sender chose what to show: there may be more alarms, closings of alarms, values, owners and related twins.";
   if (timeline.length || values.length) {
     yield "That a date is right which an author stated: only when the ledger recorded it.";
@@ -64,20 +86,31 @@ export function* caseLimits({ timeline, values, series }: CheckedCase): Generato
     yield "That a value always had its unit: that is the one in the last block that shows it.";
   }
   if (series.length) {
-    yield "That every reading was recorded, in one unit, or who recorded those that are only counted. More can be recorded or corrected later.";
+    yield `That every reading was recorded, in one unit, or who recorded those that are only counted. More can be recorded or corrected after ${when(last(states).header)}.`;
   }
 }
 
-/** Yields the newest entries of weight. Alarms get half of the room, if they need it. */
-function* newestEntries(timeline: CheckedCase["timeline"]): Generator<string> {
-  const alarms = timeline.filter(({ kind }) => kind === "alarm");
-  const others = timeline.filter(({ kind }) => SUMMARIZED.includes(kind));
-  const newest = alarms.slice(-Math.max(ENTRIES_MAX / 2, ENTRIES_MAX - others.length));
-  const chosen = new Set([...newest, ...others.slice(newest.length - ENTRIES_MAX)]);
-  yield* timeline.filter((it) => chosen.has(it)).map((it) => describeEntry(it).sentence);
-  if (chosen.size < alarms.length + others.length) {
-    const more = plural(timeline.length - chosen.size, "more entry", "more entries");
-    yield `Its timeline has ${more}, with ${plural(alarms.length - newest.length, "earlier alarm")}.`;
+/** Yields the entries that weigh most, by date, so that none is hidden by a repeating alarm. */
+function* weightiest(timeline: readonly TimelineEntry[]): Generator<string> {
+  const newestFirst = timeline.toReversed();
+  const alarms = newestFirst.filter(({ kind }) => kind === "alarm");
+  const byName = [...grouping(alarms, (alarm) => alarm.name).values()];
+  const ranked = new Set([
+    ...byName.slice(0, ALARM_NAMES_MAX).flatMap((same) => same.slice(0, 1)),
+    ...newestFirst.filter((entry) =>
+      entry.kind === "sample"
+        ? entry.afterAlarm
+        : ["closing", "transfer", "retirement"].includes(entry.kind),
+    ),
+    ...alarms,
+    ...newestFirst.filter(({ kind }) => kind === "sample"),
+  ]);
+  const chosen = new Set([...ranked].slice(0, ENTRIES_MAX));
+  yield* timeline.filter((entry) => chosen.has(entry)).map(briefSentence);
+  if (ranked.size > ENTRIES_MAX) {
+    const more = plural(timeline.length - ENTRIES_MAX, "more entry", "more entries");
+    const omitted = alarms.filter((alarm) => !chosen.has(alarm));
+    yield `Its timeline has ${more}, with ${plural(omitted.length, "alarm")}.`;
   }
 }
 
@@ -92,9 +125,11 @@ function ofSubject({ id, states }: CheckedCase): { header: BlockHeader; twin: Tw
 
 function headline(claim: CheckedCase): string {
   const { header, twin } = last(ofSubject(claim));
-  const count = claim.timeline.filter((it) => it.kind === "alarm" && it.twinId === twin.id).length;
-  const alarms = count
-    ? plural(count, "alarm")
+  const raised = claim.timeline
+    .filter(({ kind, twinId }) => kind === "alarm" && twinId === twin.id)
+    .map((alarm) => name(alarm.name));
+  const alarms = raised.length
+    ? `${plural(raised.length, "alarm")}: ${some([...new Set(raised)])}`
     : "no alarm, which does not prove that there was none";
   const owner = `On ${when(header)} it belonged to ${name(twin.owner)}${retirement(twin)}`;
   return `This file shows chosen records of ${twinPhrase(twin)}. They include ${alarms}. ${owner}.`;
@@ -116,7 +151,7 @@ function* owners(claim: CheckedCase): Generator<string> {
   if (former.length) yield `Earlier it belonged to ${some(former)}.`;
 }
 
-/** Yields a sentence about each of the first other twins, as the last state with it shows it. */
+/** Yields a sentence about each other twin, as the last state with it shows it. */
 function* others({ id: subject, states, values }: CheckedCase): Generator<string> {
   const [records, links] = [new Map<string, TwinRecord>(), new Map<string, string>()];
   for (const { header, twins } of states) {
@@ -130,17 +165,17 @@ function* others({ id: subject, states, values }: CheckedCase): Generator<string
     }
   }
   const ids = [...new Set([...records.keys(), ...links.keys()])].filter((id) => id !== subject);
-  for (const id of ids.sort().slice(0, OTHERS_MAX)) {
+  const courses = grouping(values, ({ twinId }) => twinId);
+  for (const id of ids.sort()) {
     const link = links.get(id) ?? `This file shows no link to ${name(id)}.`;
     const twin = records.get(id);
-    const own = values
-      .filter(({ twinId }) => twinId === id)
-      .map((course) => `${short(course)} ${quantity(last(course.points))}`);
-    const having = own.length ? `, with ${some(own)} as last shown` : "";
+    const own = courses.get(id)?.map((course) => {
+      const point = last(course.points);
+      return `${short(course)} ${quantity(point)} until at least ${day(point.untilUs)}`;
+    });
+    const having = own ? `, with ${some(own, 3)}` : "";
     yield twin ? `${link} That is ${twinPhrase(twin)} of ${name(twin.owner)}${having}.` : link;
   }
-  const rest = ids.slice(OTHERS_MAX).map(name);
-  if (rest.length) yield `The details have ${plural(rest.length, "more twin")}: ${some(rest)}.`;
 }
 
 // Values and series.

@@ -1,5 +1,6 @@
 /** Says what a case's file discloses. It reads the checked file, so nothing in it goes unnamed. */
 
+import { partition } from "../core/names.js";
 import { type Operation, OperationSchema, Section } from "../v1/operation_pb.js";
 import type { Applied, CheckedCase } from "../verify/case-result.js";
 import type { ProvenTotals } from "../verify/result.js";
@@ -32,10 +33,7 @@ function* sentences(claim: CheckedCase): Generator<string> {
   yield* entries(name(claim.id), [...keysOf(claim.id)]);
   const ofOthers = [...keys].flatMap(([id, own]) => (id === claim.id ? [] : [...own]));
   yield* entries("the other twins", ofOthers);
-  for (const totals of claim.series) {
-    keysOf(totals.twinId).add(`telemetry/${totals.series}`);
-    yield totalsSentence(totals);
-  }
+  yield* claim.series.map(totalsSentence);
   if (claim.operations.length) yield* operationSentences(claim.operations, keys);
   const others = claim.receipts
     .flatMap(({ events }) => events.flatMap(({ subject }) => subject.split(" ")))
@@ -70,6 +68,15 @@ function* operationSentences(operations: readonly Applied[], keys: Keys): Genera
   );
   const words = distinct(kinds).map((kind) => kind.replaceAll("_", " "));
   yield `${plural(operations.length, "operation")} in full, with authors and times: ${some(words, NAMED_MAX)}.`;
+  const series = distinct(operations.flatMap(({ operation }) => sampled(operation)));
+  if (series.length) {
+    const phrases = series.map((each) => partPhrase(...partition(each, " ")));
+    yield `Single samples in those operations, of ${some(phrases, NAMED_MAX)}.`;
+  }
+  const others = operations.filter(({ event }) => !event.version || !keys.has(event.subject));
+  if (others.length) {
+    yield `Of those operations, ${plural(others.length, "is", "are")} about OTHER twins or matters.`;
+  }
   const further = distinct(
     operations.flatMap(({ event: { subject }, operation }) =>
       written(operation)
@@ -90,8 +97,19 @@ function written({ kind }: Operation): string[] {
       return kind.value.changes.map(
         ({ section, path }) => `${section === Section.DESIRED ? "desired" : "reported"}/${path}`,
       );
+    default:
+      return [];
+  }
+}
+
+/** Returns `TWIN SERIES` for the samples that an operation holds. */
+function sampled({ kind }: Operation): string[] {
+  switch (kind.case) {
     case "record":
-      return kind.value.batches.map(({ series }) => `telemetry/${series}`);
+      return kind.value.batches.map(({ series }) => `${kind.value.twinId} ${series}`);
+    case "recountSamples":
+    case "correctSamples":
+      return kind.value.series ? [`${kind.value.twinId} ${kind.value.series}`] : [];
     default:
       return [];
   }

@@ -7,9 +7,10 @@ import type { Applied, TimelineEntry } from "../verify/case-result.js";
 import type { Dated } from "../verify/claims/timeline.js";
 import { moment } from "./formats.js";
 import { done } from "./operations.js";
-import { listing, name, names, partPhrase, plural, value } from "./phrases.js";
+import { listing, name, names, partPhrase, plural, some, value } from "./phrases.js";
 import { correctionPhrase } from "./totals.js";
 
+const TEXT_CHARACTERS_MAX = 240;
 const MINUTE_US = 60_000_000n;
 const PROMPT_US = 10n * MINUTE_US;
 
@@ -25,7 +26,18 @@ export interface EntryDescription {
 
 /** Returns the words for an entry of a case's timeline. */
 export function describeEntry(entry: TimelineEntry): EntryDescription {
-  const [text, remarks] = [textOf(entry), [...remarksOn(entry)]];
+  return withText(entry, textOf(entry));
+}
+
+/** Returns an entry's sentence for a summary, which only points to a text that is long. */
+export function briefSentence(entry: TimelineEntry): string {
+  const text = textOf(entry);
+  const pointer = `the ${entry.kind} by ${some(entry.authors.map(name), 2)} is in the details`;
+  return withText(entry, text.length > TEXT_CHARACTERS_MAX ? pointer : text).sentence;
+}
+
+function withText(entry: TimelineEntry, text: string): EntryDescription {
+  const remarks = [...remarksOn(entry)];
   const dated = isPrompt(entry.timeUs, entry.blockTimeUs)
     ? `On ${moment(entry.timeUs)} ${text}.`
     : `Dated ${moment(entry.timeUs)}: ${text} (recorded on ${moment(entry.blockTimeUs)}).`;
@@ -67,9 +79,10 @@ export function undated(operation: Operation): Operation {
 export function* orderRemarks(entry: Dated): Generator<string> {
   const alarm = entry.afterAlarm;
   if (alarm) {
-    const order = alarm.height < entry.height ? "was recorded first" : "was NOT recorded first";
+    let order = alarm.height < entry.height ? "first" : "LATER";
+    if (alarm.height === entry.height) order = "in the same block";
     const later = duration(entry.timeUs - alarm.timeUs);
-    yield `That is ${later} after the alarm ${name(alarm.name)}, which ${order}.`;
+    yield `That is ${later} after the alarm ${name(alarm.name)}, which was recorded ${order}.`;
   }
   if (entry.late) yield "It reached the ledger LATER than an entry with a later date.";
 }

@@ -42,7 +42,7 @@ export function checkCase(claim: ClaimOf<"case">, head: Checkpoint): Omit<Checke
   const [meanings, totals] = errorsAs("PROOF_STATE", () => checkRecords(last));
   const series = totals.map((each) => ({
     ...each,
-    ...meanings.of(onlyModel(states, each.twinId), each.series),
+    ...meanings.of(modelOf(each, states), each.series),
   }));
   return errorsAs("PROOF_TRANSACTION", () => {
     const heights = blocks.map((each) => each.header.height);
@@ -113,11 +113,12 @@ function byKey<T>(items: ReadonlyMap<string, T>): T[] {
   return [...items].sort(([one], [other]) => natural(one, other)).map(([, item]) => item);
 }
 
-/** Samples have no model, so a series gets a unit only if its twin shows just one. */
-function onlyModel(states: readonly CaseState[], twinId: string): string {
+/** Samples have no model. Returns their twin's, if it is shown with one, and after the last sample. */
+function modelOf({ twinId, whole }: ProvenTotals, states: readonly CaseState[]): string {
   const twins = states.flatMap((state) => state.twins.filter(({ twin }) => twin.id === twinId));
-  const [model = "", ...others] = new Set(twins.map(({ twin }) => twin.model));
-  return others.length ? "" : model;
+  const newest = twins.at(-1)?.twin;
+  if (!newest || newest.version < whole.lastVersion) return "";
+  return twins.every(({ twin }) => twin.model === newest.model) ? newest.model : "";
 }
 
 function coursesOf(states: readonly CaseState[], meanings: Meanings): Course[] {

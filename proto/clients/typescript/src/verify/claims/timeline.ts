@@ -2,7 +2,7 @@
  * The timeline of a case: its checked operations and corrections, in the order of their dates.
  *
  * An entry's date is its author's word, and its block is the ledger's. A warning can be dated back,
- * so an alarm or a sample says when it reached the ledger after one with a later date.
+ * so an alarm or a sample says when it reached the ledger after one of its twin with a later date.
  */
 
 import { natural } from "../../core/bytes.js";
@@ -119,10 +119,10 @@ export interface Dated extends Pick<TimelineEntry, "twinId" | "name" | "timeUs" 
 /** Sets `late` and `afterAlarm` in entries that are sorted by date. */
 export function compareDates(timeline: readonly Dated[]): void {
   const compared = timeline.filter(({ kind }) => kind === "alarm" || kind === "sample");
-  let leastHeight: bigint | undefined;
+  const leastHeights = new Map<string, bigint>();
   for (const entry of compared.toReversed()) {
-    entry.late = leastHeight !== undefined && entry.height > leastHeight;
-    if (!entry.late) leastHeight = entry.height;
+    entry.late = entry.height > (leastHeights.get(entry.twinId) ?? entry.height);
+    if (!entry.late) leastHeights.set(entry.twinId, entry.height);
   }
   const alarms = new Map<string, Dated>();
   for (const entry of compared) {
