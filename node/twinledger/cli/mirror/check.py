@@ -108,7 +108,7 @@ def _repair(writer: Writer, report: Report, connection: Connection) -> str | Non
     if not report.findings:
         return None
     if all(finding.in_state for finding in report.findings):
-        writer.forget_state()
+        writer.forget_state(report.unsound_heights)
         return "state"
     oldest = min(max(1, report.position.history_from), report.position.next_height - 1)
     try:
@@ -124,7 +124,7 @@ def _repair(writer: Writer, report: Report, connection: Connection) -> str | Non
 def _report_json(checked: _Checked, removed: str | None) -> Any:
     return record_to_json(
         checked.report,
-        without=("position",),
+        without=("position", "unsound_heights"),
         height=checked.report.height,
         block_height=checked.header.height,
         state_root=checked.header.state_root.hex(),

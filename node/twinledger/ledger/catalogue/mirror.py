@@ -43,6 +43,10 @@ MIRROR: dict[Code, Entry] = {
         "Restore a backup, or start the mirror on an empty database. Keep the damaged one: it may "
         "hold history that the node has pruned.",
         LOST,
+        special_case=(
+            "that the members signed",
+            "Ask another mirror, or repair this one (docs/operations/mirror.md).",
+        ),
     ),
     Code.DATABASE_FOREIGN: Entry(
         "The database is not a mirror's, and was left as it is",

@@ -4,11 +4,13 @@ The header's hashes cover the records and, through its parents, every stored tra
 rows are derived again from those. Whether the members certified that header is for the caller to
 verify, with `Report.position`.
 
-No hash covers `certified_by`, the node's reasons for refusals, or those rows of
-`changes` that were copied from an earlier state and have since been followed by others.
+Each earlier header covers the versions of its height. No hash covers `certified_by`, the reasons
+for refusals and failed replays, or those rows of `changes` that were copied from an earlier state
+and have since been followed by others.
 """
 
 import json
+import sqlite3
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -37,6 +39,7 @@ from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.database.state_tables import COUNTED_TWINS
 from twinledger.mirror.database.stored_changes import StoredPast, lacking_changes
 from twinledger.mirror.database.values import NO_VALUE, columns, sample_of, value_of
+from twinledger.mirror.database.versions.checking import unsound_heights
 from twinledger.twins.numbers import double_if_equal
 from twinledger.twins.series.totals import PeriodRecord, TotalsKey, chain_samples, periods_at
 
@@ -70,6 +73,7 @@ class Report:
         transactions: The number of transactions that were hashed.
         findings: The first findings of each table. Empty if all is as the header says.
         finding_count: The number of all findings.
+        unsound_heights: The heights whose rows in `record_versions` a repair removes.
     """
 
     position: Position
@@ -77,6 +81,7 @@ class Report:
     transactions: int
     findings: tuple[Finding, ...]
     finding_count: int
+    unsound_heights: tuple[range, ...] = ()
 
     @property
     def height(self) -> int | None:
@@ -112,9 +117,9 @@ def check(database: Database) -> Report:
             _check_digests(connection, position, findings)
             if _has(connection, schema.corrections):
                 _check_corrected_samples(connection, findings)
-        return Report(
-            position, records, transactions, tuple(findings.listed), findings.counts.total()
-        )
+        unsound = _check_versions(connection, scratch, position, findings)
+        listed, count = tuple(findings.listed), findings.counts.total()
+        return Report(position, records, transactions, listed, count, unsound)
 
 
 def _version(connection: Connection) -> int:
@@ -320,6 +325,18 @@ def _with_value_apart(change: Values) -> tuple[Values, str | None]:
     if content is not None and change[_VALUE][0] in ("int", "list", "map"):
         content = repr(json.loads(content, parse_int=lambda digits: double_if_equal(int(digits))))
     return change[: _VALUE.start] + change[_VALUE.stop :], content
+
+
+def _check_versions(
+    connection: Connection, scratch: sqlite3.Connection, position: Position, findings: Findings
+) -> tuple[range, ...]:
+    if not _has(connection, schema.record_versions):
+        return ()
+    unsound = unsound_heights(connection, scratch, position.next_height)
+    for heights in unsound:
+        problem = "the rows of this height do not give the state of its block"
+        findings.add(schema.record_versions.name, (heights.start,), problem)
+    return tuple(unsound)
 
 
 def _check_series_ids(connection: Connection, findings: Findings) -> None:

@@ -20,7 +20,9 @@ from twinledger.mirror.database.schema import Values
 
 FINDINGS_IN_A_TABLE_MAX: Final = 20
 _KEY_LENGTH_MAX: Final = 1_500
-_STATE: Final = frozenset(table.name for table in (schema.records, *schema.STATE_TABLES))
+_STATE: Final = frozenset(
+    table.name for table in (schema.records, schema.record_versions, *schema.STATE_TABLES)
+)
 _DIFFERENCES: Final = """
     SELECT name, key, sum(stored), count(*) FROM rows GROUP BY name, key
     HAVING count(*) != 2 OR sum(stored) != 1 OR min(digest) != max(digest)

@@ -176,9 +176,14 @@ class Writer:
                 _cut(connection, height)
             return read_position(connection)
 
-    def forget_state(self) -> Position:
-        """Marks the state as one that must be replaced. History stays."""
+    def forget_state(self, unsound_heights: Iterable[range] = ()) -> Position:
+        """Marks the state as one that must be replaced, and removes the versions of some heights.
+
+        History stays, so those heights can be replayed.
+        """
         with self._transaction() as connection:
+            for heights in unsound_heights:
+                versions.forget(connection, heights)
             _set(connection, height=None)
             return read_position(connection)
 

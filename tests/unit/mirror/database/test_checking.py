@@ -124,6 +124,7 @@ TAMPERED = {
     "sample_rows": ("INSERT INTO sample_rows VALUES (9, 0, 1, 0, NULL, 1, NULL, NULL, 1)", "9"),
     "subtrees": ("INSERT INTO subtrees VALUES (1, 0, :identity, 255)", "1 0"),
     "records": ("DELETE FROM records WHERE key = :relationship", "twin/pump"),
+    "record_versions": ("DELETE FROM record_versions WHERE key = :relationship", "2"),
 }
 DEEPER = [
     ("records", "DELETE FROM records WHERE key = :identity", ""),
@@ -170,14 +171,19 @@ def test_a_sound_database_has_no_findings(filled, monkeypatch):
 
 
 def test_a_change_in_any_table_is_found_with_its_key(shared, filled):
-    assert set(TAMPERED) == {*schema.metadata.tables, "samples"}
+    others = {"version_ranges", "replay_failures"}  # the first has its findings in record_versions
+    assert {*TAMPERED, *others} == {*schema.metadata.tables, "samples"}
     for statement, _ in TAMPERED.values():
         tamper(shared[0], statement)
     report = check(filled)
     for table, (_, key) in TAMPERED.items():
         assert key in keys(report, table), table
     in_state = {finding.table for finding in report.findings if finding.in_state}
-    assert in_state == {"records", *(table.name for table in schema.STATE_TABLES)}
+    assert in_state == {
+        "records",
+        "record_versions",
+        *(table.name for table in schema.STATE_TABLES),
+    }
     assert "series pump mode: is missing, though the records have it" in map(str, report.findings)
 
 

@@ -6,12 +6,15 @@ import pytest
 
 from tests.support.mirror.story import (
     content,
+    execute,
     postgresql_in_the_long_suite,
     refused,
     story,
     without_writes,
 )
 from twinledger.ledger.errors import Code
+from twinledger.mirror.database.checking import check
+from twinledger.mirror.database.versions import checking
 from twinledger.mirror.database.versions.lookups import PastState, covered_ranges, gaps
 from twinledger.mirror.database.versions.storing import ReplayedBlock
 
@@ -61,6 +64,39 @@ def test_replayed_blocks_must_be_the_stored_ones_at_the_start_of_a_gap(database,
     assert coverage(database) == ([range(2)], [range(2, 5)])
 
 
+@postgresql_in_the_long_suite
+@pytest.mark.parametrize(
+    ("statement", "height"),
+    [
+        ("DELETE FROM record_versions WHERE key = :starts AND height = 3", 3),
+        *(
+            pytest.param(*each, marks=pytest.mark.full)
+            for each in (
+                ("UPDATE record_versions SET value = :starts WHERE key = :starts", 1),
+                ("INSERT INTO record_versions VALUES (:starts, 4, NULL)", 4),
+                ("INSERT INTO record_versions VALUES (:starts, 8, NULL)", 8),
+                ("UPDATE version_ranges SET last_height = 4", 5),
+                ("UPDATE version_ranges SET last_height = 9", 8),
+            )
+        ),
+    ],
+)
+def test_a_check_finds_a_false_past_and_the_repair_lets_a_replay_restore_it(
+    shared, filled, writer, monkeypatch, statement, height
+):
+    monkeypatch.setattr(checking, "_PAGES_CACHED", 20)
+    expected = content(filled)
+    execute(shared[0], statement, starts=b"property/pump/reported/starts")
+    report = check(filled)
+    assert {(it.table, it.key, it.in_state) for it in report.findings} == {
+        ("record_versions", str(height), True)
+    }
+    writer.forget_state(report.unsound_heights)
+    writer.replace_state(story().height, story().states[-1])
+    writer.store_replayed(replayed(height, 6))
+    assert content(filled) == expected
+
+
 @pytest.mark.full
 @pytest.mark.parametrize("seed", range(4))
 def test_any_order_of_blocks_copies_cuts_and_replays_keeps_covered_heights_true(
@@ -80,3 +116,4 @@ def test_any_order_of_blocks_copies_cuts_and_replays_keeps_covered_heights_true(
         elif step == "r" and missing:
             first = some.choice(missing).start
             writer.store_replayed(replayed(first, first + some.randrange(3)))
+    assert check(database).findings == ()

@@ -20,6 +20,7 @@ from tests.support.servers.postgres import database_url, postgres  # noqa: F401 
 from twinledger.client import operations as op
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
+from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.versions import lookups
 from twinledger.mirror.past import archive, trees
 from twinledger.mirror.past.archive import ArchiveChain
@@ -78,6 +79,7 @@ def compare(url, world, seed):
     with archived(url, world) as mirror:
         mirror.follow(world.size // 2)
         mirror.follow()
+        assert check(mirror.database).unsound_heights == ()
         with mirror.view() as view:
             prover, node = Prover(view), world.builder()
             for height in heights:
@@ -207,6 +209,7 @@ def test_a_changed_row_gives_an_error_and_no_claim(tmp_path, key):
             with refused(Code.DATABASE_DAMAGED) as caught:
                 parts_claim(builder, wanted, 3)
             assert "for block 3 are not those that the members signed" in caught.value.detail
+            assert "repair this one" in caught.value.next_step
             with refused(Code.DATABASE_DAMAGED):
                 [builder.twin_claim(each, 3) for each in wanted]
 

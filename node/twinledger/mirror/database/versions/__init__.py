@@ -5,5 +5,5 @@ whole state in `record_versions`, and each later one what its block changed. A l
 its range, so whatever is known of the heights below cannot change its result. Ranges never touch:
 two that meet become one.
 
-Read `lookups` first, then `storing`, which is for the writer.
+Read `lookups` first, then `storing`, which is for the writer, and `checking`.
 """

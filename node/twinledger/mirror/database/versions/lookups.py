@@ -14,6 +14,7 @@ from twinledger.mirror.database.schema import blocks, version_ranges
 
 PAGE_KEYS: Final = 500
 AFTER_ALL_KEYS: Final = b"\xff"  # keys are ASCII
+AFTER_ALL_HEIGHTS: Final = 1 << 62
 
 _KEYS: Final = f"""
     WITH RECURSIVE walk(key) AS (

@@ -17,7 +17,13 @@ from twinledger.mirror.database.schema import (
     replay_failures,
     version_ranges,
 )
-from twinledger.mirror.database.versions.lookups import covered_ranges, gaps, key_pages, values_at
+from twinledger.mirror.database.versions.lookups import (
+    AFTER_ALL_HEIGHTS,
+    covered_ranges,
+    gaps,
+    key_pages,
+    values_at,
+)
 
 _RANGE: Final = version_ranges.c
 
@@ -69,12 +75,17 @@ def store_state(connection: Connection, height: int) -> None:
 
 def cut(connection: Connection, height: int) -> None:
     """Removes all that is known of the heights above one."""
-    connection.execute(delete(record_versions).where(record_versions.c.height > height))
-    connection.execute(delete(version_ranges).where(_RANGE.first_height > height))
+    forget(connection, range(height + 1, AFTER_ALL_HEIGHTS))
     connection.execute(delete(replay_failures).where(replay_failures.c.height > height))
-    connection.execute(
-        update(version_ranges).where(_RANGE.last_height > height).values(last_height=height)
-    )
+
+
+def forget(connection: Connection, heights: range) -> None:
+    """Removes the versions of some heights. No range may go on after them."""
+    bounds = heights.start, heights.stop - 1
+    connection.execute(delete(record_versions).where(record_versions.c.height.between(*bounds)))
+    connection.execute(delete(version_ranges).where(_RANGE.first_height.between(*bounds)))
+    shortening = update(version_ranges).where(_RANGE.last_height.between(*bounds))
+    connection.execute(shortening.values(last_height=heights.start - 1))
 
 
 def _extend(connection: Connection, first: int, writes: Sequence[Writes]) -> None:

@@ -1,0 +1,152 @@
+"""Checks the versions of every covered height against its header, in bounded memory.
+
+A temporary file sorts them by height. They then change the trees block by block, as in a node.
+"""
+
+import sqlite3
+from collections.abc import Iterable, Iterator
+from itertools import groupby, islice
+from operator import itemgetter
+from typing import Any, Final
+
+from sqlalchemy import Connection, select
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.names import TwinId
+from twinledger.ledger.trees.state_tree import Change, PageWriter, state_change
+from twinledger.ledger.trees.state_tree_page import (
+    EMPTY,
+    EMPTY_PAGE,
+    HEIGHT_SIZE,
+    Page,
+    PageKey,
+    decode_page,
+    encode_page,
+    page_hash,
+    page_key,
+)
+from twinledger.mirror.database import subtrees
+from twinledger.mirror.database.connecting import streamed
+from twinledger.mirror.database.failures import typed_errors
+from twinledger.mirror.database.roots import SCRATCH_NAME
+from twinledger.mirror.database.schema import record_versions
+from twinledger.mirror.database.versions.lookups import AFTER_ALL_HEIGHTS, covered_ranges, gaps
+from twinledger.twins.records import TwinRecord
+from twinledger.twins.state_keys import TWINS
+from twinledger.twins.state_kinds import leaf_position, twin_leaf
+from twinledger.twins.tree import leaf_change, leaf_deletion
+
+_CHANGES_AT_ONCE: Final = 5_000
+_PAGES_CACHED: Final = 8_192
+_UNREADABLE: Final = ("?", b"", b"")
+"""The claim that a tree has an impossible root. It stands for a row that no state can have."""
+_OF_HEIGHT: Final = "SELECT tree, path, leaf FROM versions WHERE height = ? ORDER BY tree, path"
+
+
+def unsound_heights(connection: Connection, scratch: sqlite3.Connection, size: int) -> list[range]:
+    """Returns each range from its first height with another root on, and the gaps that have rows.
+
+    `size` is the number of blocks.
+    """
+    with typed_errors(SCRATCH_NAME):
+        scratch.execute("CREATE TABLE versions (height, tree TEXT, path BLOB, leaf BLOB)")
+        scratch.execute("CREATE TABLE pages (position BLOB PRIMARY KEY, page BLOB)")
+    for rows in streamed(connection, select(record_versions)):
+        entries = [(height, *each) for key, height, raw in rows for each in _entries(key, raw)]
+        with typed_errors(SCRATCH_NAME):
+            scratch.executemany("INSERT INTO versions VALUES (?, ?, ?, ?)", entries)
+    unsound = []
+    with typed_errors(SCRATCH_NAME):
+        scratch.execute("CREATE INDEX versions_in_order ON versions (height, tree, path, leaf)")
+    for covered in covered_ranges(connection):
+        trees = _NewestTrees(scratch)
+        for height in covered:
+            if not trees.reach(height, _state_root(connection, height)):
+                unsound.append(range(height, covered.stop))
+                break
+    query = "SELECT 1 FROM versions WHERE height >= ? AND height < ? LIMIT 1"
+    for gap in (*gaps(connection), range(size, AFTER_ALL_HEIGHTS)):
+        with typed_errors(SCRATCH_NAME):
+            unsound += [gap for _ in scratch.execute(query, (gap.start, gap.stop))]
+    return unsound
+
+
+def _entries(key: bytes, raw: bytes | None) -> list[tuple[str, bytes, bytes]]:
+    """Returns a row's change of a tree. A twin's record also claims a root, at the empty path."""
+    try:
+        if position := leaf_position(key, Code.DATA_DAMAGED):
+            if raw is None:
+                return [(position.twin_id, *leaf_deletion(position.key))]
+            return [(position.twin_id, *leaf_change(*twin_leaf(position.key, raw)))]
+        entries = [("", *state_change(key, raw))]
+        if key.startswith(TWINS) and raw is not None:
+            twin_id = TwinId(key.removeprefix(TWINS).decode())
+            entries.append((twin_id, b"", TwinRecord.decode(twin_id, raw).property_root))
+    except (LedgerError, ValueError, TypeError, LookupError, AttributeError):
+        return [_UNREADABLE]  # SQLite takes any type in any column
+    return entries
+
+
+def _state_root(connection: Connection, height: int) -> bytes:
+    """Returns a block's state root; nothing if its header is missing or damaged."""
+    headers = subtrees.headers(connection, range(height, height + 1))
+    try:
+        return BlockHeader.decode(headers[0]).state_root
+    except (LedgerError, TypeError, LookupError):
+        return b""
+
+
+class _NewestTrees:
+    """The trees of one height. A page replaces that at its position, so no height names it."""
+
+    def __init__(self, scratch: sqlite3.Connection) -> None:
+        self._scratch = scratch
+        self._pages: dict[bytes, Page] = {}
+        with typed_errors(SCRATCH_NAME):
+            scratch.execute("DELETE FROM pages")
+
+    def reach(self, height: int, state_root: bytes) -> bool:
+        """Applies the versions of the next height, and returns whether all roots are right."""
+        with typed_errors(SCRATCH_NAME):
+            for tree, rows in groupby(self._scratch.execute(_OF_HEIGHT, (height,)), itemgetter(0)):
+                previous, claimed = self._root(tree), list[bytes]()
+                self._change(tree, _changes(rows, claimed))
+                if tree and self._root(tree) != (claimed[0] if claimed else previous):
+                    return False
+            return self._root("") == state_root
+
+    def tree_page(self, key: PageKey) -> Page:
+        position = key[HEIGHT_SIZE:]
+        if position not in self._pages:
+            query = "SELECT page FROM pages WHERE position = ?"
+            row = self._scratch.execute(query, (position,)).fetchone()
+            self._pages[position] = decode_page(key, row[0]) if row else EMPTY_PAGE
+        return self._pages[position]
+
+    def _root(self, tree: str) -> bytes:
+        return page_hash(self.tree_page(page_key(0, b"", tree.encode())))
+
+    def _change(self, tree: str, changes: Iterator[Change]) -> None:
+        while part := list(islice(changes, _CHANGES_AT_ONCE)):
+            writer = PageWriter(self, 0)
+            if writer.change_twin(tree, self._root(tree), 0, part) == EMPTY:
+                writer.pages[page_key(0, b"", tree.encode())] = EMPTY_PAGE
+            self._pages.update((key[HEIGHT_SIZE:], page) for key, page in writer.pages.items())
+            self._limit_cache()
+        self._limit_cache()
+
+    def _limit_cache(self) -> None:
+        if len(self._pages) > _PAGES_CACHED:
+            pages = [(position, encode_page(page)) for position, page in self._pages.items()]
+            self._scratch.executemany("REPLACE INTO pages VALUES (?, ?)", pages)
+            self._pages.clear()
+
+
+def _changes(rows: Iterable[Any], claimed: list[bytes]) -> Iterator[Change]:
+    """Yields the changes among the rows of a tree, and adds its claimed root to the list."""
+    for _, path, leaf in rows:
+        if path:
+            yield path, leaf
+        else:
+            claimed.append(leaf)
