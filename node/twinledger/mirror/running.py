@@ -28,6 +28,7 @@ from twinledger.mirror.following.progress import OutputReport
 from twinledger.mirror.following.status_file import StatusFile
 from twinledger.mirror.metrics import serving as metrics
 from twinledger.mirror.past.replay.filling import GapFiller
+from twinledger.mirror.public.supervising import PublicServer
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.request_log import RequestLog
 from twinledger.mirror.signing.keys import Keys
@@ -114,11 +115,13 @@ async def run(
         triggers = Triggers(database, follower) if sends_triggers else None
         signer = Signer(mirror, keys, folder) if keys else None
         webhooks = Dispatcher(mirror, folder, webhooks_file)
-        outputs = partial(_report_outputs, webhooks, access)
+        public = PublicServer(mirror, folder, database_url)
+        outputs = partial(_report_outputs, webhooks, access, public)
         parts = [
             follower.run(),
             server.serve(whole_application(mirror, settings, triggers, signer, outputs), port),
             webhooks.run(),
+            public.run(),
             GapFiller(database, database_url, follower).run(),
             _keep_reporting(status, follower, triggers, outputs),
             stop.wait(),
@@ -163,9 +166,13 @@ async def _answer_probe(mirror: Mirror, path: str) -> plain_http.Answer:
     return plain_http.Answer(HTTPStatus.OK, b"ok\n")
 
 
-def _report_outputs(webhooks: Dispatcher, access: AccessLog | None) -> OutputReport:
+def _report_outputs(
+    webhooks: Dispatcher, access: AccessLog | None, public: PublicServer
+) -> OutputReport:
     lost, problem = (access.lost, access.problem) if access else (0, None)
-    return OutputReport(webhooks.reports, webhooks.problem, lost, problem)
+    return OutputReport(
+        webhooks.reports, webhooks.problem, lost, problem, public.url, public.problem
+    )
 
 
 async def _keep_reporting(

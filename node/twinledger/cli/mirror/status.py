@@ -42,6 +42,7 @@ class Status:
     past: tuple[Span, ...] = ()
     triggers: TriggerReport | None = None
     webhooks: tuple[WebhookReport, ...] = ()
+    public_url: str | None = None
     warnings: list[str] = field(default_factory=list)
 
 
@@ -69,8 +70,9 @@ def status(connection: Connection, files: Files) -> None:
 
 
 def _add_outputs(report: Status, outputs: OutputReport) -> None:
-    report.webhooks = outputs.webhooks
-    report.warnings += filter(None, (outputs.file_problem, outputs.log_problem))
+    report.webhooks, report.public_url = outputs.webhooks, outputs.public_url
+    problems = (outputs.file_problem, outputs.log_problem, outputs.public_problem)
+    report.warnings += filter(None, problems)
     waiting = (each for each in outputs.webhooks if each.problem)
     report.warnings += [f"Webhook {each.name}: {each.problem}" for each in waiting]
 
@@ -158,6 +160,7 @@ def _print(report: Status) -> None:
             *_past_fields(report),
             ("triggers", None if report.pid is None else _triggers_text(report.triggers)),
             *((f"webhook {each.name}", _webhook_text(each)) for each in report.webhooks),
+            *([("public pages", report.public_url)] if report.public_url else []),
         ]
     )
     print_warnings(dict.fromkeys(report.warnings))

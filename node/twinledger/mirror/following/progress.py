@@ -122,18 +122,22 @@ class WebhookReport:
 
 @dataclass(frozen=True, slots=True)
 class OutputReport:
-    """The state of a mirror's webhooks and of its log of access.
+    """The state of a mirror's webhooks, its log of access and its public pages.
 
     Attributes:
         file_problem: Why a changed file of webhooks is not used; None if it is.
         lost_lines: The lines that the log of access has lost since the start.
         log_problem: The reason for that; None if it has lost none.
+        public_url: The beginning of the public pages' addresses; None while none is served.
+        public_problem: Why none is served although some should be; None otherwise.
     """
 
     webhooks: tuple[WebhookReport, ...] = ()
     file_problem: str | None = None
     lost_lines: int = 0
     log_problem: str | None = None
+    public_url: str | None = None
+    public_problem: str | None = None
 
 
 class Tracker:

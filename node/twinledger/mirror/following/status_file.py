@@ -74,6 +74,8 @@ class StatusFile:
             _brief(outputs.file_problem, 2 * _ERROR_LENGTH_MAX),
             outputs.lost_lines,
             _brief(outputs.log_problem),
+            outputs.public_url,
+            _brief(outputs.public_problem, 2 * _ERROR_LENGTH_MAX),
         )
         running = Running(
             self._url, os.getpid(), progress.phase, error, triggers, outputs, self._member

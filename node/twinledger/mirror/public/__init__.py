@@ -2,4 +2,8 @@
 
 Read in this order: `addresses` (a page's address, which cannot be guessed) and `settings` (the
 file that says what is published).
+
+For a visit: `content` (all that is public of a twin), `words`, `editions` (caches and proofs),
+`document` (JSON), `page` (HTML) and `routes`. They run in a `process` of their own, which the
+mirror starts in `supervising` and reaches through a `channel`.
 """

@@ -4,7 +4,6 @@ A proof discloses whole leaves, so the leaf is the unit of publishing. A relatio
 hold properties, which nobody can choose to publish. Such a part is listed, but its leaf stays out.
 """
 
-import html
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
@@ -32,13 +31,13 @@ from twinledger.v1.model_pb2 import Model
 RECORD_BYTES_MAX: Final = 2_500
 """The largest leaf that is shown. About 200 bytes of it are its origin."""
 VALUES_OF_PART_MAX: Final = 6
-BUDGET_BYTES: Final = 130_000
-"""For the values and parts in the page and in its proof together, before compression."""
-# Upper estimates of the markup and the Merkle path of each thing.
-_PART_BYTES: Final = 2_200
-_ROW_BYTES: Final = 150
-_LEAF_BYTES: Final = 600
-_ENTRY_BYTES: Final = 160
+BUDGET_BYTES: Final = 60_000
+"""For the values and parts in the page and in its proof together, as they are sent. Verify's script
+takes most of the rest of 200 KB."""
+# High estimates of the Merkle paths and the markup of each thing, after compression.
+_PART_BYTES: Final = 1_200
+_ROW_BYTES: Final = 20
+_LEAF_BYTES: Final = 300
 
 
 class Status(StrEnum):
@@ -180,7 +179,7 @@ class _Reader:
                 if record and (of_part := self._settings.publication_of(record)):
                     ends = (other_id, twin_id) if relationship.incoming else (twin_id, other_id)
                     leaf = self._relationship_leaf(relationship.name, *ends)
-                    self.spent_bytes += _PART_BYTES + 4 * sum(map(len, ends))
+                    self.spent_bytes += _PART_BYTES + 2 * len(other_id)
                     self.spent_bytes += len(leaf.record) if leaf else 0
                     yield PublicPart(self._part(record, of_part), relationship, leaf)
 
@@ -233,15 +232,12 @@ class _Reader:
 
 
 def _row_bytes(key: str) -> int:
-    return _ROW_BYTES + min(len(key), 80)
+    return _ROW_BYTES + len(key)
 
 
 def _value_bytes(value: PublicValue) -> int:
     """Returns the most that a value adds to its row and to the proof."""
     if value.leaf is None:
         return 0
-    # No text of a value is longer than its JSON in ASCII, and a map's keys are written twice.
-    text = len(html.escape(json.dumps(value_to_json(value.value))))
-    if isinstance(value.value, list | dict):
-        text = 2 * text + (_ENTRY_BYTES + len(value.key)) * min(len(value.value), 12)
-    return _LEAF_BYTES + 3 * len(value.key) + len(value.leaf.record) + text
+    text = json.dumps(value_to_json(value.value), ensure_ascii=False).encode()
+    return _LEAF_BYTES + len(value.key) + len(value.leaf.record) + len(text)
