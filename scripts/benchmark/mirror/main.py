@@ -11,7 +11,7 @@ import psycopg
 
 from scripts.benchmark.machine import machine
 
-from . import graphs, past, questions, replay, triggers, writes
+from . import flood, graphs, past, questions, replay, triggers, writes
 from .parts import Figure, Setting
 
 PARTS: dict[str, Callable[[Setting], Iterable[Figure]]] = {
@@ -21,6 +21,7 @@ PARTS: dict[str, Callable[[Setting], Iterable[Figure]]] = {
     "past": past.measure,
     "triggers": triggers.measure,
     "writes": writes.measure,
+    "flood": flood.measure,
 }
 
 

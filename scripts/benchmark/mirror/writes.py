@@ -43,7 +43,9 @@ Write = Callable[[str], Awaitable[object]]
 
 
 @dataclass(frozen=True, slots=True)
-class _Mirror:
+class RunningMirror:
+    """A mirror's process, its port, and the token of its user."""
+
     pid: int
     port: int
     token: str
@@ -66,14 +68,14 @@ def measure(setting: Setting) -> Iterator[Figure]:
 async def _turns(setting: Setting) -> dict[str, list[tuple[float, float]]]:
     turns, seconds = defaultdict[str, list[tuple[float, float]]](list), TURN_S * setting.size
     async with ledger.consortium(setting.folder / "ledger") as nodes:
-        token = await _admit_application(nodes, setting)
+        token = await admit_application(nodes, setting)
 
         def update(twin_id: str) -> Awaitable[object]:
             return nodes.client.twins.update(twin_id, set={"value": _text()})
 
         for _ in range(max(1, round(TURNS * min(1, setting.size * 2)))):
             turns[_SDK].append(await _turn([update] * WRITERS, seconds, time.process_time))
-            async with _mirror(nodes, setting, token) as mirror:
+            async with running_mirror(nodes, setting, token) as mirror:
                 for name, (query, has_keys) in _WORKLOADS.items():
                     async with AsyncExitStack() as stack:
                         writers = [
@@ -107,7 +109,7 @@ async def _turn(
     return count / (time.perf_counter() - started_s), (cpu_s() - used_s) / count * 1e6
 
 
-async def _admit_application(nodes: ledger.Consortium, setting: Setting) -> str:
+async def admit_application(nodes: ledger.Consortium, setting: Setting) -> str:
     """Returns the token of a new operator, whose key the mirror has."""
     identity, folder = Identity.generate(f"{nodes.leader.member}/erp"), setting.folder / "mirror"
     await nodes.client.submit(
@@ -119,7 +121,9 @@ async def _admit_application(nodes: ledger.Consortium, setting: Setting) -> str:
 
 
 @asynccontextmanager
-async def _mirror(nodes: ledger.Consortium, setting: Setting, token: str) -> AsyncIterator[_Mirror]:
+async def running_mirror(
+    nodes: ledger.Consortium, setting: Setting, token: str
+) -> AsyncIterator[RunningMirror]:
     """Runs a mirror, and yields it when it has caught up."""
     folder = setting.folder / "mirror"
     options = ["--devnet", nodes.devnet.layout.path, "--node", nodes.leader.client_address]
@@ -137,11 +141,11 @@ async def _mirror(nodes: ledger.Consortium, setting: Setting, token: str) -> Asy
             raise RuntimeError(f"the mirror did not start: {(folder / 'log').read_text()}")
         port = int(line.partition(b"127.0.0.1:")[2].split()[0].rstrip(b"/."))
         height = await nodes.client.linearize()
-        async with _connection(port) as ask, asyncio.timeout(300):
+        async with http_connection(port) as ask, asyncio.timeout(300):
             newest = partial(ask, f"GET /api/v1/blocks/{height}", f"Bearer {token}")
             while (await newest())[0] != b"200":  # noqa: ASYNC110 - it is another process
                 await asyncio.sleep(0.2)
-        yield _Mirror(process.pid, port, token)
+        yield RunningMirror(process.pid, port, token)
     finally:
         if process.returncode is None:
             process.terminate()
@@ -149,7 +153,9 @@ async def _mirror(nodes: ledger.Consortium, setting: Setting, token: str) -> Asy
 
 
 @asynccontextmanager
-async def _connection(port: int) -> AsyncIterator[Callable[..., Awaitable[tuple[bytes, bytes]]]]:
+async def http_connection(
+    port: int,
+) -> AsyncIterator[Callable[..., Awaitable[tuple[bytes, bytes]]]]:
     """Yields a minimal HTTP client, since a library would cost more than the mirror does."""
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
 
@@ -167,7 +173,7 @@ async def _connection(port: int) -> AsyncIterator[Callable[..., Awaitable[tuple[
 
 
 @asynccontextmanager
-async def _writer(mirror: _Mirror, query: str, has_keys: bool) -> AsyncIterator[Write]:
+async def _writer(mirror: RunningMirror, query: str, has_keys: bool) -> AsyncIterator[Write]:
     async def patch(twin_id: str) -> None:
         headers = "Content-Type: application/merge-patch+json\r\n"
         headers += f"Idempotency-Key: {secrets.token_hex(16)}\r\n" if has_keys else ""
@@ -177,5 +183,5 @@ async def _writer(mirror: _Mirror, query: str, has_keys: bool) -> AsyncIterator[
         if status != b"200" or b'"outcome":"COMMITTED"' not in answer:
             raise RuntimeError(f"a write failed: {answer!r}")
 
-    async with _connection(mirror.port) as ask:
+    async with http_connection(mirror.port) as ask:
         yield patch

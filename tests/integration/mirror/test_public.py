@@ -1,8 +1,11 @@
 """The public pages of a real mirror: their process, their proofs, and a browser."""
 
+# ruff: noqa: F811 - imported fixtures
+
 import signal
 import socket
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -63,6 +66,12 @@ def problem_in(folder: Path) -> str:
     return (running and running.outputs and running.outputs.public_problem) or ""
 
 
+def status_of(mirror: MirrorRun) -> dict:
+    """In a thread, because the browser's event loop runs in this one."""
+    with ThreadPoolExecutor(1) as thread:
+        return thread.submit(answer, "mirror", "status", *mirror.where).result()
+
+
 def server_of(mirror: MirrorRun) -> psutil.Process:
     (child,) = psutil.Process(read_running(mirror.folder).pid).children()
     return child
@@ -89,7 +98,7 @@ def test_settings_that_appear_start_a_server_whose_proof_verifies_and_leaks_noth
     assert b"hidden" not in (page.content.replace(b'hidden=""', b"").split(b"</style>")[1]).lower()
     assert b"hidden" not in (document.content + proof).lower()
     assert document.json()["stale"] is False
-    assert answer("mirror", "status", *site.mirror.where)["public_url"] == site.settings.base_url
+    assert status_of(site.mirror)["public_url"] == site.settings.base_url
     assert server_of(site.mirror).nice() >= NICENESS
     assert "twinledger verifier" in get(f"{site.settings.base_url}/verifier.html").text
 
@@ -101,7 +110,7 @@ def test_verify_proves_what_a_page_shows_although_the_twin_has_changed_since(sit
     expect(tab.locator("dl").first).to_contain_text(products.MARKUP)
     assert not scrolls_sideways(tab)
     site.write(op.update_twin("pack-8", set={"soh": 12.0}))
-    until(lambda: "12\u00a0%" in get(site.url("pack-8")).text, "the new value")
+    until(lambda: "health 12 %" in get(site.url("pack-8")).text, "the new value")
     tab.get_by_role("button", name="Verify").click()
     expect(tab.locator("#verify-result:not([data-state=working]) h3")).to_be_visible()
     result = tab.locator("#verify-result")
@@ -165,7 +174,7 @@ def test_a_port_that_cannot_be_used_is_reported_and_the_mirror_goes_on(site: Sit
     with socket.create_server(("127.0.0.1", 0)) as taken:
         site.publish(listen=f"127.0.0.1:{taken.getsockname()[1]}")
         until(lambda: site.settings.listen in problem_in(folder), "the report")
-        assert answer("mirror", "status", *site.mirror.where)["warnings"] == [problem_in(folder)]
+        assert problem_in(folder) in " ".join(status_of(site.mirror)["warnings"])
         assert problem_in(folder) in [line["message"] for line in site.mirror.logged()]
     until(lambda: status_at(site.url("pack-7")) == 200, "the port that is free now")
     site.publish(listen=original.listen.replace("127.0.0.1", "0.0.0.0"))

@@ -31,13 +31,13 @@ from twinledger.v1.model_pb2 import Model
 RECORD_BYTES_MAX: Final = 2_500
 """The largest leaf that is shown. About 200 bytes of it are its origin."""
 VALUES_OF_PART_MAX: Final = 6
-BUDGET_BYTES: Final = 60_000
+BUDGET_BYTES: Final = 64_000
 """For the values and parts in the page and in its proof together, as they are sent. Verify's script
 takes most of the rest of 200 KB."""
 # High estimates of the Merkle paths and the markup of each thing, after compression.
-_PART_BYTES: Final = 1_200
+_PART_BYTES: Final = 1_000
 _ROW_BYTES: Final = 20
-_LEAF_BYTES: Final = 300
+_LEAF_BYTES: Final = 200
 
 
 class Status(StrEnum):

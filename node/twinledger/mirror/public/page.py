@@ -171,17 +171,16 @@ def _origin(value: PublicValue) -> _Html | None:
     if value.origin is None:
         return None
     companies = ", ".join(dict.fromkeys(map(member_of, value.origin.authors)))
-    field, time_us = "recorded", value.origin.block_time_us
-    if value.observed_at_us is not None:
-        field, time_us = "observed", value.observed_at_us
-    return _element(
-        "dd.note",
-        f"{field.capitalize()} ",
-        _element("span", phrases.day(time_us), data_key=value.key, data_field=field),
-        phrases.moment(time_us).removeprefix(phrases.day(time_us)),
-        " by ",
-        _element("span", companies, data_key=value.key, data_field="company"),
-    )
+    observed_us, recorded_us = value.observed_at_us, value.origin.block_time_us
+    by = _element("span", companies, data_key=value.key, data_field="company")
+
+    def time(field: str, time_us: int) -> _Html:
+        return _element("span", phrases.moment(time_us), data_key=value.key, data_field=field)
+
+    if observed_us is None or abs(observed_us - recorded_us) < MINUTE_US:
+        return _element("dd.note", "Recorded ", time("recorded", recorded_us), " by ", by)
+    times = time("observed", observed_us), "\nRecorded ", time("recorded", recorded_us)
+    return _element("dd.note", "Observed ", *times, " by ", by)
 
 
 def _parts(edition: Edition, words: Words) -> Iterator[_Html]:
@@ -259,7 +258,7 @@ def _footer(edition: Edition) -> _Html:
     twin = edition.content.twin
     return _element(
         "footer.note",
-        f"{twin.record.owner} chose the values and parts on this page; there may be others."
+        "The owner chose the values and parts on this page; there may be others."
         " “Not recorded” means that the ledger has no public value. It does not mean “no”. ",
         _element("a", "JSON", href=_link(edition, twin.record.twin_id) + JSON_SUFFIX),
     )

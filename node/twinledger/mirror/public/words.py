@@ -25,6 +25,7 @@ _LABEL_MAX: Final = 60
 _LANGUAGES_MAX: Final = 4
 _LANGUAGE: Final = re.compile(r"\s*([a-z]{2,3}(?:-[a-z0-9]{1,8}){0,2})\s*(?:;\s*q=([01][.0-9]*))?")
 _HIDDEN_CATEGORIES: Final = ("Cc", "Cf", "Cs", "Zl", "Zp")
+_HARMLESS: Final = "\t\n\r\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
 _NO_NOUN: Final = re.compile(
     r"(is|are|was|has|can|no|not|in|on|under|needs) .*|.*(ed|ive|ble|ful|ant|ous|less)"
     r"|ok|open|safe|valid|ready|new|online|original|genuine|fit|sold|stolen|broken|on|off"
@@ -72,7 +73,7 @@ def visible(text: str, length_max: int | None = None) -> str:
     if length_max is not None and len(text) > length_max:
         text = text[: length_max - 1] + "…"
     return "".join(
-        "\ufffd" if each != "\n" and unicodedata.category(each) in _HIDDEN_CATEGORIES else each
+        "\ufffd" if each not in _HARMLESS and unicodedata.category(each) in _HIDDEN_CATEGORIES else each
         for each in text
     )
 
@@ -94,19 +95,21 @@ class Words:
     @property
     def name(self) -> str:
         """The twin's own name."""
-        return visible(twin_name(self.twin.record.twin_id))
+        name = twin_name(self.twin.record.twin_id)
+        return name if visible(name) == name else self.twin.record.twin_id
 
     def headline(self) -> str:
         """Returns `Battery pack, state of health 83 %, no recall`."""
         return "".join(f"{each.words}{each.text or ''}" for each in self.headline_phrases())
 
     def headline_phrases(self) -> list[Phrase]:
-        """Returns the headline in pieces. It has the first values that are no lists or maps."""
+        """Returns the headline in pieces. It has the first values that are short."""
         simple = [
             each
             for each in self.twin.values
             if each.status is not Status.TOO_LARGE
             and not isinstance(each.value, list | dict | bytes)
+            and not (isinstance(each.value, str) and len(each.value) > _HEADLINE_TEXT_MAX)
         ]
         kind = f"{self.kind}, retired" if self.twin.record.retired else self.kind
         return [Phrase(kind), *map(self._phrase, simple[:_HEADLINE_VALUES])]
@@ -139,7 +142,7 @@ class Words:
     def text(self, key: str, value: CanonicalValue, keys: Keys = ()) -> Text:
         """Returns the text of the value at a key, or of the entry at `keys` in it."""
         if word := self._enum_word(key.partition("/")[2], keys, value):
-            return Text(word, stands_for=visible(str(value)))
+            return Text(word, stands_for=phrases.value(value))
         match value:
             case bool():
                 return Text("yes" if value else "no")
@@ -149,7 +152,8 @@ class Words:
                 unit = self.unit(key, keys)
                 return Text(_number(value, is_grouped=bool(unit)), units.symbol(unit))
             case str():
-                return Text(visible(value))
+                text = visible(value)
+                return Text(text, stands_for=None if text == value else phrases.value(value))
             case _:
                 return Text(phrases.value(value))
 
@@ -163,8 +167,6 @@ class Words:
         if value.value is False and is_english and not _NO_NOUN.fullmatch(label.lower()):
             return Phrase(", ", value.key, Text(f"no {label}", stands_for=text.text))
         is_number = type(value.value) in (int, float) and text.stands_for is None
-        if not is_number and not isinstance(value.value, Timestamp):
-            text = text._replace(text=visible(text.text, _HEADLINE_TEXT_MAX))
         return Phrase(f", {label} " if is_number else f", {label}: ", value.key, text)
 
     def _is_english(self, key: str) -> bool:

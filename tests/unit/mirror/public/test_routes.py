@@ -196,7 +196,7 @@ def test_visitors_share_one_read_and_one_proof(site: Site):
 def test_a_page_keeps_its_proof_when_the_twin_changes_and_the_node_forgets(site: Site):
     site.write(op.update_twin("pack", set={"remark": "first"}))
     address = site.proof_address("pack")
-    site.get(site.path("pack-m1"))  # any wait lets the early fetch run
+    site.get(site.path("none"))  # any wait lets the early fetch run
     site.write(op.update_twin("pack", set={"remark": "second"}))
     site.oldest_height = site.mirrored.chain.newest.header.height
     assert b"first" in site.get(address).body
@@ -263,7 +263,9 @@ def test_a_failure_names_nothing_and_is_logged_once(site: Site, caplog, monkeypa
     assert ["inner" in each.message for each in caplog.records] == [True]
 
 
-@pytest.mark.parametrize("text_bytes", [3, *(pytest.param(n, marks=pytest.mark.full) for n in (300, 1_500))])
+@pytest.mark.parametrize(
+    "text_bytes", [3, *(pytest.param(n, marks=pytest.mark.full) for n in (300, 1_500))]
+)
 def test_a_visit_with_verify_stays_under_200_kb_and_says_what_is_left_out(site: Site, text_bytes):
     generator = random.Random(text_bytes)
 
@@ -283,4 +285,3 @@ def test_a_visit_with_verify_stays_under_200_kb_and_says_what_is_left_out(site: 
         bodies = [site.get(each, accept_encoding="br, gzip").body for each in addresses]
         assert announcement in gzip.decompress(bodies[0])
         assert sum(map(len, bodies)) + BUNDLE_BYTES < 200_000, [*map(len, bodies)]
-        print([*map(len, bodies)])
