@@ -36,7 +36,12 @@ REQUESTS_PER_S: Final = 2_000
 TURNS: Final = 5
 TURN_S: Final = 6.0
 _PARTS: Final = 4
-_VALUES: Final = {"health": 83.5, "recall": False, "capacity": 75, "maker": "Utility"}
+_VALUES: Final[dict[str, float | str]] = {
+    "health": 83.5,
+    "recall": False,
+    "capacity": 75,
+    "maker": "Utility",
+}
 _SUFFIXES: Final = {"pages": "", "JSON": ".json", "proofs": ".proof", "wrong codes": "x"}
 """A connection asks for only one kind, or all would soon be waiting for proofs."""
 
@@ -75,10 +80,10 @@ async def _turns(setting: Setting) -> tuple[list[_Turn], list[_Turn], dict[str, 
                 await _use(mirror, count, seconds)
                 for _ in range(max(2, setting.scaled(TURNS))):
                     quiet.append(await _use(mirror, count, seconds))
-                    flood = generator.submit(_flood, port, paths, seconds + 1)
+                    flood = asyncio.wrap_future(generator.submit(_flood, port, paths, seconds + 1))
                     await asyncio.sleep(0.5)
                     flooded.append(await _use(mirror, count, seconds))
-                    answers += await asyncio.wrap_future(flood)
+                    answers.update(await flood)
                 await cancel_and_wait(changing)
     flooded_s = len(flooded) * (seconds + 1)
     return quiet, flooded, {kind: total / flooded_s for kind, total in answers.items()}
@@ -161,7 +166,9 @@ def _flood(port: int, paths: list[str], seconds: float) -> Counter[str]:
                 await asyncio.sleep(asked_s + CONNECTIONS / REQUESTS_PER_S - time.monotonic())
 
     async def visitors() -> None:
-        await asyncio.gather(*map(visitor, itertools.islice(itertools.cycle(_SUFFIXES), CONNECTIONS)))
+        await asyncio.gather(
+            *map(visitor, itertools.islice(itertools.cycle(_SUFFIXES), CONNECTIONS))
+        )
 
     if seconds:
         asyncio.run(visitors())

@@ -115,7 +115,6 @@ def test_verify_proves_what_a_page_shows_although_the_twin_has_changed_since(sit
     expect(tab.locator("#verify-result:not([data-state=working]) h3")).to_be_visible()
     result = tab.locator("#verify-result")
     assert result.get_attribute("data-state") == "proven", result.inner_text()
-    tab.screenshot(path="/tmp/s/public/a.png", full_page=True)  # SHOT
     assert tab.context.cookies() == []
 
 
@@ -132,7 +131,6 @@ def test_verify_proves_every_type_of_value_and_a_retirement(site: Site, tab: Pag
     )
     until(lambda: status_at(site.url("odd_.201_.2F2")) == 200, "its page")
     tab.goto(site.url("odd_.201_.2F2"))
-    tab.screenshot(path="/tmp/s/public/b.png", full_page=True)  # SHOT
     tab.get_by_role("button", name="Verify").click()
     expect(tab.locator("#verify-result:not([data-state=working]) h3")).to_be_visible()
     result = tab.locator("#verify-result")

@@ -165,7 +165,8 @@ class Editions:
                 self._read_at_s, confirmed = time.monotonic(), self.confirmed
                 content = await asyncio.to_thread(self._read, settings, twin_id)
                 if settings is self._settings:  # or it may have been withdrawn meanwhile
-                    return self._keep(twin_id, content and self._edit(content, settings, confirmed))
+                    edition = self._edit(content, settings, confirmed) if content else None
+                    return self._keep(twin_id, edition)
             return self._editions[twin_id][1] if self._settings else None
 
     def prepare_proof(self, edition: Edition, visitor: str) -> None:
@@ -214,7 +215,7 @@ class Editions:
     ) -> Edition:
         now_us, header = self._now_us(), content.header
         _, previous = self._editions.get(content.twin.record.twin_id, (0, None))
-        ticket = previous and previous.ticket
+        ticket = previous.ticket if previous else None
         if (
             ticket is None
             or (ticket.proof is None and ticket.header != header)  # the node may forget it

@@ -176,7 +176,7 @@ class _Site:
 
     def _log(self, error: Exception) -> None:
         """Logs each kind of failure at most once a minute, since strangers can repeat it."""
-        kind = error.code if isinstance(error, LedgerError) else type(error)
+        kind = error.code if isinstance(error, LedgerError) else type(error).__name__
         if not self._log_turns.wait_s(kind):
             self._log_turns.take(kind)
             reason = error.summary if isinstance(error, LedgerError) else repr(error)

@@ -96,7 +96,7 @@ class PublicServer:
             with far:
                 process = await asyncio.create_subprocess_exec(
                     *COMMAND,
-                    stdin=far,
+                    stdin=far.fileno(),
                     stdout=asyncio.subprocess.PIPE,
                     stderr=asyncio.subprocess.STDOUT,
                     env={name: text for name, text in os.environ.items() if _is_harmless(name)},

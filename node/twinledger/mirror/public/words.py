@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from twinledger.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.escapes import relationship_name, segment_name, twin_name
 from twinledger.mirror.public.content import PublicTwin, PublicValue, Status
 from twinledger.proofs.wording import phrases, units
@@ -73,7 +73,9 @@ def visible(text: str, length_max: int | None = None) -> str:
     if length_max is not None and len(text) > length_max:
         text = text[: length_max - 1] + "…"
     return "".join(
-        "\ufffd" if each not in _HARMLESS and unicodedata.category(each) in _HIDDEN_CATEGORIES else each
+        "\ufffd"
+        if each not in _HARMLESS and unicodedata.category(each) in _HIDDEN_CATEGORIES
+        else each
         for each in text
     )
 
