@@ -14,6 +14,7 @@ import pytest
 import requests
 from playwright.sync_api import Browser, Page, expect
 
+from tests.support.certificates.web_certificate import write_certificate
 from tests.support.cli.commands import answer
 from tests.support.cli.user import WITHIN_S, until
 from tests.support.mirror import products
@@ -48,10 +49,10 @@ class Site:
         return self.settings.address_of(twin_id)
 
 
-def get(url: str) -> requests.Response:
+def get(url: str, certificate: str | bool = True) -> requests.Response:
     with requests.Session() as session:
         session.trust_env = False
-        return session.get(url, timeout=WITHIN_S)
+        return session.get(url, timeout=WITHIN_S, verify=certificate)
 
 
 def status_at(url: str) -> int | None:
@@ -181,6 +182,17 @@ def test_a_port_that_cannot_be_used_is_reported_and_the_mirror_goes_on(site: Sit
     until(lambda: "for the company maker" in problem_in(folder), "the refusal of the settings")
     assert site.mirror.get("/readyz")[0] == 200
     site.publish(company="utility")
+    until(lambda: status_at(site.url("pack-7")) == 200, "the page to return")
+
+
+@pytest.mark.full
+def test_pages_are_served_with_tls_once_there_is_a_certificate(site: Site, tmp_path: Path):
+    certificate, key = write_certificate(tmp_path)
+    site.publish(tls_certificate=certificate, tls_key=key)
+    until(lambda: status_of(site.mirror)["public_url"] == site.settings.base_url, "the new address")
+    assert site.url("pack-7").startswith("https://")
+    assert get(site.url("pack-7"), str(certificate)).status_code == 200
+    site.publish(tls_certificate=None, tls_key=None)
     until(lambda: status_at(site.url("pack-7")) == 200, "the page to return")
 
 

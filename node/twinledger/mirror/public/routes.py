@@ -27,7 +27,6 @@ from twinledger.mirror.public import addresses, document, page
 from twinledger.mirror.public.editions import Edition, Editions
 from twinledger.mirror.public.words import languages_of
 from twinledger.mirror.web.connections import client_address, network_of
-from twinledger.mirror.web.headers import file_name
 from twinledger.mirror.web.limits import Clock, TokenBucket
 
 REQUESTS_PER_S: Final = 10
@@ -167,7 +166,7 @@ class _Site:
             proof = await self._editions.proof(edition, token, visitor)
             if edition.settings is not self._editions.settings:  # it may have been withdrawn
                 return _refuse(request, _UNAVAILABLE, retry_s=1)
-            name = file_name(edition.ticket.twin_id, "proof")
+            name = edition.ticket.twin_id.replace(":", "-") + document.PROOF_SUFFIX
             headers = _FOR_ANY_SITE | {"Content-Disposition": f'attachment; filename="{name}"'}
             return _proof_body(proof).response(request, headers)
         self._editions.prepare_proof(edition, visitor)
