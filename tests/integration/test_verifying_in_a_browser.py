@@ -22,8 +22,10 @@ from tests.support.mirror.accessibility import axe
 from tests.support.mirror.browser import PHONE, launched, scrolls_sideways, watched
 from tests.support.proofs.alterations import altered
 from tests.support.proofs.cases import everything
+from tests.support.proofs.disputes import dispute, dispute_files, fair_case
 from tests.support.proofs.files import FORMATS, Ledger, ProofFile, files_of, published_files
 from tests.support.proofs.html_verifier import SMALL_LAPTOP, URL, HtmlVerifier
+from tests.support.proofs.machine import machine_files
 from tests.support.proofs.stories import opened_files, story
 from twinledger.client import operations
 from twinledger.ledger.canonical import Timestamp
@@ -83,6 +85,7 @@ def pump() -> Ledger:
         [operations.raise_event("pump", "hot", MARKUP, observed_at=Timestamp(times[1234]))],
         [record("pump", batch("incident", [times[3000]], ["fire"]))],
         [recount, operations.correct_samples("pump", "heat", [slip], MARKUP[:29])],
+        [update("pump", set_("status", "failed"))],
         [update("pump", increment("starts", 2)), update("pump", increment("starts", 5))],
     ):
         assert ledger.submit(*changes).committed, ledger.newest.refusals
@@ -232,14 +235,46 @@ def test_the_policy_of_the_page_allows_no_connection(offline):
 # The timeline and the charts.
 
 
+def test_a_case_says_on_its_first_screen_who_warned_before_the_failure(shared, tmp_path):
+    assert agreed(shared, dispute().file("fair case", fair_case()), tmp_path) == "PROVEN"
+    *_, alarm, fire = shared.on_first_screen("#timeline tr.alarm, #timeline tr.sample")
+    assert alarm.startswith("1 2 March 2026 01:00:00 UTC Alarm: hot · company: utility the rule")
+    assert "10 hours and 12 minutes after the alarm hot, which was recorded first." in fire
+    assert shared.on_first_screen("#signed-by") == [
+        "Signed by 2 of its 2 companies: maker and utility."
+    ]
+    assert shared.texts("figure h2") == [
+        "pack-7's heat, in degreeCelsius",
+        'pack-7\'s soh ("State of health"), in percent',
+    ]
+
+
+@pytest.mark.full
+def test_a_warning_that_was_dated_back_is_marked_and_every_case_is_drawn(shared, tmp_path):
+    cases = {each.name: each for each in dispute_files()} | machine_files()
+    assert {agreed(shared, each, tmp_path) for each in cases.values()} == {"PROVEN"}
+    shared.check(cases["dated back"])
+    assert shared.texts(".alarm .remark") == [
+        " It reached the ledger LATER than an entry with a later date."
+    ]
+    assert "which was NOT recorded first" in shared.texts(".sample .remark")[0]
+    assert shared.texts(".value .label") == ["New value: note · company: utility"]
+
+
 def test_a_history_has_its_alarm_and_its_incident_with_both_times(shared):
     file = passport()
     assert shared.check(file) == "PROVEN"
-    alarm, incident, *_ = shared.on_first_screen("#timeline tbody tr")
-    recorded = r"\. 22 November 2026 \d\d:\d\d:\d\d UTC block \d+"
-    assert re.fullmatch(r"1 1 March 2026 00:20:34 UTC Alarm hot, from utility .*" + recorded, alarm)
-    assert re.match(r'2 1 March 2026 00:50:00 UTC Reading incident, from .* "fire"', incident)
+    alarm, incident = shared.on_first_screen("#timeline tr.alarm, #timeline tr.sample")
+    recorded = r"\. 22 November 2026 \d\d:\d\d:\d\d UTC, block \d+"
+    assert re.fullmatch(
+        r"1 1 March 2026 00:20:34 UTC Alarm: hot · company: utility .*" + recorded, alarm
+    )
+    assert re.match(
+        r'2 1 March 2026 00:50:00 UTC Reading: .* "fire"\. That is 29 minutes after the alarm',
+        incident,
+    )
     assert shared.texts("#chart .large .flag") == ["1", "2"]
+    assert 'set pump\'s status to "failed"' in shared.texts("#timeline .value")[0]
     assert shared.texts("#identity code") == [file.chain_id.hex(), sha256(file.raw).hexdigest()]
 
 
@@ -272,9 +307,8 @@ def test_totals_are_drawn_as_one_bar_for_each_period_with_readings(shared):
 
 def test_markup_in_a_value_a_model_a_reason_or_a_file_name_stays_text(shared):
     assert shared.check(passport(), name="<img src=x>.proof") == "PROVEN"
-    for each in ("#statement", "#details"):
-        shared.page.click(f"{each} summary")
-        shared.page.wait_for_selector(f"{each} div p")
+    shared.page.click("#details summary")
+    shared.page.wait_for_selector("#details div p")
     model, reason = QUOTED[:29] + '"', QUOTED[:35] + '"'
     assert {QUOTED, model, reason} <= set(shared.texts("#timeline bdi.quoted"))
     assert shared.page.locator("img").count() == 0
@@ -282,7 +316,8 @@ def test_markup_in_a_value_a_model_a_reason_or_a_file_name_stays_text(shared):
 
 
 @pytest.mark.full
-def test_the_page_is_accessible_fits_a_phone_and_prints_only_the_result(tab, axe):
+def test_the_page_is_accessible_fits_a_phone_and_prints_only_the_result(offline, axe):
+    tab = offline.new_page()  # not watched: the page's policy refuses a style of axe's
     verifier = HtmlVerifier(tab)
     assert axe(tab) == []
     assert verifier.check(passport()) == "PROVEN"
@@ -292,6 +327,7 @@ def test_the_page_is_accessible_fits_a_phone_and_prints_only_the_result(tab, axe
     tab.emulate_media(media="print")
     assert tab.locator("button:visible, input:visible").count() == 0
     assert tab.is_visible("#identity")
+    tab.close()
 
 
 # The script of a public page, on a page that the test makes up.
@@ -339,7 +375,7 @@ def test_a_true_public_page_is_proven_with_its_signers_and_what_the_site_adds(vi
     verdict, values, signers, *rest = press_verify(visitor)
     assert verdict == "PROVEN"
     assert values.endswith(f"UTC (block {pump().size - 1}).")
-    assert signers == "2 of the 2 companies signed that state: maker and utility."
+    assert signers == "Signed by 2 of its 2 companies: maker and utility."
     assert any("Compare it with the one on the product's label" in line for line in rest)
     assert "no recall (recorded as no)" in visitor.inner_text("main")
 

@@ -1,6 +1,5 @@
 /** Derives the timeline and the series of a verified case. */
 
-import { natural } from "../core/bytes.js";
 import type * as checked from "../verify/case-result.js";
 import { describeEntry } from "../wording/entries.js";
 import { unitText } from "../wording/models.js";
@@ -13,13 +12,18 @@ export function ofCase(claim: checked.CheckedCase): Course {
     claim.timeline.filter((entry) => entry.kind === "sample"),
     (entry) => `${entry.twinId} ${entry.name}`,
   );
-  const seriesOf = (isWanted: (twinId: string) => boolean) =>
-    [
-      ...claim.series
-        .filter(({ twinId }) => isWanted(twinId))
-        .flatMap((each) => ofTotals(each, samples.get(`${each.twinId} ${each.series}`) ?? [])),
-      ...claim.values.filter(({ twinId }) => isWanted(twinId)).flatMap(ofValues),
-    ].sort((one, other) => natural(other.marks.length, one.marks.length));
+  const longestFirst = (one: Series, other: Series) => other.marks.length - one.marks.length;
+  // Readings come first, because alarms are mostly about them.
+  const seriesOf = (isWanted: (twinId: string) => boolean) => [
+    ...claim.series
+      .filter(({ twinId }) => isWanted(twinId))
+      .flatMap((each) => ofTotals(each, samples.get(`${each.twinId} ${each.series}`) ?? []))
+      .sort(longestFirst),
+    ...claim.values
+      .filter(({ twinId }) => isWanted(twinId))
+      .flatMap(ofValues)
+      .sort(longestFirst),
+  ];
   return {
     timeline: [...claim.timeline.map(entryOf), ...changesOfState(claim)],
     series: [...seriesOf((id) => id === claim.id), ...seriesOf((id) => id !== claim.id)],

@@ -43,7 +43,9 @@ export function chart(series: Series, flags: Flags): HTMLElement {
     figures,
     series.caption,
     near.length > 0 ? "The numbers are entries of the timeline." : "",
-    outside > 0 ? `${plural(outside, "numbered entry lies", "numbered entries lie")} outside.` : "",
+    outside > 0
+      ? `${plural(outside, "numbered entry lies", "numbered entries lie")} outside the chart.`
+      : "",
   ];
   const picture = (size: string, width: number) => {
     const attributes = { class: size, viewBox: `0 0 ${width} ${HEIGHT}`, role: "img" };
@@ -97,24 +99,15 @@ function plot(
 }
 
 function drawMarks(marks: readonly Mark[], x: Scale, y: Scale): SVGElement[] {
-  const dots = marks.filter((it) => it.fromMs === it.toMs);
   const periods = marks.filter((it) => it.fromMs !== it.toMs);
-  const path = (some: Mark[], part: (mark: Mark, from: number, to: number) => string) =>
-    some.map((it) => part(it, x(it.fromMs), Math.max(x(it.toMs), x(it.fromMs) + 1))).join("");
+  const bars = periods.map(({ fromMs, toMs, min, max }) => {
+    const gap = (toMs - fromMs) / 25;
+    return `M${x(fromMs + gap)} ${y(min)}H${x(toMs - gap)}V${y(max)}H${x(fromMs + gap)}z`;
+  });
+  const dots = marks.map((it) => `M${x((it.fromMs + it.toMs) / 2)} ${y(it.mean)}h0`);
   return [
-    svg("path", {
-      class: "ranges",
-      d: path(periods, (it, from, to) => `M${from} ${y(it.min)}H${to}V${y(it.max)}H${from}z`),
-    }),
-    svg("path", {
-      class: "means",
-      d: path(periods, (it, from, to) => `M${from} ${y(it.mean)}H${to}`),
-    }),
-    svg("path", {
-      class: "dots",
-      "stroke-width": dots.length > 100 ? 2.2 : 7,
-      d: path(dots, (it, from) => `M${from} ${y(it.mean)}h0`),
-    }),
+    svg("path", { class: "ranges", d: bars.join("") }),
+    svg("path", { class: "dots", "stroke-width": dots.length > 100 ? 2.2 : 6, d: dots.join("") }),
   ];
 }
 

@@ -27,6 +27,8 @@ const attachedField = byId("attached", HTMLInputElement);
 const problem = byId("problem", HTMLElement);
 const result = byId("result", HTMLElement);
 const heading = byId("verdict", HTMLElement);
+const signedBy = byId("signed-by", HTMLElement);
+const fileName = byId("file-name", HTMLElement);
 const cancel = byId("cancel", HTMLButtonElement);
 const workerUrl = URL.createObjectURL(new Blob([WORKER_SOURCE], { type: "text/javascript" }));
 
@@ -37,7 +39,7 @@ function enter(state: "form" | "working" | Verdict["kind"]): void {
   running?.abort();
   document.body.dataset.state = state;
   document.title = TITLE;
-  for (const each of [result, heading, problem]) each.replaceChildren();
+  for (const each of [result, heading, signedBy, fileName, problem]) each.replaceChildren();
   for (const each of [proofField, chainField]) each.removeAttribute("aria-invalid");
 }
 
@@ -99,12 +101,13 @@ function check(): void {
 }
 
 function display(verdict: Verdict, request: Request): void {
+  const content = draw(verdict);
   enter(verdict.kind);
-  result.append(...draw(verdict));
+  result.append(...content);
   heading.textContent = TITLES[verdict.kind];
   document.title = `${TITLES[verdict.kind]} - ${TITLE}`;
-  const name = legibleQuote(shortened(request.proof.name, FILE_NAME_MAX));
-  byId("file-name", HTMLElement).textContent = name;
+  if (verdict.kind === "proven") signedBy.textContent = verdict.signedBy;
+  fileName.textContent = legibleQuote(shortened(request.proof.name, FILE_NAME_MAX));
   scrollTo(0, 0);
   heading.focus();
 }

@@ -15,9 +15,10 @@ import { describeFailure, signaturesOf } from "../wording/describe.js";
 import { legible } from "../wording/formats.js";
 import { originSentence, present } from "../wording/leaves.js";
 import { limits } from "../wording/limits.js";
-import { name, names, plural, when } from "../wording/phrases.js";
+import { name, when } from "../wording/phrases.js";
 import { type Comparison, compare } from "./comparison.js";
 import { bullets, byId, html, sentence } from "./dom.js";
+import { signedBy } from "./report.js";
 
 const FETCH_MS_MAX = 30_000;
 const DIFFERENCES_MAX = 10;
@@ -102,16 +103,11 @@ function confirm(file: VerifiedFile, claim: CheckedParts): void {
   const held = claim.twins.flatMap(({ twin, leaves }) =>
     leaves.map((leaf) => `The ledger held ${present(twin.id, leaf)}. ${originSentence(leaf)}`),
   );
-  const { certificate, witnessSet } = file.proven;
-  const signers = witnessSet.seats
-    .map(({ member }) => member)
-    .filter((member) => certificate.cosignatures.some((it) => it.name.startsWith(`${member}/`)));
-  const companies = plural(witnessSet.seats.length, "company", "companies");
   display(
     "proven",
     "PROVEN",
     line(`The values on this page are those that the ledger held on ${when(claim.header)}.`),
-    line(`${signers.length} of the ${companies} signed that state: ${names(signers)}.`),
+    line(signedBy(file.proven)),
     line("Your browser checked this. It took the following from this site, unproven:"),
     bullets(FROM_THIS_SITE),
     folded("What this does not prove", [...limits(file)]),

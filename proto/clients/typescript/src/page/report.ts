@@ -11,8 +11,9 @@
 
 import { natural } from "../core/bytes.js";
 import { memberOf } from "../core/names.js";
+import type { Proven } from "../verify/result.js";
 import type { Description } from "../wording/describe.js";
-import { name } from "../wording/phrases.js";
+import { listing, name, plural } from "../wording/phrases.js";
 
 export interface Request {
   readonly proof: File;
@@ -27,6 +28,8 @@ export type Verdict = Report | Refusal | Unchecked;
 export interface Report extends Omit<Description, "text">, Course {
   readonly kind: "proven";
   readonly chainId: string;
+  /** The sentence that names the companies which signed. */
+  readonly signedBy: string;
   /** The SHA-256 of each file that the verdict rests on, by its role. */
   readonly hashes: readonly (readonly [role: string, sha256: string])[];
 }
@@ -106,4 +109,11 @@ export function companiesOf(authors: readonly string[]): string[] {
 
 export function byDate(one: Entry, other: Entry): number {
   return natural(dateOf(one), dateOf(other)) || natural(one.height, other.height);
+}
+
+/** Returns the sentence that names the companies which signed. */
+export function signedBy({ certificate, witnessSet }: Proven): string {
+  const signers = companiesOf(certificate.cosignatures.map((each) => each.name));
+  const companies = plural(witnessSet.seats.length, "company", "companies");
+  return `Signed by ${signers.length} of its ${companies}: ${listing(signers.sort())}.`;
 }

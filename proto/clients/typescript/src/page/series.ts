@@ -69,7 +69,7 @@ export function ofPeriods(title: string, periods: readonly Totals[]): Series[] {
       mean: sum / Number(numbers),
     }));
   const caption =
-    "Each bar spans the lowest to the highest reading of a period, and its line is their mean." +
+    "Each bar spans the lowest to the highest reading of a period, and its dot is their mean." +
     " The readings' authors state the dates.";
   return marks.length > 0 ? [{ title, caption, marks }] : [];
 }

@@ -22,6 +22,12 @@ const FLAGGED: readonly Entry["kind"][] = ["alarm", "sample", "value", "transfer
 /** With more entries than these, ordinary changes are listed only on request. */
 const SHORT = 6;
 
+/** Returns whether the timeline, as it is listed at first, leaves room for a chart below it. */
+export function isShort(entries: readonly Entry[]): boolean {
+  const weighty = entries.filter(({ kind }) => kind !== "other");
+  return (weighty.length || entries.length) <= SHORT;
+}
+
 export function numbered(entries: readonly Entry[]): Flags {
   const flagged = entries.filter(({ kind }) => FLAGGED.includes(kind));
   return new Map(flagged.map((entry, index) => [entry, index + 1]));
@@ -51,8 +57,8 @@ export function timeline(entries: readonly Entry[], flags: Flags): HTMLElement[]
 
 function row(entry: Entry, number: number | undefined): HTMLElement {
   const { kind, companies, statedUs, recordedUs, height } = entry;
-  const from = `from the ${companies.length > 1 ? "companies" : "company"} ${listing(companies)}`;
-  const label = `${LABELS[kind]}${entry.name && `: ${name(entry.name)}`}, ${from}`;
+  const title = `${LABELS[kind]}${entry.name && `: ${name(entry.name)}`}`;
+  const label = `${title} · ${companies.length > 1 ? "companies" : "company"}: ${listing(companies)}`;
   const stated =
     statedUs === null ? [html("span", { class: "note" }, "not stated")] : time(statedUs);
   return html(

@@ -4,7 +4,7 @@ import { grouped } from "../wording/formats.js";
 import { chart } from "./chart.js";
 import { bullets, html, sentence } from "./dom.js";
 import type { Refusal, Report, Verdict } from "./report.js";
-import { numbered, timeline } from "./timeline.js";
+import { isShort, numbered, timeline } from "./timeline.js";
 
 const LINES_AT_ONCE = 500;
 
@@ -30,24 +30,32 @@ function proven(report: Report): HTMLElement[] {
     sheet("limits", "What this does not prove", bullets(limits)),
     identity(report),
   ];
-  const flags = numbered(report.timeline);
-  const [first, ...others] = report.series.map((each) => chart(each, flags));
-  const course = [
-    first && html("section", { id: "chart", class: "sheet", "aria-label": "Chart" }, first),
-    report.timeline.length > 0 &&
-      sheet("timeline", "Timeline", ...timeline(report.timeline, flags)),
-    report.omissions.length > 0 && sheet("omissions", "Not drawn", bullets(report.omissions)),
-    others.length > 0 && sheet("charts", "More charts", ...others),
-  ].filter((each) => each instanceof HTMLElement);
+  const course = overTime(report);
   const columns = () =>
     [[overview, ...rest], course].map((each) => html("div", { class: "column" }, ...each));
   return [
     ...(course.length > 0
       ? [html("div", { class: "columns" }, ...columns())]
       : [overview, ...rest]),
-    folded("statement", "The full statement", report.summary, paragraph),
+    ...(report.summary.join() === report.overview.join()
+      ? []
+      : [folded("statement", "The full statement", report.summary, paragraph)]),
     folded("details", "Technical details", report.details, (line) => html("p", {}, line)),
   ];
+}
+
+function overTime({ timeline: entries, series, omissions }: Report): HTMLElement[] {
+  const flags = numbered(entries);
+  const [first, ...others] = series.map((each) => chart(each, flags));
+  const main = [
+    entries.length > 0 && sheet("timeline", "Timeline", ...timeline(entries, flags)),
+    first && html("section", { id: "chart", class: "sheet" }, first),
+  ];
+  return [
+    ...(isShort(entries) ? main : main.reverse()),
+    omissions.length > 0 && sheet("omissions", "Not drawn", bullets(omissions)),
+    others.length > 0 && html("section", { id: "charts", class: "sheet" }, ...others),
+  ].filter((each) => each instanceof HTMLElement);
 }
 
 function refused({ summary, advice, error, hashes }: Refusal): HTMLElement {

@@ -8,7 +8,7 @@ import { verifyFile } from "../verify/files.js";
 import { describe, describeFailure } from "../wording/describe.js";
 import { legible } from "../wording/formats.js";
 import { courseOf } from "./course.js";
-import type { Request, Verdict } from "./report.js";
+import { type Request, signedBy, type Verdict } from "./report.js";
 
 /** A browser holds the whole file in memory. The command reads it in pieces. */
 const ATTACHED_BYTES_MAX = 1 << 30;
@@ -55,7 +55,14 @@ async function judge(request: Request): Promise<Verdict> {
     }
     const { proven } = verified;
     const course = courseOf(proven.claim);
-    return { kind: "proven", ...description, ...course, chainId: toHex(proven.chainId), hashes };
+    return {
+      kind: "proven",
+      ...description,
+      ...course,
+      signedBy: signedBy(proven),
+      chainId: toHex(proven.chainId),
+      hashes,
+    };
   } catch (error) {
     if (!(error instanceof LedgerError)) throw error;
     const { summary } = describeFailure(error);
