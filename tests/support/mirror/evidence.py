@@ -27,6 +27,7 @@ class Archive(Ledger):
     def append(self, *transactions: bytes, time_us: int | None = None) -> list[Judged]:
         results = super().append(*transactions, time_us=time_us)
         self._unstored.append(certified(self.newest))
+        self.states[-2] = {}  # only the head is proven from these copies, which would fill memory
         return results
 
     def run(self, *operations: Any, by: Any = (UTILITY,)) -> None:

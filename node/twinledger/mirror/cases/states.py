@@ -199,10 +199,12 @@ class States:
             yield f"Some earlier states. {self._unreachable}"
 
     def _reason(self, course: _Course) -> str:
-        if len(self._draft.state_heights) >= STATES and len(course.others) > 1:
+        heights = self._draft.state_heights
+        is_plan_met = all(each.is_shown(heights) for each in course.others)
+        if is_plan_met and len(course.others) < STATES:
+            return "replaced within their own block, or recorded after a later owner took over."
+        if is_plan_met or len(heights) >= STATES:
             return f"a file has at most {STATES} states. A shorter period gives more."
-        if course.count <= STATES and len(course.others) < course.count:
-            return "replaced within its own block, or recorded after a later owner took over."
         return f"there is no room. {LARGER}"
 
     def absences(self) -> Iterator[str]:
@@ -233,12 +235,14 @@ def _course(scope: Scope, key: str, end: int) -> _Course:
         return [*view.rows(query.limit(1 if conditions else STATES))]
 
     def held(changes: Sequence[Row[Any]]) -> list[Held]:
+        """Takes the value with which each one's block ended: no state shows another."""
         spans = []
         for each in changes:
             later = select(_WRITTEN).where(*own, _CHANGES.version > each.version)
+            later = later.where(each.height < _WRITTEN)
             following = view.scalar(later.order_by(_CHANGES.version).limit(1))
             spans.append(Held(each.height, end if following is None else min(end, following - 1)))
-        return [each for each in spans if each.first <= each.last]
+        return [each for each in dict.fromkeys(spans) if each.first <= each.last]
 
     others, extremes = earliest(), list[Row[Any]]()
     last = [*view.rows(during.order_by(*newest_first).limit(1))] or begins
@@ -246,9 +250,13 @@ def _course(scope: Scope, key: str, end: int) -> _Course:
     if least is not None and least != greatest:
         extremes = earliest(_CHANGES.number == least) + earliest(_CHANGES.number == greatest)
     if count + len(begins) > STATES:
-        first_us, span_us = others[0].time_us, last[0].time_us - others[0].time_us
-        times_us = (first_us + span_us * each // 16 for each in _SIXTEENTHS)
-        others = [row for each in times_us for row in earliest(time_us >= each)]
+        # Even times come first. Even versions fill up, in case most changes came in one burst.
+        others = [
+            row
+            for column in (time_us, _CHANGES.version)
+            for each in _steps(getattr(others[0], column.name), getattr(last[0], column.name))
+            for row in view.rows(during.where(column >= each).order_by(column).limit(1))
+        ]
     return _Course(
         key,
         count + len(begins),
@@ -258,3 +266,7 @@ def _course(scope: Scope, key: str, end: int) -> _Course:
         held(begins + others),
         view.row(rows.where(*dated_in, _CHANGES.removed).limit(1)) is not None,
     )
+
+
+def _steps(first: int, last: int) -> list[int]:
+    return [first + (last - first) * each // 16 for each in _SIXTEENTHS]

@@ -272,11 +272,11 @@ def test_many_changes_are_shown_by_their_ends_their_extremes_and_even_steps(empt
     )
 
 
-def flood(archive, blocks, per_block, hours):
-    """Gives `a` updates of soh, hourly samples of heat, an alarm in each block, and a rare one."""
+def flood(archive, blocks, per_block, count):
+    """Gives `a` updates of soh, 400 hours of heat, an alarm in each block, and one rare alarm."""
     archive.run(op.create_twin("a"))
-    for first in range(0, hours, 200):
-        samples = [(Timestamp(old(n)), float(n)) for n in range(first, first + 200)]
+    for first in range(0, count, 200):
+        samples = [(Timestamp(old(n * 400 / count)), float(n)) for n in range(first, first + 200)]
         archive.run(op.record("a", {"heat": samples}))
     for number in range(blocks):
         updates = [op.update_twin("a", set={"soh": number})] * per_block
@@ -285,11 +285,11 @@ def flood(archive, blocks, per_block, hours):
 
 
 @pytest.mark.parametrize(
-    ("blocks", "per_block", "hours"),
-    [(150, 1, 400), pytest.param(2_000, 50, 100_000, marks=pytest.mark.full)],
+    ("blocks", "per_block", "count"),
+    [(150, 1, 400), pytest.param(1_000, 100, 100_000, marks=pytest.mark.full)],
 )
-def test_alarms_come_before_charts_and_every_cut_is_announced(empty, blocks, per_block, hours):
-    flood(empty, blocks, per_block, hours)
+def test_alarms_come_before_charts_and_every_cut_is_announced(empty, blocks, per_block, count):
+    flood(empty, blocks, per_block, count)
     case = empty.case("a", values=("soh", "heat"))
     assert 95_000 < len(case.proof.raw) < 100_000
     alarms = [each for each in facts(case)["timeline"] if each["kind"] == "alarm"]
@@ -300,7 +300,7 @@ def test_alarms_come_before_charts_and_every_cut_is_announced(empty, blocks, per
         " ones are included. A shorter period or a larger size gives more."
     )
     assert courses(case)["a soh"][-1] == blocks - 1
-    assert facts(case)["series"][0]["max"] == hours - 1
+    assert facts(case)["series"][0]["max"] == count - 1
     assert len(facts(case)["states"]) <= 3
 
 
@@ -336,3 +336,12 @@ def test_a_work_order_that_was_closed_before_the_period_is_not_included(empty):
         return sorted(each for name, (each, *_) in own.items() if name.endswith("status"))
 
     assert (statuses(None), statuses(day(1))) == (["done", "open"], ["open"])
+
+
+def test_of_several_changes_in_one_block_the_last_is_shown(empty):
+    empty.run(op.create_twin("a"))
+    for first in (0, 10, 20):
+        empty.run(*(op.update_twin("a", set={"soh": first + each}) for each in range(10)))
+    case = empty.case("a")
+    assert courses(case) == {"a soh": [9, 19, 29]}
+    assert case.notes.left_out[0].startswith("27 of 30 values of soh: replaced within their own")
