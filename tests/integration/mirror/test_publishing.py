@@ -3,6 +3,7 @@
 import csv
 import json
 import shutil
+import socket
 import subprocess
 from collections.abc import Iterator
 from copy import copy
@@ -252,3 +253,6 @@ def test_the_advised_mirror_serves_the_pages(owner: Owner, tmp_path: Path, monke
     stopped = owner.type("publish", "add", BATTERY, "--yes")
     with owner.user.follow_until(Step.RUN_MIRROR, stopped, "The mirror serves at"):
         until(lambda: owner.json("publish", "list")["served"], "the public server")
+        with socket.create_server(("127.0.0.1", 0)) as taken:
+            owner.type("publish", "address", "--listen", f"127.0.0.1:{taken.getsockname()[1]}")
+            until(lambda: "ADDRESS_IN_USE" in owner.type("publish", "list"), "the reason")

@@ -36,8 +36,6 @@ from twinledger.mirror.web.tls import server_context
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.models.family import abbreviated_by
 
-_START_SECONDS: Final = 15.0
-"""How long a command waits for the mirror to start the public server."""
 _COMMA: Final = re.compile(r",(?![^\[(]*[\])])")
 """One that is not in the brackets of an own name, such as ``Size (w, h)``."""
 
@@ -124,7 +122,7 @@ def add(
         f"Published {chosen.model}. For a twin's address and label: {site.step(Step.PRINT_LABEL)}"
     )
     content = to_json(reach) | {"discloses": [line.strip() for line in lines]}
-    _report(site, new, content, text, warnings, _START_SECONDS)
+    _report(site, new, content, text, warnings, is_new=True)
 
 
 @publish.command("list", example="twinledger publish list")
@@ -278,7 +276,7 @@ def address(
         warnings += [line] if yes else []
     warnings += site.save(new)
     text = f"Addresses begin with {new.base_url}{addresses.PREFIX}"
-    _report(site, new, {}, text, warnings, _START_SECONDS)
+    _report(site, new, {}, text, warnings, is_new=True)
 
 
 def _require_tls_beyond_loopback(new: PublicSettings) -> None:
@@ -298,12 +296,13 @@ def _report(
     content: dict[str, Any],
     text: str,
     warnings: list[str],
-    wait_seconds: float = 0,
+    *,
+    is_new: bool = False,
 ) -> None:
     """Prints a command's result, and whether the pages are served."""
     is_served = False
     if current and current.publications:
-        problem = site.serving_problem(current, wait_seconds)
+        problem = site.serving_problem(current, is_new=is_new)
         is_served, warnings = not problem, [*warnings, *filter(None, [problem])]
     if wants_json():
         where = {"url": current and current.base_url, "listen": current and current.listen}

@@ -1,7 +1,6 @@
 """A mirror's public pages as the commands see them: their settings, and whether they are served."""
 
 import shlex
-import socket
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -13,9 +12,9 @@ from twinledger.cli.mirror.asking import MirrorReader, mirror_reader
 from twinledger.cli.mirror.options import DEFAULT_FOLDER, Files, source_of
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection
-from twinledger.ledger import names
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.following.progress import OutputReport
 from twinledger.mirror.following.status_file import read_running
 from twinledger.mirror.public import addresses, settings
 from twinledger.mirror.public.settings import PublicSettings
@@ -23,7 +22,9 @@ from twinledger.mirror.reading.view import View
 from twinledger.twins.records import TwinRecord
 
 _POLL_SECONDS: Final = 0.1
-_CONNECT_SECONDS: Final = 2.0
+_NOTICE_SECONDS: Final = 3.5
+"""Until then, a mirror's report may be about the previous settings."""
+_START_SECONDS: Final = 20.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,19 +131,28 @@ class Site:
             reason = "it has no model, and only the twins of a model can be published"
         raise LedgerError(Code.BAD_REQUEST, f"{twin_id} has no public page: {reason}")
 
-    def serving_problem(self, current: PublicSettings, wait_seconds: float = 0) -> str | None:
-        """Returns why no page is served, and what to do; None if the server listens."""
-        if read_running(self.files.folder) is None:
-            step = next_command(Step.RUN_MIRROR, folder=self.files.folder)
-            if self._is_of_devnet:
-                step = next_command(Step.START_DEVNET, devnet=self.files.folder.parent)
-            return f"No page is served while the mirror is stopped. Start it as usual, or: `{step}`"
-        deadline = time.monotonic() + wait_seconds
-        while not _is_listening(current.listen):
-            if time.monotonic() >= deadline:
-                return f"No page is served at {current.listen} yet. The mirror's log says why."
+    def serving_problem(self, current: PublicSettings, *, is_new: bool = False) -> str | None:
+        """Returns why no page is served, and what to do; None if the mirror reports that they are.
+
+        If the settings are new, it gives the mirror time to act on them.
+        """
+        started = time.monotonic()
+        while running := read_running(self.files.folder):
+            outputs, waited = running.outputs or OutputReport(), time.monotonic() - started
+            is_served = outputs.public_url == current.base_url
+            is_moved = self.stored is not None and _port_of(self.stored) != _port_of(current)
+            is_current = not is_new or waited > _NOTICE_SECONDS
+            if is_served and (is_current or not is_moved):
+                return None
+            if outputs.public_problem and is_current:
+                return outputs.public_problem
+            if not is_new or waited > _START_SECONDS:
+                return "No page is served yet. If that lasts, look at the mirror's log."
             time.sleep(_POLL_SECONDS)
-        return None
+        step = next_command(Step.RUN_MIRROR, folder=self.files.folder)
+        if self._is_of_devnet:
+            step = next_command(Step.START_DEVNET, devnet=self.files.folder.parent)
+        return f"No page is served while the mirror is stopped. Start it as usual, or: `{step}`"
 
 
 def address_warnings(site: Site, current: PublicSettings) -> list[str]:
@@ -157,9 +167,5 @@ def address_warnings(site: Site, current: PublicSettings) -> list[str]:
     return [f"{url} {fault}. Before you print labels, set an address to keep for years: {step}"]
 
 
-def _is_listening(address: str) -> bool:
-    try:
-        socket.create_connection(names.host_and_port(address), _CONNECT_SECONDS).close()
-    except OSError:
-        return False
-    return True
+def _port_of(current: PublicSettings) -> tuple[object, ...]:
+    return current.listen, current.tls_certificate, current.tls_key
