@@ -29,9 +29,10 @@ def imported_by(file: Path) -> set[str]:
 
 
 def test_the_extra_names_exactly_the_libraries_that_the_mirror_imports() -> None:
-    files = (ROOT / "node" / "twinledger" / "mirror").rglob("*.py")
+    package = ROOT / "node" / "twinledger"
+    files = [*(package / "mirror").rglob("*.py"), package / "cli" / "publishing" / "labels.py"]
     libraries = set[str]().union(*map(imported_by, files)) - sys.stdlib_module_names
-    assert libraries - OF_BASE_AND_CLIENT == {name.replace("-", "_") for name in MIRROR}
+    assert libraries - OF_BASE_AND_CLIENT - {"click"} == {name.replace("-", "_") for name in MIRROR}
 
 
 @pytest.mark.parametrize(("extra", "name"), [("mirror-core", "nicegui"), ("node", "grpcio")])
