@@ -17,7 +17,7 @@ WITHOUT_TRANSACTIONS = """
     rule list, rule show, rule try, sim, twin commands, twin diff, twin fetch, twin files,
     twin corrections, twin evidence,
     twin get, twin history, twin list, twin prove, twin samples, twin totals, twin trace,
-    twin watch, token, tx prove, tx status, verify
+    twin watch, token, tx prove, tx status, verify, verifier
 """
 WITH_THEIR_OWN_SIGNERS = "approval, connect, demo, devnet"
 
