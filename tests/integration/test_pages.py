@@ -48,6 +48,7 @@ GUIDES = [
         "predictions.md",
         "privacy.md",
         "proofs.md",
+        "publishing.md",
         "rest.md",
         "rules.md",
         "sdk.md",
