@@ -28,6 +28,7 @@ COMMANDS: Final = {
     "clients": "cluster.clients",
     "hostile": "hostile.main",
     "mirror": "mirror.main",
+    "replay": "mirror.replay",
     "audit": "parts.audits",
     "disk": "parts.disk",
     "models": "parts.models",

@@ -122,7 +122,7 @@ async def run(
             server.serve(whole_application(mirror, settings, triggers, signer, outputs), port),
             webhooks.run(),
             public.run(),
-            GapFiller(database, database_url, follower).run(),
+            GapFiller(database, database_url, follower.store, follower.tracker).run(),
             _keep_reporting(status, follower, triggers, outputs),
             stop.wait(),
         ]

@@ -305,6 +305,31 @@ def test_a_users_view_and_grant_outlast_the_migration(site, answers):
             assert database.execute(granted).fetchone() == (True,)
 
 
+@pytest.mark.parametrize("kind", DATABASES)
+def test_a_mirror_replays_the_releases_blocks_and_proves_what_the_nodes_have_pruned(
+    site, user, answers, kind
+):
+    require(site, kind)
+    with connected(site.databases[kind]) as database:
+        first = "SELECT min(height) FROM updates WHERE twin_id = 'old-pump'"
+        ((height,),) = database.execute(first).fetchall()
+    assert user.ask(f"block get {height}")[1][0]["code"] == "PRUNED"
+    options = site.options(kind)
+    with user.mirror(f"{options} --node utility-1 --require-login"):
+        user.run(f"twin prove old-pump --property flow --at {height} --out {kind}.early {options}")
+
+        def coverage() -> list[tuple[int, str]]:
+            _, (status,) = user.ask(f"mirror status {options}")
+            return [(each["first_height"], each["coverage"]) for each in status["past"]]
+
+        until(lambda: coverage() == [(0, "covered")], "the replay")
+    statement = user.run(f"verify {kind}.early --chain-id {site.layout.chain_id.hex()}")
+    assert "12.5" in statement
+    assert f"block {height}" in statement
+    code, (report,) = user.ask(f"mirror check {options}")
+    assert (code, report["findings"]) == (0, [])
+
+
 def test_proofs_verify_alike_in_both_directions(site, user, answers, release):
     proofs = site.answers["proofs"]
     assert {code for code, _ in proofs.values()} == {0}

@@ -20,7 +20,7 @@ from twinledger.ledger.names import IdentityName
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.intake import BlockIntake
 from twinledger.mirror.following.link import Link, Source
-from twinledger.mirror.following.progress import PastReport, Progress, Tracker
+from twinledger.mirror.following.progress import Progress, Tracker
 from twinledger.mirror.following.storing import Store
 
 _STATUS_SECONDS: Final = 2.0
@@ -40,7 +40,7 @@ class Follower:
         chain_id: The chain, 32 bytes.
         identity: The name of the mirror's own identity.
         store: The database's one writer, which also takes replayed blocks.
-        has_new_state: Set whenever it begins to serve a state; for one waiter to clear.
+        tracker: Keeps its progress, to which the replay adds its own.
     """
 
     def __init__(self, database: Database, source: Source, folder: Path) -> None:
@@ -49,16 +49,15 @@ class Follower:
         self.chain_id: bytes = self._link.profile.chain_id
         self.identity: IdentityName = IdentityName(source.identity.name)
         self._folder = folder
-        self._tracker = Tracker()
-        self.store: Store = Store(database, self.chain_id, self._tracker.note_position)
-        self.has_new_state: asyncio.Event = self._tracker.has_new_state
+        self.tracker: Tracker = Tracker()
+        self.store: Store = Store(database, self.chain_id, self.tracker.note_position)
         self._ledger: Ledger | None = None
         self._is_stopping = False
 
     @property
     def progress(self) -> Progress:
         """Its state now; any thread may read it."""
-        return self._tracker.progress
+        return self.tracker.progress
 
     @property
     def profile(self) -> Profile:
@@ -76,13 +75,9 @@ class Follower:
             raise LedgerError(Code.CONNECTION_LOST, "the mirror's node does not answer")
         return self._ledger
 
-    def note_past(self, report: PastReport) -> None:
-        """Adds to its progress how much of its past the mirror can prove."""
-        self._tracker.note_past(report)
-
     async def wait_beyond(self, height: int) -> int:
         """Waits until the mirror serves a greater height, and returns that height."""
-        return await self._tracker.wait_beyond(height)
+        return await self.tracker.wait_beyond(height)
 
     async def open(self) -> None:
         """Looks at the database. One that is down or full is tried again by `run`.
@@ -95,7 +90,7 @@ class Follower:
         except LedgerError as error:
             if not CATALOGUE[error.code].waiting_helps:
                 raise
-            self._tracker.note_failure(error)
+            self.tracker.note_failure(error)
 
     async def close(self) -> None:
         """Lets the running write end, and releases the database."""
@@ -131,7 +126,7 @@ class Follower:
                     await self._pause()
                     with suppress(LedgerError):  # `BlockIntake` reports it when the node is back
                         await self.store.position()
-                    if self._tracker.failures > 1:  # not for a node that merely restarts
+                    if self.tracker.failures > 1:  # not for a node that merely restarts
                         await self._link.ask_others()
         except ExceptionGroup as group:
             raise _first_of(group) from None
@@ -141,7 +136,7 @@ class Follower:
         async with AsyncExitStack() as stack:
             try:
                 ledger = await stack.enter_async_context(self._link.open())
-                self._tracker.note_node(await ledger.status())
+                self.tracker.note_node(await ledger.status())
                 self._ledger = ledger
                 async with asyncio.TaskGroup() as tasks:
                     tasks.create_task(self._watch(ledger))
@@ -150,7 +145,7 @@ class Follower:
                 self._fail(error)
             finally:
                 was_shared, self._ledger = self._ledger is not None, None
-                self._tracker.note_node(None)
+                self.tracker.note_node(None)
             if was_shared:
                 lingering.create_task(_close_later(stack.pop_all()))
 
@@ -158,12 +153,12 @@ class Follower:
         while True:
             await self._link.learn(ledger)
             await asyncio.sleep(_STATUS_SECONDS)
-            self._tracker.note_node(await ledger.status())
+            self.tracker.note_node(await ledger.status())
 
     async def _keep_taking(self, ledger: Ledger) -> NoReturn:
         while True:
             try:
-                intake = BlockIntake(ledger, self._link, self.store, self._tracker, self._folder)
+                intake = BlockIntake(ledger, self._link, self.store, self.tracker, self._folder)
                 await _in_own_task(intake.run())
             except ExceptionGroup as group:
                 if _first_of(group).code in (Code.CONNECTION_LOST, Code.STOPPING):
@@ -177,15 +172,15 @@ class Follower:
         error = _first_of(raised)
         if error.code is Code.ACCESS_DENIED:
             error = LedgerError(Code.MIRROR_NOT_ALLOWED, self.identity)
-        if error.code is Code.MIRROR_NOT_ALLOWED and not self._tracker.has_succeeded:
+        if error.code is Code.MIRROR_NOT_ALLOWED and not self.tracker.has_succeeded:
             raise error
-        self._tracker.note_failure(error)
+        self.tracker.note_failure(error)
 
     async def _pause(self) -> None:
         error = self.progress.error
         lasting = error is not None and not CATALOGUE[error.code].waiting_helps
         longest = _LASTING_PAUSE_SECONDS_MAX if lasting else _PAUSE_SECONDS_MAX
-        doublings = min(max(self._tracker.failures - 1, 0), 16)
+        doublings = min(max(self.tracker.failures - 1, 0), 16)
         await asyncio.sleep(min(longest, _PAUSE_SECONDS_MIN * 2**doublings))
 
 

@@ -84,10 +84,7 @@ class Archive:
         store = Store(self.database, self.world.genesis.chain_id, tracker.note_position)
         try:
             await store.position()
-            follower = SimpleNamespace(
-                store=store, progress=tracker.progress, note_past=tracker.note_past
-            )
-            is_done = await filling.GapFiller(self.database, self.url, cast("Any", follower)).fill()
+            is_done = await filling.GapFiller(self.database, self.url, store, tracker).fill()
             return is_done, tracker.progress.past
         finally:
             await store.close()
@@ -186,6 +183,9 @@ def test_random_traffic_replays_from_any_height(archive_of, seed, monkeypatch):
         assert archive.writes(first) == archive.expected(first)
 
 
+@pytest.mark.parametrize(
+    "database_url", ["sqlite", pytest.param("postgresql", marks=pytest.mark.full)], indirect=True
+)
 def test_a_child_process_closes_the_gap(archive_of, database_url):
     archive = archive_of(eventful(), database_url).store()
     assert archive.spans() == [
@@ -287,10 +287,10 @@ def test_a_failure_is_tried_again_after_ever_longer_pauses(monkeypatch):
         pauses.append(seconds)
         raise asyncio.CancelledError if len(pauses) == 9 else TimeoutError
 
-    follower = SimpleNamespace(has_new_state=asyncio.Event())
-    follower.has_new_state.set()
+    tracker, unused = Tracker(), cast("Any", None)
+    tracker.has_new_state.set()
     monkeypatch.setattr(filling.GapFiller, "fill", fail)
     monkeypatch.setattr(asyncio, "wait_for", wait_for)
     with pytest.raises(asyncio.CancelledError):
-        asyncio.run(filling.GapFiller(cast("Any", None), "", cast("Any", follower)).run())
+        asyncio.run(filling.GapFiller(unused, "", unused, tracker).run())
     assert pauses == [5, 20, 80, 320, 1280, 5120, 20480, 21600, 21600]

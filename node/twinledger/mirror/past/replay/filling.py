@@ -14,8 +14,8 @@ from typing import Final, NoReturn
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.versions.storing import ReplayedBlock
-from twinledger.mirror.following.follower import Follower
-from twinledger.mirror.following.progress import PastReport
+from twinledger.mirror.following.progress import PastReport, Tracker
+from twinledger.mirror.following.storing import Store
 from twinledger.mirror.past.replay.coverage import Coverage, Span, replay_failure, spans
 from twinledger.mirror.past.replay.messages import LENGTH, Answer, Order, pack
 
@@ -34,19 +34,22 @@ _logger = logging.getLogger(__name__)
 class GapFiller:
     """Replays one gap after the other. It belongs to the event loop that serves the mirror."""
 
-    def __init__(self, database: Database, database_url: str, follower: Follower) -> None:
-        self._database, self._database_url, self._follower = database, database_url, follower
+    def __init__(
+        self, database: Database, database_url: str, store: Store, tracker: Tracker
+    ) -> None:
+        self._database, self._database_url = database, database_url
+        self._store, self._tracker = store, tracker
 
     async def run(self) -> NoReturn:
         """Runs until it is cancelled. Without a gap it sleeps until a state is copied."""
         pause_seconds = PAUSE_SECONDS_MIN
         while True:
-            await self._follower.has_new_state.wait()
-            self._follower.has_new_state.clear()
+            await self._tracker.has_new_state.wait()
+            self._tracker.has_new_state.clear()
             while not await self.fill():
                 with suppress(TimeoutError):
-                    await asyncio.wait_for(self._follower.has_new_state.wait(), pause_seconds)
-                self._follower.has_new_state.clear()
+                    await asyncio.wait_for(self._tracker.has_new_state.wait(), pause_seconds)
+                self._tracker.has_new_state.clear()
                 pause_seconds = min(4 * pause_seconds, _PAUSE_SECONDS_MAX)
             pause_seconds = PAUSE_SECONDS_MIN
 
@@ -54,7 +57,7 @@ class GapFiller:
         """Tries each gap once. Returns whether none is left that the mirror has the blocks of."""
         try:
             for span in await self._survey():
-                if span.is_fillable and self._follower.progress.height is not None:
+                if span.is_fillable and self._tracker.progress.height is not None:
                     await self._fill(span)
             return not any(span.is_fillable for span in await self._survey())
         except LedgerError as error:
@@ -68,7 +71,7 @@ class GapFiller:
             async with aclosing(_batches(Order(self._database_url, span.heights))) as batches:
                 async for batch in batches:
                     started = time.monotonic()
-                    await self._follower.store.store_replayed(batch)
+                    await self._store.store_replayed(batch)
                     height += len(batch)
                     await self._survey()
                     await asyncio.sleep(_REST_FACTOR * (time.monotonic() - started))
@@ -77,7 +80,7 @@ class GapFiller:
                 problem = error.detail if error.code is Code.REPLAY_FAILED else error.summary
                 failure = replay_failure(height, problem)
                 _logger.warning("%s", failure, extra={"code": failure.code})
-                await self._follower.store.note_replay_failure(height, problem)
+                await self._store.note_replay_failure(height, problem)
         else:
             _logger.info("replayed the blocks %d to %d", span.first_height, last)
 
@@ -90,7 +93,7 @@ class GapFiller:
             blocks_to_replay=sum(len(each.heights) for each in current if each.is_fillable),
             has_failed=any(each.coverage is Coverage.FAILED for each in current),
         )
-        self._follower.note_past(report)
+        self._tracker.note_past(report)
         return current
 
     def _read_spans(self) -> list[Span]:
