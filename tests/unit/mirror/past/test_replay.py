@@ -250,6 +250,14 @@ def test_a_cut_during_a_replay_ends_it_without_storing_anything(archive_of):
         archive.writes()
 
 
+def test_an_unforeseen_error_is_reported_after_the_blocks_before_it(archive_of):
+    archive = archive_of(eventful()).store()
+    execute(archive.url, "UPDATE transactions SET transaction_id = 'x' WHERE height = 2")
+    blocks, failure = cast("Any", worker.answers(worker.replayed(archive.database, range(5))))
+    assert [block.header.height for block in blocks] == [0]
+    assert (failure.code, failure.detail[:10]) == (Code.REPLAY_FAILED, "ValueError")
+
+
 KILLED = """
 import os, signal
 from twinledger.mirror.past.replay import worker

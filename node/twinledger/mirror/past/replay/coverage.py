@@ -7,6 +7,7 @@ from sqlalchemy import Connection, select
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
+from twinledger.mirror.database.position import read_position
 from twinledger.mirror.database.versions.lookups import covered_ranges, gaps
 
 
@@ -71,7 +72,7 @@ def spans(connection: Connection) -> list[Span]:
 def _first_without_body(connection: Connection, gap: range) -> int:
     """Returns the first height of a gap whose transactions are missing, or else its stop."""
     blocks = schema.blocks.c
-    history_from = connection.execute(select(schema.mirror.c.history_from)).scalar_one()
+    history_from = read_position(connection).history_from
     heights = blocks.height.between(gap.start, min(gap.stop, history_from) - 1)
     query = select(blocks.height).where(heights, blocks.transactions.is_(None))
     height: int | None = connection.scalar(query.order_by(blocks.height).limit(1))

@@ -62,7 +62,9 @@ class GapFiller:
             return not any(span.is_fillable for span in await self._survey())
         except LedgerError as error:
             _logger.warning("cannot replay history now: %s", error.summary)
-            return False
+        except Exception:  # the mirror must go on following and serving
+            _logger.exception("cannot replay history")
+        return False
 
     async def _fill(self, span: Span) -> None:
         height, last = span.first_height, span.last_height

@@ -15,6 +15,7 @@ from sqlalchemy import Connection
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.untrusted import printable
 from twinledger.mirror.database import subtrees
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.failures import typed_errors
@@ -31,6 +32,7 @@ BATCH_BYTES: Final = 512 << 10
 """Storing a batch holds up the following of new blocks, so it is small."""
 _BATCH_SECONDS: Final = 2.0
 _ROW_BYTES: Final = 200
+_PROBLEM_LENGTH_MAX: Final = 300
 
 
 def replayed(database: Database, heights: range) -> Iterator[ReplayedBlock]:
@@ -83,6 +85,8 @@ def answers(blocks: Iterable[ReplayedBlock]) -> Iterator[Answer]:
                 batch, size, due = [], 0, time.monotonic() + _BATCH_SECONDS
     except LedgerError as error:
         failure = error
+    except Exception as error:  # noqa: BLE001 - damaged rows can provoke any
+        failure = LedgerError(Code.REPLAY_FAILED, printable(repr(error), _PROBLEM_LENGTH_MAX))
     if batch:
         yield batch
     if failure:
@@ -92,6 +96,7 @@ def answers(blocks: Iterable[ReplayedBlock]) -> Iterator[Answer]:
 def main() -> None:
     """Reads an order from standard input, and writes the answers to standard output."""
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)  # systemd sends it to all; the mirror ends this
     source, sink = sys.stdin.buffer, sys.stdout.buffer
     if not (length := source.read(LENGTH.size)):
         return
