@@ -91,8 +91,9 @@ class Archive:
 
 
 @pytest.fixture
-def archive_of(tmp_path) -> Iterator[Any]:
+def archive_of(tmp_path, monkeypatch) -> Iterator[Any]:
     """Opens an archive, by default in SQLite."""
+    monkeypatch.setattr(filling, "NICENESS", 0)  # or other tests would starve it
     opened: list[Archive] = []
 
     def open_archive(world: World, url: str = f"sqlite:///{tmp_path}/mirror") -> Archive:

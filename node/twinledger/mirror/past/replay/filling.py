@@ -24,7 +24,8 @@ PAUSE_SECONDS_MIN: Final = 5.0
 _PAUSE_SECONDS_MAX: Final = 6 * 3600.0
 _REST_FACTOR: Final = 2.0
 """It rests this many times as long as a batch took to store, which leaves the writer to others."""
-_NICENESS: Final = 19
+NICENESS: Final = 10
+"""It gets a tenth of a busy core. With 19 it would hardly advance on a busy machine."""
 _OVERTAKEN: Final = (Code.BLOCK_OUT_OF_ORDER, Code.MIRROR_NOT_READY)
 """A cut or a copy of the state came between. That is no failure: the gaps are others now."""
 
@@ -115,7 +116,7 @@ async def _batches(order: Order) -> AsyncGenerator[list[ReplayedBlock], None]:
     assert child.stdin is not None and child.stdout is not None  # noqa: PT018, S101
     try:
         with suppress(OSError):  # it may have ended already
-            os.setpriority(os.PRIO_PROCESS, child.pid, _NICENESS)
+            os.setpriority(os.PRIO_PROCESS, child.pid, NICENESS)
         child.stdin.write(pack(order))
         left = len(order.heights)
         while left:

@@ -1,4 +1,4 @@
-"""The child process that replays one gap, at the lowest priority."""
+"""The child process that replays one gap, at low priority."""
 
 import os
 import pickle
