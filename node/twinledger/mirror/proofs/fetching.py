@@ -20,6 +20,8 @@ from twinledger.proofs.claims import TransactionsClaim
 from twinledger.proofs.verify import verify
 
 FETCHING_S: Final = 10.0
+_LACKING: Final = (Code.MIRROR_NOT_READY, Code.REPLAY_FAILED, Code.PRUNED)
+"""The refusals after which another attempt may succeed, the most hopeful first."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +54,7 @@ async def first(mirror: Mirror, identity: str, attempts: Sequence[Attempt]) -> P
         try:
             proof = await source(mirror, identity, attempt.question)
         except LedgerError as error:
-            if error.code not in (Code.PRUNED, Code.MIRROR_NOT_READY):
+            if error.code not in _LACKING:
                 raise
             if source is _from_archive:
                 refusals.setdefault(error.code, error)
@@ -62,7 +64,7 @@ async def first(mirror: Mirror, identity: str, attempts: Sequence[Attempt]) -> P
             attempt.check(proof.proven.disclosed)
             return proof
     missing = LedgerError(Code.PRUNED, "the mirror lacks the block in which it was written")
-    raise refusals.get(Code.MIRROR_NOT_READY) or refusals.get(Code.PRUNED, missing)
+    raise next((refusals[code] for code in _LACKING if code in refusals), missing)
 
 
 async def _from_node(mirror: Mirror, identity: str, question: Question) -> Proof:
