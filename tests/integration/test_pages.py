@@ -40,6 +40,7 @@ GUIDES = [
         "commands.md",
         "connectors/mqtt.md",
         "contracts.md",
+        "evidence.md",
         "export.md",
         "graphs.md",
         "import.md",

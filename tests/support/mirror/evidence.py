@@ -7,6 +7,7 @@ from tests.support.execution.chain import UTILITY, Judged
 from tests.support.mirror.mirrored import certified
 from tests.support.proofs.files import Ledger
 from tests.support.proofs.world import founded
+from twinledger.consortium.members import CONSORTIUM_KEY
 from twinledger.mirror.cases.assembling import assemble
 from twinledger.mirror.cases.request import Case, CaseRequest
 from twinledger.mirror.database.connecting import Database
@@ -27,7 +28,8 @@ class Archive(Ledger):
     def append(self, *transactions: bytes, time_us: int | None = None) -> list[Judged]:
         results = super().append(*transactions, time_us=time_us)
         self._unstored.append(certified(self.newest))
-        self.states[-2] = {}  # only the head is proven from these copies, which would fill memory
+        # Only the head is proven from these copies of the state, which would fill the memory.
+        self.states[-2] = {CONSORTIUM_KEY: self.states[-2][CONSORTIUM_KEY]}
         return results
 
     def run(self, *operations: Any, by: Any = (UTILITY,)) -> None:
