@@ -31,7 +31,7 @@ from twinledger.v1.model_pb2 import Model
 RECORD_BYTES_MAX: Final = 2_500
 """The largest leaf that is shown. About 200 bytes of it are its origin."""
 VALUES_OF_PART_MAX: Final = 6
-BUDGET_BYTES: Final = 64_000
+BUDGET_BYTES: Final = 80_000
 """For the values and parts in the page and in its proof together, as they are sent. Verify's script
 takes most of the rest of 200 KB."""
 # High estimates of the Merkle paths and the markup of each thing, after compression.

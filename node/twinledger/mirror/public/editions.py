@@ -42,7 +42,8 @@ PROOF_BYTES_MAX: Final = 16 << 20
 READS_PER_S: Final = 100
 _SHARED_TICKET_US: Final = 60 * SECOND_US
 _EARLY_FETCHES_MAX: Final = 4
-_READ_S: Final = 2.0
+_READ_S: Final = 4.0
+"""Less than the time for which the writer waits to cut back its log."""
 _WAITING_S: Final = 10.0
 _VISITOR: Final = "visitor"
 

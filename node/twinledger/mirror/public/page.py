@@ -16,6 +16,7 @@ from typing import Final
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
 from twinledger.ledger.names import TwinId, member_of
+from twinledger.mirror.proofs import verifier_page
 from twinledger.mirror.public.content import PublicPart, PublicValue, Status
 from twinledger.mirror.public.document import JSON_SUFFIX, proof_suffix
 from twinledger.mirror.public.editions import Edition
@@ -23,7 +24,6 @@ from twinledger.mirror.public.words import MISSING, Text, Words
 from twinledger.proofs.wording import phrases
 
 SCRIPT_PATH: Final = "/verify.js"
-VERIFIER_PATH: Final = "/verifier.html"
 _ROOT: Final = "../.."
 _STYLE: Final = files(__package__).joinpath("static/page.css").read_text("utf-8")
 POLICY: Final = (
@@ -244,7 +244,7 @@ def _verify(edition: Edition) -> _Html:
             "To check without this site, keep ",
             _element("a", "the proof", href=proof),
             " and ",
-            _element("a", "the offline verifier", href=_ROOT + VERIFIER_PATH),
+            _element("a", "the offline verifier", href=_ROOT + verifier_page.PATH),
             ".",
         ),
         id="verify",

@@ -23,6 +23,7 @@ from starlette.routing import Router
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.proofs import verifier_page
 from twinledger.mirror.public import addresses, document, page
 from twinledger.mirror.public.editions import Edition, Editions
 from twinledger.mirror.public.words import languages_of
@@ -44,11 +45,6 @@ _ALWAYS: Final = {
     "X-Robots-Tag": "noindex, nofollow",
 }
 _FOR_ANY_SITE: Final = {"Access-Control-Allow-Origin": "*"}
-_FILES: Final = {
-    page.SCRIPT_PATH: ("twinledger.mirror.public", "text/javascript; charset=utf-8"),
-    page.VERIFIER_PATH: ("twinledger.proofs", _HTML),
-}
-"""The package in whose folder `static` each file lies, and its type."""
 
 _logger = logging.getLogger(__name__)
 
@@ -148,8 +144,10 @@ class _Site:
             return _refuse(request, _NOT_FOUND)
         # A proxy may have taken the prefix off. The prefix may itself be /p.
         for each in (path.removeprefix(settings.prefix), path):
-            if each in _FILES:
-                return _file(request, each)
+            if each == page.SCRIPT_PATH:
+                return _script(request)
+            if each == verifier_page.PATH:
+                return _verifier(request)
             if each == "/livez":
                 return Response("ok\n", headers=_ALWAYS, media_type="text/plain")
             twin, _, last = each.removeprefix(addresses.PREFIX).partition("/")
@@ -235,18 +233,23 @@ def _refusal_body(refusal: _Refusal, as_json: bool) -> _Body:
     return _Body.of(_HTML, page.notice(message, next_step).encode())
 
 
-def _file(request: Request, path: str) -> Response:
-    body, tag = _file_body(path)
+def _verifier(request: Request) -> Response:
+    response = verifier_page.response(request.headers)
+    for name, text in (_ALWAYS | {"Content-Security-Policy": verifier_page.policy()}).items():
+        response.headers.setdefault(name, text)
+    return response
+
+
+def _script(request: Request) -> Response:
+    body, tag = _script_body()
     headers = {"Cache-Control": "no-cache", "ETag": tag}
-    if path == page.VERIFIER_PATH:  # it brings its own policy, because it also runs from a disk
-        headers["Content-Security-Policy"] = "frame-ancestors 'none'"
     if request.headers.get("if-none-match") == tag:
         return Response(None, HTTPStatus.NOT_MODIFIED, _ALWAYS | headers)
     return body.response(request, headers)
 
 
 @cache
-def _file_body(path: str) -> tuple[_Body, str]:
-    package, media_type = _FILES[path]
-    raw = files(package).joinpath(f"static{path}").read_bytes()
-    return _Body.of(media_type, raw), f'W/"{hashlib.sha256(raw).hexdigest()[:32]}"'
+def _script_body() -> tuple[_Body, str]:
+    raw = files(__package__).joinpath(f"static{page.SCRIPT_PATH}").read_bytes()
+    tag = f'W/"{hashlib.sha256(raw).hexdigest()[:32]}"'
+    return _Body.of("text/javascript; charset=utf-8", raw), tag

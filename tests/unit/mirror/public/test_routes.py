@@ -180,7 +180,7 @@ def test_every_address_without_a_page_gets_one_answer_and_a_wrong_code_costs_not
 
 def test_a_proxy_may_keep_or_remove_the_sub_path(site: Site):
     site.publish(url="https://example.com/p")
-    paths = [site.path("pack"), "/verify.js", "/livez"]
+    paths = [site.path("pack"), "/verify.js", "/verifier.html", "/livez"]
     assert {site.get(prefix + path).status for prefix in ("", "/p") for path in paths} == {200}
     assert site.get(paths[0], "POST").status == 405
 
@@ -277,7 +277,7 @@ def test_a_visit_with_verify_stays_under_200_kb_and_says_what_is_left_out(site: 
     site.publish(publications=[Publication(model="Big", values=keys, parts=[Parts(name="has")])])
     site.write(op.create_twin("full", model="Big", set=texts(100) | {"v0": "x" * 3_000}))
     site.write(op.create_twin("whole", model="Big"))
-    for number in range(20):
+    for number in range(24):
         name = f"part-{number}"
         site.write(op.create_twin(name, model="Big", set=texts(7)), op.relate("whole", "has", name))
     for twin_id, announcement in (("full", b"too large for"), ("whole", b"more published parts")):
