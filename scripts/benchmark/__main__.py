@@ -28,7 +28,7 @@ COMMANDS: Final = {
     "clients": "cluster.clients",
     "hostile": "hostile.main",
     "mirror": "mirror.main",
-    "replay": "mirror.replay",
+    "gaps": "mirror.gaps",
     "audit": "parts.audits",
     "disk": "parts.disk",
     "models": "parts.models",

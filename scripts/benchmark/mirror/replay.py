@@ -1,88 +1,102 @@
-"""How fast a mirror replays blocks that it has stored without their writes."""
+"""Records a chain under the main benchmark's load, then lets a new mirror replay it alone.
+
+The mirror is the real program. It gets the blocks from its node, verifies them and stores them,
+while the three nodes have nothing else to do. The clock starts when it has made its tables.
+
+The goal is 1.5 times the live rate, so that a mirror which fell behind catches up.
+"""
 
 import asyncio
-import resource
-import tempfile
+import os
+import subprocess
+import sys
 import time
-from contextlib import closing
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 from pathlib import Path
 
-import click
+from sqlalchemy import select
 
-from scripts.benchmark.chain import BLOCK_US, TIME_US, Chain
-from twinledger.client import operations as op
-from twinledger.consensus import EntryKind
-from twinledger.execution.step import genesis_block
-from twinledger.ledger.block import encode_body
-from twinledger.mirror.database.blocks import Body, CertifiedBlock
+from scripts.benchmark.load import VALUE_BYTES, Load
+from scripts.benchmark.measuring import measure as measure_load
+from scripts.benchmark.systems import ledger
+from twinledger.client.operations import create_twin
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.database import schema
+from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database
-from twinledger.mirror.database.writing import Writer
-from twinledger.mirror.following.progress import Tracker
-from twinledger.mirror.following.storing import Store
-from twinledger.mirror.past.replay.filling import GapFiller
-from twinledger.proofs.bundle import Bundle, GenesisAnchor, HeadProof
-from twinledger.proofs.claims import BlockProof, HeadClaim
 
-_STORED_AT_ONCE = 5_000
+from .parts import Figure, Setting
 
-
-def record(chain: Chain, writer: Writer, twins: int, blocks: int, per_block: int) -> None:
-    """Stores blocks of one update per transaction as release 1.0.0 did: without their writes."""
-    genesis = genesis_block(chain.genesis)
-    # A replay reads only the genesis from the proof.
-    claim = HeadClaim(BlockProof(genesis.header_bytes, b""), b"")
-    proof = Bundle(GenesisAnchor(chain.genesis.body), (), HeadProof(b"", b""), claim).encode()
-    batch = [CertifiedBlock(genesis.header, (), Body((), ()), None)]
-    for height in range(1, blocks + 1):
-        signed = []
-        for number in range((height - 1) * per_block, height * per_block):
-            write = op.create_twin if number < twins else op.update_twin
-            operation = write(f"pump-{number % twins}", set={"flow": number / 2})
-            signed.append(chain.sign(height, operation, salt=number))
-        (done,) = chain.extend(
-            [(EntryKind.BLOCK, encode_body(TIME_US + height * BLOCK_US, signed))]
-        )
-        if len(done.updates) != per_block:
-            raise click.ClickException(f"a block cannot take {per_block} updates")
-        batch.append(CertifiedBlock(done.header, (), Body(done.transactions, done.receipts), None))
-        if len(batch) * per_block >= _STORED_AT_ONCE or height == blocks:
-            writer.append(batch, None, proof)
-            batch = []
-    writer.replace_state(blocks, chain.stores.chain.scan(b""))
+SECONDS = 20.0
+IN_FLIGHT = 256
+_POLL_SECONDS = 0.05
+_PATIENCE_SECONDS = 600
 
 
-async def fill(database: Database, url: str, chain_id: bytes) -> None:
-    """Closes the gap as a running mirror does."""
-    tracker = Tracker()
-    store = Store(database, chain_id, tracker.note_position)
-    try:
-        await store.position()
-        if not await GapFiller(database, url, store, tracker).fill():
-            raise click.ClickException("the replay has failed")
-    finally:
-        await store.close()
+def measure(setting: Setting) -> list[Figure]:
+    """Returns the live rate, the mirror's rate, and the time of checking its database."""
+    return asyncio.run(_measure(setting))
 
 
-@click.command()
-@click.option("--twins", default=10_000, show_default=True)
-@click.option("--blocks", default=1_000, show_default=True)
-@click.option("--per-block", default=100, show_default=True, help="Updates in each block.")
-@click.option("--database", "url", help="An empty PostgreSQL database. By default SQLite.")
-def main(twins: int, blocks: int, per_block: int, url: str | None) -> None:
-    """Measures the replay of a mirror's history, as after an upgrade from 1.0.0."""
-    with tempfile.TemporaryDirectory() as folder:
-        url = url or f"{folder}/mirror.sqlite"
-        with closing(Database.open(url)) as database:
-            with closing(Chain.create(Path(folder) / "node")) as chain:
-                chain.checks_signatures, chain_id = False, chain.genesis.chain_id
-                with closing(Writer(database, chain_id)) as writer:
-                    record(chain, writer, twins, blocks, per_block)
-            started, own_before = time.monotonic(), time.process_time()
-            asyncio.run(fill(database, url, chain_id))
-            seconds, own = time.monotonic() - started, time.process_time() - own_before
-    child, updates = resource.getrusage(resource.RUSAGE_CHILDREN), blocks * per_block
-    click.echo(
-        f"{blocks:,} blocks with {updates:,} updates in {seconds:.1f} s: "
-        f"{blocks / seconds:,.0f} blocks/s, {updates / seconds:,.0f} updates/s. Processor time: "
-        f"{child.ru_utime + child.ru_stime:.1f} s in the child, {own:.1f} s in the mirror."
-    )
+async def _measure(setting: Setting) -> list[Figure]:
+    devnet = setting.folder / "ledger"
+    with closing(Database.open(setting.database)) as database:
+        async with ledger.consortium(devnet) as nodes:
+            client, load = nodes.client, Load(IN_FLIGHT, SECONDS * setting.size)
+            live = await measure_load(ledger.streamed(client), load, 1.0)
+            height = (await client.submit(create_twin("the-end"))).height
+            with _running_mirror(devnet, setting) as process:
+                replay_seconds = await _time_until(database, height, process)
+        started = time.perf_counter()
+        report = check(database)
+        check_seconds = time.perf_counter() - started
+    if report.findings:
+        raise RuntimeError(f"the mirror's database is wrong: {report.findings[0]}")
+    rate = report.transactions / replay_seconds
+    writes = f"{report.transactions:,} writes of {VALUE_BYTES} bytes in {height:,} blocks"
+    return [
+        Figure(f"three nodes, live, {IN_FLIGHT} in flight", live.rate, "writes a second"),
+        Figure(f"a mirror replays {writes}", rate, "writes a second"),
+        Figure("that is", rate / live.rate, "times the live rate", "1.5 or more"),
+        Figure("checking its database", check_seconds, "s"),
+    ]
+
+
+@contextmanager
+def _running_mirror(devnet: Path, setting: Setting) -> Iterator[subprocess.Popen[bytes]]:
+    command = [sys.executable, "-m", "twinledger.cli", "mirror", "run", "--devnet", str(devnet)]
+    command += ["--dir", str(setting.folder / "mirror"), "--listen", "127.0.0.1:0"]
+    environment = os.environ | {"TWINLEDGER_MIRROR_DATABASE": setting.database}
+    log = setting.folder / "mirror.log"
+    with (
+        log.open("wb") as output,
+        subprocess.Popen(command, env=environment, stdout=output, stderr=output) as process,  # noqa: S603
+    ):
+        try:
+            yield process
+        except RuntimeError as error:
+            error.add_note(log.read_text())
+            raise
+        finally:
+            process.terminate()
+
+
+async def _time_until(database: Database, height: int, process: subprocess.Popen[bytes]) -> float:
+    """Returns the seconds from the first sight of the tables until they have a height."""
+    started, deadline = None, time.perf_counter() + _PATIENCE_SECONDS
+    while process.poll() is None and time.perf_counter() < deadline:
+        try:
+            with database.reading() as connection:
+                mirror = connection.execute(select(schema.mirror)).one()
+        except LedgerError as error:
+            if error.code is not Code.MIRROR_NOT_READY:
+                raise
+        else:
+            started = started or time.perf_counter() - _POLL_SECONDS
+            if mirror.height is None and mirror.transaction_count:
+                raise RuntimeError("the node has dropped changed records: use a smaller --size")
+            if (mirror.height or 0) >= height:
+                return time.perf_counter() - started
+        await asyncio.sleep(_POLL_SECONDS)
+    raise RuntimeError("the mirror did not reach the end of the chain")

@@ -2,9 +2,7 @@
 
 import csv
 import json
-import shutil
 import socket
-import subprocess
 from collections.abc import Iterator
 from copy import copy
 from dataclasses import replace
@@ -13,6 +11,8 @@ from typing import Any
 from xml.etree import ElementTree as ET
 
 import pytest
+import zxingcpp
+from PIL import Image
 
 from tests.support.cli.user import User, until
 from tests.support.mirror.followed import Followed
@@ -237,12 +237,11 @@ def test_names_stay_text_on_a_label_and_in_a_table(owner: Owner, tmp_path: Path)
     owner.fail("no twin of Cell with a page", "twin", "qr", "--model", "Cell", "--prefix", "pack")
 
 
-@pytest.mark.skipif(not shutil.which("zbarimg"), reason="needs zbarimg, of the package zbar-tools")
 def test_another_program_reads_the_address_from_the_code(owner: Owner, tmp_path: Path) -> None:
     owner.type("publish", "add", "Cell", "--yes")
     (label,) = owner.json("twin", "qr", ODD, "--out", png := tmp_path / "odd.png")["labels"]
-    decoded = subprocess.check_output(["zbarimg", "--quiet", "--raw", png], text=True)
-    assert decoded.strip() == label["address"]
+    with Image.open(png) as image:
+        assert [code.text for code in zxingcpp.read_barcodes(image)] == [label["address"]]
 
 
 @pytest.mark.full

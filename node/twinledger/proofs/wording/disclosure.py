@@ -72,8 +72,8 @@ def _operations(operations: Sequence[Applied], keys: dict[str, set[str]]) -> Ite
         if key not in keys.get(each.event.subject, ())
     }
     if further:
-        count = plural(len(further), "FURTHER value")
-        yield f"{count} in those operations: {some(sorted(further), _NAMED_MAX)}."
+        values = plural(len(further), "FURTHER value")
+        yield f"{values} in those operations: {some(sorted(further), _NAMED_MAX)}."
 
 
 def _written(operation: operation_pb2.Operation) -> Iterator[str]:
