@@ -73,7 +73,10 @@ def update_piece(
 
 def _values(operation: Operation, block_time_us: int) -> Iterator[tuple[str, int]]:
     """Yields the key and the time of each value or owner that an operation writes."""
-    kind, observed_us = operation.WhichOneof("kind"), observed_at_us(operation)
+    kind = operation.WhichOneof("kind")
+    observed_us = (
+        observed_at_us(operation) if kind in (*_WITH_PROPERTIES, "transfer_twin") else None
+    )
     time_us = block_time_us if observed_us is None else observed_us
     if kind == "transfer_twin":
         yield "owner", time_us

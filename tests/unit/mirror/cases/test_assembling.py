@@ -345,3 +345,8 @@ def test_of_several_changes_in_one_block_the_last_is_shown(empty):
     case = empty.case("a")
     assert courses(case) == {"a soh": [9, 19, 29]}
     assert case.notes.left_out[0].startswith("27 of 30 values of soh: replaced within their own")
+
+
+def test_an_alarm_may_share_its_transaction_with_an_operation_on_no_twin(empty):
+    empty.run(op.create_twin("a"), op.raise_event("a", "hot"), op.register_model(build.model(BASE)))
+    assert "alarm" in kinds(empty.case("a"))
