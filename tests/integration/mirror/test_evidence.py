@@ -73,6 +73,12 @@ def test_without_a_mirror_it_says_where_to_turn(command):
     assert "--dir or --database, or press Download evidence" in output
 
 
+def test_a_time_before_the_first_block_leads_to_evidence_by_stated_dates(command):
+    options = ["--property", "soh", "--at", "2020-01-01T00:00Z", "--out", "a.proof"]
+    output = User().fail("OUTSIDE_LEDGER", "twin", "prove", *command[2:5], *options)
+    assert printed(Step.MAKE_EVIDENCE, output)[:3] == ["twin", "evidence", command[2]]
+
+
 def test_the_proof_of_an_idle_time_leads_to_evidence_that_covers_it(command, monkeypatch):
     monkeypatch.setattr(proving, "_NOTABLY_OLDER_US", 0)
     user = User(TWINLEDGER_MIRROR__DIR=str(command[6]))

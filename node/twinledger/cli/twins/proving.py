@@ -1,5 +1,6 @@
 """`twinledger twin prove`: write a file that proves a claim about a twin."""
 
+import time
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
@@ -105,9 +106,7 @@ def prove(
         raise click.UsageError("a proof is of one claim: leave the other options out")
     if silent and at is not None:
         raise click.UsageError("--silent-between names its heights itself")
-    height = (
-        connection.run(lambda ledger: ledger.height_at(at)) if isinstance(at, Timestamp) else at
-    )
+    height = _height_at(at, path, connection) if isinstance(at, Timestamp) else at
     if silent:
         question = proofs.silence(twin_id, *silent)
     elif absent:
@@ -125,6 +124,21 @@ def prove(
     trusted = None if head is None else TrustedHead.load(head)
     proof = prove_at_any_age(partial(_answer, question), trusted, connection, files)
     deliver_proof(proof, head, out, connection, _warn_of_older_block(path, proof, at))
+
+
+def _height_at(at: Timestamp, path: str | None, connection: Connection) -> int:
+    try:
+        return connection.run(lambda ledger: ledger.height_at(at))
+    except LedgerError as error:
+        if error.code is not Code.OUTSIDE_LEDGER or at.us > time.time_ns() // 1_000:
+            raise
+        advice = f"for the dates that devices stated, use `{_evidence_command(at, path)}`"
+        raise LedgerError(error.code, f"{error.detail}; {advice}") from None
+
+
+def _evidence_command(at: Timestamp, path: str | None) -> str:
+    chosen = {} if path is None else {"names": path}
+    return next_command(Step.MAKE_EVIDENCE, time=Timestamp(at.us + 1).isoformat(), **chosen)
 
 
 def _key_of(path: str) -> str:
@@ -167,6 +181,4 @@ def _warn_of_older_block(path: str | None, proof: Proof, at: int | Timestamp | N
     )
     if proof.proven.certificate.checkpoint.height == header.height:
         return [f"{warning}, which needs a later block."]
-    chosen = {} if path is None else {"names": path}
-    step = next_command(Step.MAKE_EVIDENCE, time=Timestamp(at.us + 1).isoformat(), **chosen)
-    return [f"{warning}; `{step}` does."]
+    return [f"{warning}; `{_evidence_command(at, path)}` does."]

@@ -99,7 +99,8 @@ async def replay(stage: Stage, plant: Plant, readings: Sequence[Reading]) -> Non
                 ordered.add(order)
                 narrate(stage, now, f"the rule opens a work order, at {stretch[-1].value:.1f}")
         if now in INCIDENTS:
-            await staff.twins.record(MACHINE, {"incident": [(now, 1)]})
+            kind = "failure" if now == INCIDENTS[-1] else "disturbance"
+            await staff.twins.record(MACHINE, {"incident": [(now, kind)]})
             narrate(stage, now, "INCIDENT, logged by the plant's staff")
 
 
