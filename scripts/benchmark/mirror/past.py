@@ -27,8 +27,8 @@ from twinledger.mirror.cases.request import CaseRequest
 from twinledger.mirror.database.blocks import Body, CertifiedBlock
 from twinledger.mirror.database.connecting import Database, is_sqlite
 from twinledger.mirror.database.writing import Writer
-from twinledger.mirror.past.archive import no_progress
-from twinledger.mirror.past.questions import Answers
+from twinledger.mirror.past.progress import no_progress
+from twinledger.mirror.past.questions import PermittedProver
 from twinledger.mirror.reading.view import View
 from twinledger.v1.operation_pb2 import Operation
 
@@ -81,7 +81,9 @@ def _new_twin(number: int) -> Operation:
 
 
 def _old_value(height: int, _newest: int, view: View) -> Proof:
-    return Answers(view, no_progress).prove(proofs.twin_property(_TWIN, "reported/soh", at=height))
+    return PermittedProver(view, no_progress).prove(
+        proofs.twin_property(_TWIN, "reported/soh", at=height)
+    )
 
 
 def _case(height: int, newest: int, view: View) -> Proof:

@@ -26,7 +26,7 @@ from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.receipt import Receipt
 from twinledger.ledger.roles import Role
 from twinledger.mirror.past.advice import StillReplaying
-from twinledger.mirror.past.questions import Answers
+from twinledger.mirror.past.questions import PermittedProver
 from twinledger.proofs.checking.rendering import time_text
 from twinledger.proofs.verify import verify
 
@@ -136,14 +136,14 @@ def test_a_time_long_after_its_block_is_announced(sold: Sold, monkeypatch: pytes
 def test_the_command_waits_with_progress_while_a_running_mirror_replays_that_height(
     sold: Sold, monkeypatch: pytest.MonkeyPatch
 ):
-    prove, reached = Answers.prove, [1_500, 1_000, 500]
+    prove, reached = PermittedProver.prove, [1_500, 1_000, 500]
 
-    def after_replay(answers: Answers, question: Question) -> Proof:
+    def after_replay(answers: PermittedProver, question: Question) -> Proof:
         if reached:
             raise StillReplaying(reached.pop(), 2_000)
         return prove(answers, question)
 
-    monkeypatch.setattr(Answers, "prove", after_replay)
+    monkeypatch.setattr(PermittedProver, "prove", after_replay)
     assert "at block 500 of 2,000" in sold.refusal()["message"]  # the mirror is stopped
     for name, value in {"read_running": str, "_POLL_SECONDS": 0, "_LINE_SECONDS": 0}.items():
         monkeypatch.setattr(jobs, name, value)

@@ -12,7 +12,7 @@ from twinledger.mirror.cases.assembling import assemble
 from twinledger.mirror.cases.request import Case, CaseRequest
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer
-from twinledger.mirror.past.archive import no_progress
+from twinledger.mirror.past.progress import no_progress
 from twinledger.mirror.reading.view import View
 
 

@@ -52,12 +52,8 @@ from twinledger.ledger.trees.history_tree import consistency_proof, inclusion_pr
 from twinledger.ledger.trees.merkle import tree_hash
 from twinledger.ledger.trees.signed_group import sign_group
 from twinledger.ledger.trees.state_prover import prove
-from twinledger.storage.chain.records import (
-    UpdateLocation,
-    block_updates_key,
-    encode_block_updates,
-    header_key,
-)
+from twinledger.proofs.building.sources import UpdateLocation
+from twinledger.storage.chain.records import block_updates_key, encode_block_updates, header_key
 from twinledger.storage.snapshots.format import Manifest, chunk_hash, encode_chunks, kind_of
 from twinledger.storage.snapshots.set_certificates import encode_certificates
 from twinledger.twins.access_rules import Effect, Permission

@@ -29,9 +29,9 @@ from twinledger.ledger.limits import RANGES
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer, sign
+from twinledger.proofs.building.sources import UpdateLocation
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.records import (
-    UpdateLocation,
     block_updates_key,
     decode_block_updates,
     encode_block_updates,

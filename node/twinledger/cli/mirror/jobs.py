@@ -10,7 +10,7 @@ from twinledger.cli.mirror.options import Files
 from twinledger.cli.shell.connection import Connection
 from twinledger.mirror.following.status_file import read_running
 from twinledger.mirror.past.advice import StillReplaying
-from twinledger.mirror.past.jobs import Progress
+from twinledger.mirror.past.progress import OnProgress
 from twinledger.mirror.reading.view import View
 
 Answer = TypeVar("Answer")
@@ -22,7 +22,7 @@ _STALLED_SECONDS: Final = 300.0
 
 
 def run_job(
-    connection: Connection, files: Files, work: Callable[[View, Progress], Answer]
+    connection: Connection, files: Files, work: Callable[[View, OnProgress], Answer]
 ) -> Answer:
     """Returns ``work(view, progress)`` with the user's rights, however long that takes.
 

@@ -60,16 +60,16 @@ def _from_mirror(
     request: Request, trusted: TrustedHead | None, connection: Connection, files: Files
 ) -> Proof:
     from twinledger.cli.mirror.jobs import run_job
-    from twinledger.mirror.past.jobs import Progress
-    from twinledger.mirror.past.questions import Answers
+    from twinledger.mirror.past.progress import OnProgress
+    from twinledger.mirror.past.questions import PermittedProver
     from twinledger.mirror.reading.view import View
 
     click.echo("The nodes no longer keep that block, so the mirror proves it.", err=True)
     # Only a node knows the changes of the witnesses since any head.
     head = trusted and connection.run(lambda ledger: ledger.prove(proofs.head(), trusted=trusted))
 
-    def work(view: View, progress: Progress) -> Proof:
-        answers = Answers(view, progress, head, trusted)
+    def work(view: View, progress: OnProgress) -> Proof:
+        answers = PermittedProver(view, progress, head, trusted)
 
         def ask(question: Question) -> Proof:
             proof = answers.prove(question)

@@ -15,7 +15,7 @@ from twinledger.mirror.cases.request import Case, CaseNotes, CaseRequest
 from twinledger.mirror.cases.scope import LARGER, Scope, choose_values, public_keys
 from twinledger.mirror.cases.states import States, end_height
 from twinledger.mirror.cases.totals import SeriesTotals
-from twinledger.mirror.past.jobs import Progress
+from twinledger.mirror.past.progress import OnProgress
 from twinledger.mirror.past.prover import Prover
 from twinledger.mirror.proofs.proving import proof_rights
 from twinledger.mirror.reading.answers import SERIES_PREFIX, is_series
@@ -32,7 +32,7 @@ _BOTH_ENDS: Final = f"The first and the last ones are included. {LARGER}"
 
 
 def assemble(
-    view: View, progress: Progress, request: CaseRequest, head_bundle: bytes | None = None
+    view: View, progress: OnProgress, request: CaseRequest, head_bundle: bytes | None = None
 ) -> Case:
     """Returns the verified evidence for a request, with only what the view's reader may read.
 
@@ -76,7 +76,7 @@ class _Assembly:
         self._parts = related.part_queue(draft, self._states)
         self._models: dict[str, bool] = {}
 
-    def fill(self, progress: Progress) -> None:
+    def fill(self, progress: OnProgress) -> None:
         """Adds everything that fits, the most important first."""
         draft, room = self._draft, self._draft.room
         self._states.add_ends(room // 5)

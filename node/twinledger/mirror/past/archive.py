@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from functools import cached_property
 from itertools import groupby
 from operator import itemgetter
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, TypeVar
 
 from sqlalchemy import select
 
@@ -19,14 +19,22 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.receipt import Receipt, receipts_match
 from twinledger.ledger.trees import history_tree
 from twinledger.ledger.trees.merkle import node_hash, tree_hash
-from twinledger.ledger.trees.state_proof import End, StateProof
+from twinledger.ledger.trees.state_proof import End
 from twinledger.ledger.trees.state_tree_page import path_of
 from twinledger.mirror.database import schema, subtrees
 from twinledger.mirror.database.blocks import Body
 from twinledger.mirror.database.versions.lookups import PastState, covered_ranges
 from twinledger.mirror.past.advice import uncovered, with_members
-from twinledger.mirror.past.trees import Progress, Tree, Trees
+from twinledger.mirror.past.progress import OnProgress, no_progress
+from twinledger.mirror.past.trees import Tree, Trees
 from twinledger.mirror.reading.view import View
+from twinledger.proofs.building.sources import (
+    Location,
+    ProvenLeaf,
+    ProvenTwin,
+    ProvenValue,
+    UpdateLocation,
+)
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.state_keys import twin_key
 from twinledger.twins.state_kinds import (
@@ -37,7 +45,7 @@ from twinledger.twins.state_kinds import (
     twin_leaf,
     twin_leaves,
 )
-from twinledger.twins.tree import TwinLeaf, leaf_change
+from twinledger.twins.tree import leaf_change
 from twinledger.twins.tree import path_of as twin_path_of
 from twinledger.twins.tree_proof import verify_leaf, verify_leaves
 
@@ -47,49 +55,6 @@ _TREES_KEPT: Final = 64
 _Key = TypeVar("_Key")
 
 
-class ProvenValue(NamedTuple):
-    """The value of a key of the state, or None if it is absent, with its proof."""
-
-    value: bytes | None
-    proof: StateProof
-
-
-class ProvenTwin(NamedTuple):
-    """A twin's record with its proof, and every leaf of its own tree, by key."""
-
-    twin: ProvenValue
-    leaves: tuple[TwinLeaf, ...]
-
-
-class ProvenLeaf(NamedTuple):
-    """A twin's record, and one leaf or none with its proof; that is None if there is no twin."""
-
-    twin: ProvenValue
-    leaf: TwinLeaf | None
-    proof: StateProof | None
-
-
-class Location(NamedTuple):
-    """The location of a transaction."""
-
-    height: int
-    transaction_index: int
-
-
-class UpdateLocation(NamedTuple):
-    """The location of an update, with the id of its transaction or of the rule's effect."""
-
-    version: int
-    height: int
-    transaction_index: int
-    operation_index: int
-    history_id: bytes
-
-
-def no_progress(_work: str, _done: int, _total: int) -> None:
-    """Shows nothing, and never cancels."""
-
-
 class ArchiveChain:
     """A `ProvenChain` over one view, for one thread. It keeps the trees that it has built.
 
@@ -97,7 +62,7 @@ class ArchiveChain:
     state that the mirror lacks, and DATABASE_DAMAGED for rows that differ from their header.
     """
 
-    def __init__(self, view: View, progress: Progress = no_progress) -> None:
+    def __init__(self, view: View, progress: OnProgress = no_progress) -> None:
         """`progress` is called while trees are built, and may raise to cancel that."""
         self._view, self._progress = view, progress
         self._state_trees: dict[int, Tree] = {}
@@ -120,10 +85,6 @@ class ArchiveChain:
 
     # The state, without proofs.
 
-    def covers(self, height: int) -> bool:
-        """Returns whether the mirror can put the state of a height together."""
-        return any(height in each for each in self._covered)
-
     def state_at(self, height: int) -> PastState:
         """Returns the state after a block. It builds no tree, so nothing in it is verified."""
         return PastState(self._view.connection, self._range_of(height), height)
@@ -131,10 +92,6 @@ class ArchiveChain:
     def get(self, key: bytes, height: int) -> bytes | None:
         """Returns the unverified value of any key after a block, or None."""
         return self.state_at(height).get(key)
-
-    def scan(self, prefix: bytes, height: int) -> Iterator[tuple[bytes, bytes]]:
-        """Yields the unverified records whose keys begin with a prefix, ascending."""
-        return self.state_at(height).scan(prefix)
 
     # The state, with proofs.
 

@@ -14,15 +14,14 @@ from contextlib import ExitStack, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import partial
-from typing import Final, TypeAlias, TypeVar
+from typing import Final, TypeVar
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.past import trees
+from twinledger.mirror.past.progress import OnProgress
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
 
 Answer = TypeVar("Answer")
-Progress: TypeAlias = trees.Progress
 
 TIME_LIMIT_S: Final = 300.0
 _WATCH_SECONDS: Final = 0.25
@@ -64,7 +63,7 @@ def watched(watcher: Watcher) -> Iterator[None]:
 async def run(
     mirror: Mirror,
     identity: str,
-    work: Callable[[View, Progress], Answer],
+    work: Callable[[View, OnProgress], Answer],
     watcher: Watcher | None = None,
 ) -> Answer:
     """Returns ``work(view, progress)``. The job ends if this is cancelled, or `watcher` raises.
@@ -94,7 +93,7 @@ class _Job:
         self.is_abandoned = False
 
     async def run(
-        self, mirror: Mirror, identity: str, work: Callable[[View, Progress], Answer]
+        self, mirror: Mirror, identity: str, work: Callable[[View, OnProgress], Answer]
     ) -> Answer:
         turn = await mirror.jobs.take(identity)
         self.stage = Stage("Reading the archive")
@@ -113,7 +112,7 @@ class _Job:
         return await asyncio.shield(ended)
 
     def _work(
-        self, mirror: Mirror, identity: str, work: Callable[[View, Progress], Answer]
+        self, mirror: Mirror, identity: str, work: Callable[[View, OnProgress], Answer]
     ) -> Answer:
         deadline = time.monotonic() + TIME_LIMIT_S
 
@@ -122,7 +121,7 @@ class _Job:
                 raise LedgerError(Code.STOPPING, "nobody waits for this proof any more")
             if time.monotonic() > deadline:
                 raise LedgerError(Code.QUESTION_TOO_SLOW, _TOO_SLOW)
-            self.stage = Stage(name[:1].upper() + name[1:], done, total)
+            self.stage = Stage(name, done, total)
 
         with mirror.database.reading(TIME_LIMIT_S) as connection:
             return work(View.open(connection, identity, mirror.now_us()), progress)

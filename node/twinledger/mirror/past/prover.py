@@ -18,8 +18,8 @@ from twinledger.ledger.trees.history_proof import encode_path
 from twinledger.ledger.trees.history_tree import SubtreeId
 from twinledger.ledger.trees.merkle import leaf_hash, node_hash
 from twinledger.mirror.database import schema
-from twinledger.mirror.past.archive import ArchiveChain, no_progress
-from twinledger.mirror.past.trees import Progress
+from twinledger.mirror.past.archive import ArchiveChain
+from twinledger.mirror.past.progress import OnProgress, no_progress
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.building.builder import Builder, too_large
 from twinledger.proofs.building.change_paths import ChangePaths
@@ -39,7 +39,7 @@ class Prover:
     """
 
     def __init__(
-        self, view: View, progress: Progress = no_progress, head_bundle: bytes | None = None
+        self, view: View, progress: OnProgress = no_progress, head_bundle: bytes | None = None
     ) -> None:
         """Reads the head under which claims are made.
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 from twinledger.client import proofs
 from twinledger.client.proofs import Proof, Question, TrustedHead
 from twinledger.ledger.header import BlockHeader
-from twinledger.mirror.past.jobs import Progress
+from twinledger.mirror.past.progress import OnProgress
 from twinledger.mirror.past.prover import Prover
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.building.permitted_claims import PermittedClaims
@@ -14,13 +14,13 @@ from twinledger.proofs.visibility import BlockContent, ProofVisibility
 from twinledger.queries.updates import updates_of
 
 
-class Answers:
+class PermittedProver:
     """The proofs that the reader of a view may have. Questions about one height share its tree."""
 
     def __init__(
         self,
         view: View,
-        progress: Progress,
+        progress: OnProgress,
         head: Proof | None = None,
         trusted: TrustedHead | None = None,
     ) -> None:

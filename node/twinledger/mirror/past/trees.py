@@ -11,7 +11,7 @@ import weakref
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import chain, islice
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from sqlalchemy import Connection, func, select
 
@@ -30,10 +30,8 @@ from twinledger.mirror.database.failures import typed_errors
 from twinledger.mirror.database.roots import SCRATCH_NAME, open_scratch, tree_root
 from twinledger.mirror.database.schema import records
 from twinledger.mirror.database.versions import lookups
+from twinledger.mirror.past.progress import OnProgress
 from twinledger.twins.state_kinds import TABLE
-
-Progress: TypeAlias = Callable[[str, int, int], None]
-"""Takes a description of the work, and its items done and in all. It may raise to cancel."""
 
 _LEVELS: Final = 10
 _BUCKETS: Final = 1 << _LEVELS
@@ -73,7 +71,7 @@ _EMPTY_TREE: Final = Tree({}, {})
 class Trees:
     """Builds trees from one snapshot. It checks no root."""
 
-    def __init__(self, connection: Connection, progress: Progress) -> None:
+    def __init__(self, connection: Connection, progress: OnProgress) -> None:
         """The temporary file vanishes with this object."""
         self._connection, self._progress = connection, progress
         self._scratch = open_scratch()
@@ -108,7 +106,7 @@ class Trees:
         """Builds the state tree of a height in a covered range."""
 
         def hashed(done: int, total: int) -> None:
-            self._progress(f"hashing the state of block {height}", done, total)
+            self._progress(f"Hashing the state of block {height}", done, total)
 
         # If this is cancelled, `spans` is of no height, and the next tree is built from nothing.
         parent, self._last_state = self._last_state, None
@@ -128,7 +126,7 @@ class Trees:
                 if value is not None or not is_whole:
                     yield state_change(key, value)
             done += len(keys)
-            self._progress(f"reading the state of block {height}", done, max(done, total))
+            self._progress(f"Reading the state of block {height}", done, max(done, total))
 
     def _all_keys(self) -> tuple[Iterator[list[bytes]], int]:
         """Returns the keys that the state tree has ever had, and about how many they are."""

@@ -12,7 +12,8 @@ from twinledger.client.proofs import Proof, Question
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import effect_id
 from twinledger.mirror.past import jobs
-from twinledger.mirror.past.questions import Answers
+from twinledger.mirror.past.progress import OnProgress
+from twinledger.mirror.past.questions import PermittedProver
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.bundle import Bundle
@@ -78,9 +79,9 @@ async def _from_node(mirror: Mirror, identity: str, question: Question) -> Proof
 
 
 async def _from_archive(mirror: Mirror, identity: str, question: Question) -> Proof:
-    def prove(view: View, progress: jobs.Progress) -> Proof:
+    def prove(view: View, progress: OnProgress) -> Proof:
         own = View.open(view.connection, mirror.follower.identity, mirror.now_us())
-        return Answers(own, progress).prove(question)
+        return PermittedProver(own, progress).prove(question)
 
     return await jobs.run(mirror, identity, prove)
 

@@ -35,7 +35,7 @@ from twinledger.node.ordering.pool import Pending, Pool
 from twinledger.node.ordering.preparation import MAX_INLINE, Preparation
 from twinledger.node.ordering.proposer import Proposer
 from twinledger.node.ordering.screening import Refusals, Screening
-from twinledger.storage.chain.records import Location
+from twinledger.proofs.building.sources import Location
 from twinledger.storage.chain.store import ChainStore
 
 ADMITTED_AT_ONCE: Final = 32

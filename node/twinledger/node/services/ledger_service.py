@@ -26,8 +26,8 @@ from twinledger.node.services.outcomes import Outcomes, Result
 from twinledger.node.services.proving import Proving
 from twinledger.node.services.rendering import block_message, render_status
 from twinledger.node.services.simulating import simulate
+from twinledger.proofs.building.sources import Location
 from twinledger.storage.chain.past import height_at
-from twinledger.storage.chain.records import Location
 from twinledger.storage.chain.store import ChainStore
 from twinledger.twins.access import READ_ALL
 from twinledger.v1 import block_pb2

@@ -27,7 +27,7 @@ from twinledger.node.ordering.submission import (
     SubmissionStatus,
     Waiting,
 )
-from twinledger.storage.chain.records import Location
+from twinledger.proofs.building.sources import Location
 from twinledger.v1 import ledger_service_pb2 as pb
 
 Settle = Callable[[Sequence[Location]], Awaitable[Sequence[Settled]]]

@@ -15,12 +15,12 @@ from twinledger.node.services.updates import stored_updates
 from twinledger.proofs.building.builder import Builder, too_large
 from twinledger.proofs.building.change_paths import ChangePaths
 from twinledger.proofs.building.permitted_claims import PermittedClaims
+from twinledger.proofs.building.sources import Location, UpdateLocation
 from twinledger.proofs.bundle import MAX_BYTES, encode_claim
 from twinledger.proofs.claims import Claim
 from twinledger.proofs.visibility import BlockContent, ProofVisibility
 from twinledger.storage.chain.proofs import ChainProofs
 from twinledger.storage.chain.reader import ChainReader, StoredBlock
-from twinledger.storage.chain.records import Location, UpdateLocation
 from twinledger.storage.chain.store import ChainStore
 from twinledger.v1 import ledger_service_pb2 as pb
 

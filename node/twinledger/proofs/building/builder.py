@@ -18,7 +18,7 @@ from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.history_proof import encode_path
 from twinledger.ledger.trees.state_proof import End
 from twinledger.proofs.building.change_paths import CertifiedChange, ChangePaths
-from twinledger.proofs.building.sources import ProvenChain, ProvenState
+from twinledger.proofs.building.sources import ProvenChain, ProvenValue
 from twinledger.proofs.bundle import (
     MAX_BYTES,
     Bundle,
@@ -196,7 +196,7 @@ class Builder:
             raise LedgerError(Code.HEIGHT_NOT_REACHED, detail)
         return height
 
-    def _twin(self, twin_id: TwinId, entry: ProvenState, height: int) -> TwinProof:
+    def _twin(self, twin_id: TwinId, entry: ProvenValue, height: int) -> TwinProof:
         if entry.value is None or entry.proof.end is not End.LEAF:
             raise LedgerError(Code.TWIN_NOT_FOUND, twin_id)
         return TwinProof(self.block(height), entry.value, entry.proof.encode())

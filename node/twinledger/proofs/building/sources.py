@@ -1,63 +1,60 @@
 """The interfaces that a builder reads from: a snapshot of a chain, and a node's certificates.
 
-``storage`` implements them. They are declared here because proofs know nothing of databases.
+``storage`` and the mirror's archive implement them. They are declared here, with the records that
+they return, because proofs know nothing of databases.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.state_proof import StateProof
 from twinledger.twins.tree import TwinLeaf
 
 
-class ProvenState(Protocol):
-    """A state value, or None if its key is absent, with its proof."""
+class ProvenValue(NamedTuple):
+    """The value of a key of the state at a height (None if absent), with its proof."""
 
-    @property
-    def value(self) -> bytes | None:
-        """The value."""
-        ...
-
-    @property
-    def proof(self) -> StateProof:
-        """The proof."""
-        ...
+    value: bytes | None
+    proof: StateProof
 
 
-class ProvenWhole(Protocol):
-    """A twin's record with its proof, and all leaves of its tree."""
+class ProvenTwin(NamedTuple):
+    """A twin's leaf in the state tree with its proof, and every leaf of its own tree, by key."""
 
-    @property
-    def twin(self) -> ProvenState:
-        """The record."""
-        ...
-
-    @property
-    def leaves(self) -> Sequence[TwinLeaf]:
-        """The leaves, by key."""
-        ...
+    twin: ProvenValue
+    leaves: tuple[TwinLeaf, ...]
 
 
-class ProvenPart(Protocol):
-    """A twin's record, and one leaf of its tree or none, each with its proof."""
+class ProvenLeaf(NamedTuple):
+    """A twin's leaf in the state tree, and one leaf of its own tree, each with its proof.
 
-    @property
-    def twin(self) -> ProvenState:
-        """The record."""
-        ...
+    If `leaf` is None, `proof` proves its absence. If the twin is absent, `proof` is None.
+    """
 
-    @property
-    def leaf(self) -> TwinLeaf | None:
-        """The leaf."""
-        ...
+    twin: ProvenValue
+    leaf: TwinLeaf | None
+    proof: StateProof | None
 
-    @property
-    def proof(self) -> StateProof | None:
-        """The proof of the leaf or of its absence; None when there is no twin."""
-        ...
+
+class Location(NamedTuple):
+    """The position of a transaction in the chain."""
+
+    height: int
+    transaction_index: int
+
+
+class UpdateLocation(NamedTuple):
+    """The location of the update that produced a version of a twin.
+
+    `history_id` is the id of the transaction, or of the effect if a rule made the update.
+    """
+
+    version: int
+    height: int
+    transaction_index: int
+    operation_index: int
+    history_id: bytes
 
 
 class ProvenChain(Protocol):
@@ -79,15 +76,15 @@ class ProvenChain(Protocol):
         """Returns the root of the history tree at a size."""
         ...
 
-    def state(self, key: bytes, height: int) -> ProvenState:
+    def state(self, key: bytes, height: int) -> ProvenValue:
         """Returns the value of a state key after a block."""
         ...
 
-    def twin(self, twin_id: TwinId, height: int) -> ProvenWhole:
+    def twin(self, twin_id: TwinId, height: int) -> ProvenTwin:
         """Returns a whole twin after a block."""
         ...
 
-    def twin_property(self, twin_id: TwinId, key: bytes, height: int) -> ProvenPart:
+    def twin_property(self, twin_id: TwinId, key: bytes, height: int) -> ProvenLeaf:
         """Returns one leaf of a twin's tree after a block."""
         ...
 
@@ -105,39 +102,6 @@ class ProvenChain(Protocol):
 
     def location(self, transaction_id: bytes) -> Location | None:
         """Returns the location of the transaction that consumed this id, if any."""
-        ...
-
-
-class Location(Protocol):
-    """The location of a transaction in the chain."""
-
-    @property
-    def height(self) -> int:
-        """The block's height."""
-        ...
-
-    @property
-    def transaction_index(self) -> int:
-        """The index of the transaction in the block, from 0."""
-        ...
-
-
-class UpdateLocation(Location, Protocol):
-    """The location of an update in the chain."""
-
-    @property
-    def version(self) -> int:
-        """The twin's version after the update."""
-        ...
-
-    @property
-    def operation_index(self) -> int:
-        """The index of the operation in the transaction, from 0."""
-        ...
-
-    @property
-    def history_id(self) -> bytes:
-        """The id of the transaction or the rule's effect, known even if its block was pruned."""
         ...
 
 

@@ -2,14 +2,18 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import NamedTuple
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.trees.history_tree import consistency_proof, inclusion_proof, root
-from twinledger.ledger.trees.state_proof import End, StateProof, verify_presence
+from twinledger.ledger.trees.state_proof import End, verify_presence
 from twinledger.ledger.trees.state_prover import prove
 from twinledger.ledger.trees.state_tree_page import Branch
+from twinledger.proofs.building.sources import (
+    ProvenLeaf,
+    ProvenTwin,
+    ProvenValue,
+)
 from twinledger.storage.chain.past import PastLeaves, check_kept
 from twinledger.storage.chain.reader import ChainReader
 from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
@@ -24,31 +28,6 @@ from twinledger.twins.state_kinds import (
 )
 from twinledger.twins.tree import TwinLeaf, prove_leaf
 from twinledger.twins.tree_proof import property_root, verify_leaf, verify_leaves
-
-
-class ProvenValue(NamedTuple):
-    """The value of a key of the state at a height (None if absent), with its proof."""
-
-    value: bytes | None
-    proof: StateProof
-
-
-class ProvenTwin(NamedTuple):
-    """A twin's leaf in the state tree with its proof, and every leaf of its own tree, by key."""
-
-    twin: ProvenValue
-    leaves: tuple[TwinLeaf, ...]
-
-
-class ProvenLeaf(NamedTuple):
-    """A twin's leaf in the state tree, and one leaf of its own tree, each with its proof.
-
-    If `leaf` is None, `proof` proves its absence. If the twin is absent, `proof` is None.
-    """
-
-    twin: ProvenValue
-    leaf: TwinLeaf | None
-    proof: StateProof | None
 
 
 class ChainProofs:

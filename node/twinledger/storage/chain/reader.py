@@ -11,13 +11,12 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.receipt import Refusal, decode_refusals, receipts_match
 from twinledger.ledger.trees.state_tree_page import Page, PageKey
+from twinledger.proofs.building.sources import Location, UpdateLocation
 from twinledger.storage.chain.id_filter import IdFilter
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
     RECEIPTS_FROM_KEY,
     STATE_PREFIX,
-    Location,
-    UpdateLocation,
     after_prefix,
     consortium_key,
     decode_height,

@@ -37,7 +37,7 @@ s KEY                       the value at KEY of the agreed state
 
 import struct
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Final, NamedTuple
+from typing import Final
 
 from twinledger.consortium.members import CONSORTIUM_KEY
 from twinledger.execution.results import Execution
@@ -45,6 +45,10 @@ from twinledger.ledger.errors import Code, invariant
 from twinledger.ledger.receipt import encode_refusals
 from twinledger.ledger.trees.history_tree import SubtreeId
 from twinledger.ledger.trees.state_tree_page import HEIGHT_SIZE, Page, PageKey, encode_page
+from twinledger.proofs.building.sources import (
+    Location,
+    UpdateLocation,
+)
 from twinledger.storage.disk.failure import REBUILD_CHAIN, damaged
 from twinledger.twins.state_kinds import StateIndex, kind_of
 
@@ -67,26 +71,6 @@ _LENGTH: Final = struct.Struct(">I")
 _SUBTREE: Final = struct.Struct(">cBQ")
 
 Change = tuple[bytes, bytes | None]
-
-
-class Location(NamedTuple):
-    """The position of a transaction in the chain."""
-
-    height: int
-    transaction_index: int
-
-
-class UpdateLocation(NamedTuple):
-    """The location of the update that produced a version of a twin.
-
-    `history_id` is the id of the transaction, or of the effect if a rule made the update.
-    """
-
-    version: int
-    height: int
-    transaction_index: int
-    operation_index: int
-    history_id: bytes
 
 
 def header_key(height: int) -> bytes:

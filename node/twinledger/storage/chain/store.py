@@ -30,6 +30,7 @@ from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.trees.history_tree import SubtreeId, append
 from twinledger.ledger.trees.merkle import leaf_hash
 from twinledger.ledger.trees.state_tree_page import encode_page, page_hash, page_key
+from twinledger.proofs.building.sources import Location
 from twinledger.storage.chain.caches import NewestState, ParentState
 from twinledger.storage.chain.changed_records import (
     KEPT_CHANGES_BYTES,
@@ -48,7 +49,6 @@ from twinledger.storage.chain.records import (
     RECEIPTS_FROM_KEY,
     STATE_PREFIX,
     Change,
-    Location,
     changes_of,
     consortium_key,
     decode_height,

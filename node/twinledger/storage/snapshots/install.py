@@ -34,14 +34,13 @@ from twinledger.ledger.trees.state_tree_page import (
     PageKey,
     decode_page,
 )
+from twinledger.proofs.building.sources import Location, UpdateLocation
 from twinledger.storage.chain.reader import Bodies, ChainReader, Companions
 from twinledger.storage.chain.records import (
     APPLIED_KEY,
     OLDEST_KEY,
     RECEIPTS_FROM_KEY,
     Change,
-    Location,
-    UpdateLocation,
     after_prefix,
     consortium_key,
     decode_block_updates,

@@ -13,16 +13,17 @@ from tests.support.mirror.rig import KEPT_HEIGHTS, Rig
 from twinledger.client import Code, LedgerError
 from twinledger.client import operations as op
 from twinledger.mirror.past import jobs
-from twinledger.mirror.past.questions import Answers
+from twinledger.mirror.past.progress import OnProgress
+from twinledger.mirror.past.questions import PermittedProver
 
 ADMIN = "utility/admin"
 
 
-def endless(progress: jobs.Progress, on_begun: Callable[[], object] = lambda: None) -> None:
+def endless(progress: OnProgress, on_begun: Callable[[], object] = lambda: None) -> None:
     """Reports progress until that raises."""
     on_begun()
     while True:
-        progress("hashing", 1, 4)
+        progress("Hashing", 1, 4)
         threading.Event().wait(0.01)  # leaves the interpreter to the event loop
 
 
@@ -48,7 +49,9 @@ def test_a_proof_is_given_up_when_its_client_leaves(rig: Rig, monkeypatch: pytes
     for number in range(KEPT_HEIGHTS + 1):
         rig.write(op.update_twin("j-left", set={"flow": number}))
     begun, address = threading.Event(), urlsplit(rig.url)
-    monkeypatch.setattr(Answers, "prove", lambda self, _: endless(self._progress, begun.set))
+    monkeypatch.setattr(
+        PermittedProver, "prove", lambda self, _: endless(self._progress, begun.set)
+    )
     request = f"GET /api/v1/twins/j-left?at={height}&proof=true HTTP/1.1\r\nHost: {address.netloc}"
     with socket.create_connection((address.hostname, address.port)) as client:
         client.sendall(f"{request}\r\n\r\n".encode())

@@ -86,7 +86,9 @@ def compare(url, world, seed):
                 own, expected = (list(claims(it, world, height)) for it in (prover.builder, node))
                 assert list(map(encode_claim, own)) == list(map(encode_claim, expected)), height
                 assert prover.bundle(own[1]).raw == node.bundle(expected[1])
-                assert list(prover.chain.scan(b"", height)) == sorted(world.states[height].items())
+                assert list(prover.chain.state_at(height).scan(b"")) == sorted(
+                    world.states[height].items()
+                )
 
 
 def test_the_claims_of_every_height_equal_a_nodes(tmp_path, monkeypatch):
@@ -117,14 +119,14 @@ def test_more_keys_than_fit_on_a_page_are_all_read(tmp_path):
             for height, name in product((1, 2), names[::25]):
                 key = f"twin/{name}".encode()
                 assert chain.state(key, height) == world.state_at(key, height)
-    assert [each for each in stages if each[0] == "reading the state of block 2"] == [
-        ("reading the state of block 2", done, len(names)) for done in (len(names) - 1, len(names))
+    assert [each for each in stages if each[0] == "Reading the state of block 2"] == [
+        ("Reading the state of block 2", done, len(names)) for done in (len(names) - 1, len(names))
     ]
 
 
 def test_a_cancelled_tree_does_not_spoil_the_next_one(tmp_path):
     def progress(work, _done, _total):
-        if work == "hashing the state of block 4":
+        if work == "Hashing the state of block 4":
             raise LedgerError(Code.STOPPING)
 
     world = pumping()

@@ -21,7 +21,7 @@ from twinledger.ledger.transaction import TransactionId
 from twinledger.node.ordering import submission as admission
 from twinledger.node.ordering.fair_queue import Account
 from twinledger.node.ordering.submission import Expired, Locating, Waiting
-from twinledger.storage.chain.records import Location
+from twinledger.proofs.building.sources import Location
 
 
 @looped

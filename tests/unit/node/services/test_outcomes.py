@@ -21,8 +21,8 @@ from twinledger.node.ordering.fair_queue import Account
 from twinledger.node.ordering.pool import Pool
 from twinledger.node.ordering.submission import Submission, settled
 from twinledger.node.services.outcomes import MESSAGE_PARTS, Outcomes
+from twinledger.proofs.building.sources import Location
 from twinledger.storage.chain.reader import ChainReader
-from twinledger.storage.chain.records import Location
 
 
 class InBlocks:

@@ -11,8 +11,9 @@ from tests.support.storage.writing import create_log, open_log
 from twinledger.consensus import EntryKind
 from twinledger.execution.results import StateReader
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.proofs.building.sources import Location, UpdateLocation
 from twinledger.storage.chain import store as chain_store
-from twinledger.storage.chain.records import Location, UpdateLocation, after_prefix
+from twinledger.storage.chain.records import after_prefix
 from twinledger.storage.chain.store import ChainStore
 from twinledger.storage.disk.database import Changes, Database
 

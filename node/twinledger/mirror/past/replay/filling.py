@@ -17,7 +17,7 @@ from twinledger.mirror.database.versions.storing import ReplayedBlock
 from twinledger.mirror.following.progress import PastReport, Tracker
 from twinledger.mirror.following.storing import Store
 from twinledger.mirror.past.replay.coverage import Coverage, Span, replay_failure, spans
-from twinledger.mirror.past.replay.messages import LENGTH, Answer, Order, pack
+from twinledger.mirror.past.replay.messages import LENGTH, Answer, ReplayRequest, pack
 
 WORKER: Final = (sys.executable, "-P", "-m", "twinledger.mirror.past.replay.worker")
 PAUSE_SECONDS_MIN: Final = 5.0
@@ -71,7 +71,9 @@ class GapFiller:
         height, last = span.first_height, span.last_height
         _logger.info("replaying the blocks %d to %d, to be able to prove them", height, last)
         try:
-            async with aclosing(_batches(Order(self._database_url, span.heights))) as batches:
+            async with aclosing(
+                _batches(ReplayRequest(self._database_url, span.heights))
+            ) as batches:
                 async for batch in batches:
                     started = time.monotonic()
                     await self._store.store_replayed(batch)
@@ -104,7 +106,7 @@ class GapFiller:
             return spans(connection)
 
 
-async def _batches(order: Order) -> AsyncGenerator[list[ReplayedBlock], None]:
+async def _batches(request: ReplayRequest) -> AsyncGenerator[list[ReplayedBlock], None]:
     """Yields the results of a child, which waits while its pipe is full; raises its error."""
     try:
         # In a group of its own, it gets no Ctrl-C from the terminal.
@@ -117,8 +119,8 @@ async def _batches(order: Order) -> AsyncGenerator[list[ReplayedBlock], None]:
     try:
         with suppress(OSError):  # it may have ended already
             os.setpriority(os.PRIO_PROCESS, child.pid, NICENESS)
-        child.stdin.write(pack(order))
-        left = len(order.heights)
+        child.stdin.write(pack(request))
+        left = len(request.heights)
         while left:
             (length,) = LENGTH.unpack(await child.stdout.readexactly(LENGTH.size))
             answer: Answer = pickle.loads(await child.stdout.readexactly(length))  # noqa: S301

@@ -10,7 +10,7 @@ from twinledger.mirror.database.versions.storing import ReplayedBlock
 LENGTH: Final = struct.Struct(">Q")
 
 
-class Order(NamedTuple):
+class ReplayRequest(NamedTuple):
     """The child's input. It is no argument of the command, as the address may have a password."""
 
     database_url: str
@@ -20,7 +20,7 @@ class Order(NamedTuple):
 Answer: TypeAlias = list[ReplayedBlock] | LedgerError
 
 
-def pack(message: Order | Answer) -> bytes:
+def pack(message: ReplayRequest | Answer) -> bytes:
     """Returns a message with its length in front."""
     raw = pickle.dumps(message)
     return LENGTH.pack(len(raw)) + raw

@@ -24,7 +24,7 @@ from twinledger.mirror.database.roots import SCRATCH_NAME, scratch_database
 from twinledger.mirror.database.versions.lookups import PastState, covered_ranges
 from twinledger.mirror.database.versions.storing import ReplayedBlock
 from twinledger.mirror.past.replay.executing import Replay, execute_genesis, stored_blocks
-from twinledger.mirror.past.replay.messages import LENGTH, Answer, Order, pack
+from twinledger.mirror.past.replay.messages import LENGTH, Answer, ReplayRequest, pack
 from twinledger.mirror.past.replay.scratch import ScratchState
 from twinledger.proofs.bundle import Bundle, GenesisAnchor
 
@@ -94,16 +94,16 @@ def answers(blocks: Iterable[ReplayedBlock]) -> Iterator[Answer]:
 
 
 def main() -> None:
-    """Reads an order from standard input, and writes the answers to standard output."""
+    """Reads a request from standard input, and writes the answers to standard output."""
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)
     signal.signal(signal.SIGTERM, signal.SIG_IGN)  # systemd sends it to all; the mirror ends this
     source, sink = sys.stdin.buffer, sys.stdout.buffer
     if not (length := source.read(LENGTH.size)):
         return
-    order: Order = pickle.loads(source.read(*LENGTH.unpack(length)))  # noqa: S301
+    request: ReplayRequest = pickle.loads(source.read(*LENGTH.unpack(length)))  # noqa: S301
     threading.Thread(target=_end_with_parent, daemon=True).start()
-    with closing(Database.open(order.database_url)) as database:
-        for answer in answers(replayed(database, order.heights)):
+    with closing(Database.open(request.database_url)) as database:
+        for answer in answers(replayed(database, request.heights)):
             sink.write(pack(answer))
             sink.flush()
 
