@@ -3,7 +3,8 @@
 One chain of four members is executed, and its blocks go to the mirror's own writer. It grows to
 1,000, 10,000 and 20,000 twins. At each size one twin gets updates, each in a block of its own:
 100,000 among 10,000 twins, and 200 at the other sizes, which show how the time grows. Then its
-value from before those updates is proven, and evidence is made for their period.
+value from before those updates is proven, and evidence is made for their period. Among 10,000 twins
+it is also made for a period in which every twin changes between any two of its states.
 """
 
 import time
@@ -38,6 +39,7 @@ Item = TypeVar("Item")
 
 UPDATES_AMONG: Final = {1_000: 200, 10_000: 100_000, 20_000: 200}
 _TWIN: Final = "pack-0"
+_ROUNDS: Final = 12
 _BLOCKS_AT_ONCE: Final = 500
 _SIZES: Final = {
     True: "SELECT tbl_name, sum(pgsize) FROM dbstat JOIN sqlite_schema USING (name) GROUP BY 1",
@@ -74,6 +76,19 @@ def measure(setting: Setting) -> Iterator[Figure]:
                 name = "the mirror's disk for an update in a block of its own"
                 yield Figure(name, sum(growth.values()) / updates, "bytes")
                 yield Figure("of that for old states", growth["record_versions"] / updates, "bytes")
+                yield from _busy_case(database, chain, writer, twins)
+
+
+def _busy_case(database: Database, chain: Chain, writer: Writer, twins: int) -> Iterator[Figure]:
+    height = chain.height
+    changes = (
+        op.update_twin(f"pack-{number}", set={"soh": 80.0 - turn})
+        for turn in range(_ROUNDS)
+        for number in range(twins)
+    )
+    _extend(chain, writer, _batches(changes, min(twins, PER_TRANSACTION)))
+    name = f"a case while all {twins:,} twins change {_ROUNDS} times"
+    yield from _timed(database, name, partial(_case, height, chain.height))
 
 
 def _new_twin(number: int) -> Operation:
