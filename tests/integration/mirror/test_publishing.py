@@ -127,15 +127,15 @@ def test_it_says_what_becomes_public_and_changes_nothing_without_a_yes(owner: Ow
 @pytest.mark.parametrize(
     ("words", "message"),
     [
-        (["Battery"], f"stands for {BATTERY}, {NEWER}"),
-        (["cel"], "the nearest name is Cell"),
+        (["Battery"], f"stands for {BATTERY} and {NEWER}"),
+        (["cel"], "did you mean Cell?"),
         ([""], "is no registered model"),
         ([BATTERY, "--values", "sohh"], "soh"),
         ([BATTERY, "--values", "price"], "price of pack-8 is private"),
         ([BATTERY, "--values", "reported/price"], "price of pack-8 is private"),
         ([BATTERY, "--values", "desired/soh"], "no desired values"),
         ([BATTERY, "--parts", "soh"], "MODEL_VIOLATION"),
-        (["Cell", "--values", "volt"], "the nearest name is volts"),
+        (["Cell", "--values", "volt"], "did you mean volts?"),
         (["Cell", "--values", "size"], "name the fields of size: size/w"),
         (["Cell", "--values", "site/town"], "site is stored as one value"),
         (["Cell", "--parts", "contains"], "use --incoming-parts"),

@@ -1,19 +1,27 @@
 """A chain in memory with a mirror's database, from which cases are assembled."""
 
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from tests.support.execution.chain import UTILITY, Judged
+from tests.support.execution.chain import START_US, UTILITY, Judged, key_proof, signer
 from tests.support.mirror.mirrored import certified
 from tests.support.proofs.files import Ledger
 from tests.support.proofs.world import founded
+from twinledger.client import operations as op
 from twinledger.consortium.members import CONSORTIUM_KEY
+from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.ledger.roles import Role
 from twinledger.mirror.cases.assembling import assemble
 from twinledger.mirror.cases.request import Case, CaseRequest
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.past.progress import no_progress
 from twinledger.mirror.reading.view import View
+from twinledger.twins.access_rules import Permission
+
+GUEST = "plant/guest"
+OLD_US = int(datetime(2013, 12, 1, tzinfo=UTC).timestamp()) * 1_000_000
 
 
 class Archive(Ledger):
@@ -42,17 +50,35 @@ class Archive(Ledger):
 
     def case(self, *request: Any, by: str = "utility/admin", **options: Any) -> Case:
         if self._unstored:
-            self._writer.append(self._unstored)
+            builder = self.builder()
+            self._writer.append(self._unstored, proof=builder.bundle(builder.head_claim()))
             self._unstored = []
-        builder = self.builder()
-        head = builder.bundle(builder.head_claim())
         with self.database.reading(None) as connection:
             view = View.open(connection, by, self.now_us)
-            return assemble(view, no_progress, CaseRequest(*request, **options), head)
+            return assemble(view, no_progress, CaseRequest(*request, **options))
 
     def close(self) -> None:
         self._writer.close()
         self.database.close()
+
+
+def day(number: float) -> int:
+    return START_US + int(number * DAY_US)
+
+
+def old(hours: float) -> int:
+    return OLD_US + int(hours * HOUR_US)
+
+
+def admit_guest(archive):
+    key = signer(GUEST).key.public_key
+    admit = op.admit_identity(GUEST, key, Role.OPERATOR, key_proof=key_proof(key, GUEST))
+    archive.run(admit, by=[signer("plant/admin")])
+
+
+def granting(twin_id, *paths):
+    rules = (op.rule(f"identity:{GUEST}", [Permission.READ], path=each) for each in paths)
+    return [op.put_rule(twin_id, each) for each in rules]
 
 
 def facts(case: Case) -> dict[str, Any]:

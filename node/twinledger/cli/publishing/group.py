@@ -1,9 +1,8 @@
 """`twinledger publish`: chooses what the public pages show, and where they are."""
 
-import re
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 import click
 
@@ -31,19 +30,17 @@ from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.public import addresses, choosing
 from twinledger.mirror.public.settings import PARTS_MAX, VALUES_MAX, PublicSettings
 from twinledger.mirror.reading.view import View
+from twinledger.mirror.typed_names import split_names
 from twinledger.mirror.web.settings import Settings
 from twinledger.mirror.web.tls import server_context
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.models.family import abbreviated_by
 
-_COMMA: Final = re.compile(r",(?![^\[(]*[\])])")
-"""One that is not in the brackets of an own name, such as ``Size (w, h)``."""
-
 _yes_option = click.option("--yes", is_flag=True, help="Do not ask before it takes effect.")
 
 
 def _names(_ctx: click.Context, _option: click.Parameter, texts: Sequence[str]) -> list[str]:
-    return [name for text in texts for name in map(str.strip, _COMMA.split(text)) if name]
+    return [*split_names(texts)]
 
 
 @click.group(

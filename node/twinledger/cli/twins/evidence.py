@@ -30,8 +30,8 @@ from twinledger.mirror.cases.request import (
     KILOBYTES_MIN,
     Case,
     CaseRequest,
-    split_names,
 )
+from twinledger.mirror.typed_names import split_names
 
 _STEM_LENGTH_MAX = 100
 

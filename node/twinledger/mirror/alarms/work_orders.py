@@ -46,7 +46,7 @@ def may_close(view: View, twin_id: str) -> bool:
 
 
 def _newest(view: View, about: str | None) -> tuple[list[str], bool]:
-    models = _created_models(view)
+    models = created_models(view)
     if models is not None and not models:
         return [], False
     selection = replace(Selection.of(view, _FILTER), models=models)
@@ -69,7 +69,7 @@ def _newest(view: View, about: str | None) -> tuple[list[str], bool]:
     return [twin_id for _, twin_id in orders[:_EXAMINED_MAX]], is_cut
 
 
-def _created_models(view: View) -> frozenset[str] | None:
+def created_models(view: View) -> frozenset[str] | None:
     """Returns the models that rules create, so that open valves cost nothing; None if too many."""
     text = schema.rule_versions.c.text
     rows = view.rows(select(text).where(text.contains('create "')).limit(_RULES_MAX))

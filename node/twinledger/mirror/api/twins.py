@@ -41,7 +41,6 @@ from twinledger.mirror.cases.request import (
     KILOBYTES_MIN,
     CaseNotes,
     CaseRequest,
-    split_names,
 )
 from twinledger.mirror.past import jobs
 from twinledger.mirror.past.advice import not_in_archive
@@ -69,6 +68,7 @@ from twinledger.mirror.reading.filtering.filters import time_of
 from twinledger.mirror.reading.sql import selecting
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.signing.actions.merging import document_of
+from twinledger.mirror.typed_names import split_names
 from twinledger.twins.content.records import Content
 
 router: Final = APIRouter(tags=["Twins"])

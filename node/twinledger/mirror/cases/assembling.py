@@ -6,13 +6,15 @@ then take all that they need. Charts get only what is left after that.
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Final
+from typing import Any
+
+from sqlalchemy import Row
 
 from twinledger.mirror.cases import events
-from twinledger.mirror.cases.draft import Draft
+from twinledger.mirror.cases.draft import Draft, Queue
 from twinledger.mirror.cases.related import Related
 from twinledger.mirror.cases.request import Case, CaseNotes, CaseRequest
-from twinledger.mirror.cases.scope import LARGER, Scope, choose_values, public_keys
+from twinledger.mirror.cases.scope import LARGER, Scope, choose_values
 from twinledger.mirror.cases.states import States, end_height
 from twinledger.mirror.cases.totals import SeriesTotals
 from twinledger.mirror.past.progress import OnProgress
@@ -23,24 +25,20 @@ from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.checking.case import MODELS_MAX
 from twinledger.proofs.claims import CaseClaim
-from twinledger.proofs.wording.phrases import name
+from twinledger.proofs.wording.phrases import name, plural
 from twinledger.twins.models import model_key, read_model
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.records import TwinRecord
 
-_BOTH_ENDS: Final = f"The first and the last ones are included. {LARGER}"
 
-
-def assemble(
-    view: View, progress: OnProgress, request: CaseRequest, head_bundle: bytes | None = None
-) -> Case:
+def assemble(view: View, progress: OnProgress, request: CaseRequest) -> Case:
     """Returns the verified evidence for a request, with only what the view's reader may read.
 
     Raises:
         LedgerError: TWIN_NOT_FOUND, PROPERTY_NOT_FOUND, BAD_REQUEST, or an error of the archive.
     """
     request = replace(request, twin_id=view.twin(request.twin_id).twin_id)
-    prover = Prover(view, progress=progress, head_bundle=head_bundle)
+    prover = Prover(view, progress=progress)
     scope = Scope(view, request, min(view.height, prover.builder.certified(None)))
     size = request.kilobytes * 1_000
     frame = len(prover.builder.bundle(CaseClaim(request.twin_id, (), ())))
@@ -61,15 +59,15 @@ class _Assembly:
     def __init__(self, scope: Scope, draft: Draft) -> None:
         self._scope, self._draft = scope, draft
         self._related = related = Related(scope)
-        choose_values(scope, [*dict.fromkeys(map(related.other_of, related.parts))])
+        choose_values(scope, [*{each.other_id for each in related.parts}])
         self._states = States(scope, draft, end_height(scope, related.heights()))
-        own = public_keys(scope.view, scope.twin_id)
         self._series = [
             SeriesTotals(scope, draft, key.removeprefix(SERIES_PREFIX))
-            for key in scope.keys
-            if is_series(key) and key in own
+            for key in scope.own_keys
+            if is_series(key)
         ]
         self._alarms, self._closings = events.alarms(scope, draft), events.closings(scope, draft)
+        self._open_alarms = events.open_alarms(scope, draft)
         self._ownership = events.ownership(scope, draft)
         self._creation = events.creation(scope, draft)
         self._orders = related.order_queue(draft, self._states)
@@ -81,7 +79,13 @@ class _Assembly:
         draft, room = self._draft, self._draft.room
         self._states.add_ends(room // 5)
         self._alarms.fill(draft, room // 5)
-        for queue in (self._ownership, self._orders, self._closings, self._parts):
+        for queue in (
+            self._ownership,
+            self._orders,
+            self._closings,
+            self._open_alarms,
+            self._parts,
+        ):
             progress("Choosing the evidence", 0, 0)
             queue.fill(draft, room // 8)
         share = draft.room * 2 // 3
@@ -97,6 +101,7 @@ class _Assembly:
             series.add_rest()
         for queue in (self._parts, self._creation):
             queue.fill(draft, draft.room)
+        self._open_alarms.fill(draft, draft.room // 2)  # they may be all that a twin ever had
         charts = [each for each in self._series if each.is_chart]
         self._states.add_between(draft.room // 2 if charts else draft.room)
         self._add_models(room // 10, [slot.holder for slot, _ in draft.records("leaf")])
@@ -129,6 +134,8 @@ class _Assembly:
     def choices(self) -> Iterator[str]:
         """Yields the sentences of `CaseNotes.choices`."""
         yield from self._scope.choices
+        if count := len(self._open_alarms.added):
+            yield f"It has {plural(count, 'earlier alarm')}, still open when the period began."
         if self._parts.added:
             yield "Related twins show only their last values and samples, and none of their alarms."
         for series in self._series:
@@ -138,8 +145,13 @@ class _Assembly:
     def omissions(self) -> Iterator[str]:
         """Yields the sentences of `CaseNotes.left_out`, the gravest first."""
         scope, view = self._scope, self._scope.view
-        yield from self._alarms.omissions("alarm", advice=_BOTH_ENDS)
-        yield from self._orders.omissions("work order", advice=_BOTH_ENDS)
+        yield from self._alarms.omissions("alarm", advice=_advice(self._alarms))
+        yield from self._open_alarms.omissions(
+            "earlier alarm that was still open",
+            "earlier alarms that were still open",
+            "A larger size gives more.",
+        )
+        yield from self._orders.omissions("work order", advice=_advice(self._orders))
         yield from self._closings.omissions("closing of alarms", "closings of alarms")
         yield from self._ownership.omissions("transfer or retirement", "transfers and retirements")
         if view.history_from > 1:
@@ -152,10 +164,11 @@ class _Assembly:
         yield from self._states.absences()
         advice = "Naming a relationship or a larger size gives more."
         yield from self._parts.omissions("related twin", advice=advice)
-        if (scope.request.with_parts or scope.request.relationships) and not self._parts.total:
+        if (scope.request.with_parts or scope.request.relationships) and not (
+            self._parts.total or self._orders.total
+        ):
             yield "Related twins: none that you may read was related in the period."
-        if not self._related.has_all:
-            yield f"Further related twins: there are too many to look at. {advice}"
+        yield from self._related.omissions(self._draft)
         yield from scope.left_out
         yield from (f"The creation: {each}." for each in self._creation.refused)
         if self._creation.cut:
@@ -163,3 +176,10 @@ class _Assembly:
         for model, is_added in self._models.items():
             if not is_added:
                 yield f"The labels and units of the model {name(model)}: a larger size gives them."
+
+
+def _advice(queue: Queue[Row[Any]]) -> str:
+    """Returns the end of the sentence about dated items for which there was no room."""
+    listed, added = ([it.time_us for it in each] for each in (queue.items, queue.added))
+    has_ends = bool(added) and (min(listed), max(listed)) == (min(added), max(added))
+    return "The first and the last ones are included. " * has_ends + LARGER

@@ -29,6 +29,8 @@ Item = TypeVar("Item")
 
 _MISSES_MAX: Final = 5
 """A queue stops after so many items that do not fit: each try costs a proof."""
+_BULKY_BYTES: Final = 2_000
+"""An item of more that cannot fit is passed over without a try, so that it shuts out no others."""
 
 
 class Slot(NamedTuple):
@@ -122,14 +124,18 @@ class Draft:
         """Returns a block without receipts, which proves its time."""
         return {Slot("block", height): BlockReceipts(self._builder.block(height), ())}
 
-    def operation(self, height: int, index: int, signed: bytes, effect: bytes) -> Piece | None:
-        """Returns a receipt with one effect, or else with its transaction; None if it is hidden.
+    def may_disclose(self, height: int, index: int, signed: bytes, effect: bytes) -> bool:
+        """Returns whether the asker may have a receipt with one effect, or with its transaction.
 
         A receipt names the twins of all operations, so it needs the right to the transaction too.
         """
-        if not self._rights.proves_outcome(height, index, signed):
-            return None
-        if effect and not self._rights.shows_effect(height, effect):
+        return self._rights.proves_outcome(height, index, signed) and (
+            not effect or self._rights.shows_effect(height, effect)
+        )
+
+    def operation(self, height: int, index: int, signed: bytes, effect: bytes) -> Piece | None:
+        """Returns such a receipt; None if it is hidden."""
+        if not self.may_disclose(height, index, signed, effect):
             return None
         outcome = self._trees(height).outcome(index, lambda _, each: each == effect)
         receipt = ReceiptProof(outcome.receipt, outcome.receipt_path, outcome.sides, None)
@@ -185,16 +191,25 @@ class Queue(Generic[Item]):
     """Items that wait for room, the most important first.
 
     Attributes:
+        items: Those that are listed.
         total: The number of items, with those that were too many to list.
         added: The items that are in the draft.
         refused: How many could not be added for each reason but size.
     """
 
     def __init__(
-        self, items: Sequence[Item], piece_of: Callable[[Item], Piece | str | None], total: int = 0
+        self,
+        items: Sequence[Item],
+        piece_of: Callable[[Item], Piece | str | None],
+        total: int = 0,
+        least_bytes: Callable[[Item], int] = lambda _: 0,
     ) -> None:
-        """`piece_of` returns an item's piece, or the reason why there is none; None if not yet."""
-        self.total = max(total, len(items))
+        """`piece_of` returns an item's piece, or the reason why there is none; None if not yet.
+
+        `least_bytes` returns a lower bound of that piece's cost, without making it.
+        """
+        self.items, self.total = items, max(total, len(items))
+        self._least_bytes = least_bytes
         self.added: list[Item] = []
         self.refused = defaultdict[str, int](int)
         self._waiting, self._piece_of = deque(items), piece_of
@@ -206,9 +221,12 @@ class Queue(Generic[Item]):
 
     def fill(self, draft: Draft, bytes_max: int) -> None:
         """Adds items until they have used some bytes, or the draft is full."""
-        floor, missed = draft.room - bytes_max, list[Item]()
-        while self._waiting and len(missed) < _MISSES_MAX and draft.room > max(floor, 0):
+        floor, missed, tries_left = max(draft.room - bytes_max, 0), list[Item](), _MISSES_MAX
+        while self._waiting and tries_left and draft.room > floor:
             item = self._waiting.popleft()
+            if self._least_bytes(item) > max(draft.room - floor, _BULKY_BYTES):
+                missed.append(item)
+                continue
             piece = self._piece_of(item)
             if isinstance(piece, str):
                 self.refused[piece] += 1
@@ -216,6 +234,7 @@ class Queue(Generic[Item]):
                 self.added.append(item)
             else:
                 missed.append(item)
+                tries_left -= 1
         self._waiting.extendleft(reversed(missed))
 
     def omissions(self, one: str, many: str = "", advice: str = LARGER) -> Iterator[str]:

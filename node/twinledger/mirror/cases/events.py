@@ -1,59 +1,50 @@
 """Chooses the operations of a case, and decides what may come along in their transactions."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from enum import Enum, auto
 from typing import Any, Final
 
-from sqlalchemy import Row, Table, select
+from sqlalchemy import Row, Subquery, func, select
 
 from twinledger.ledger.receipt import EventKind, Receipt
 from twinledger.ledger.transaction import operation_messages
-from twinledger.mirror.cases.draft import Draft, Piece, Queue
+from twinledger.mirror.cases import readable
+from twinledger.mirror.cases.draft import Draft, Piece, Queue, Slot
 from twinledger.mirror.cases.scope import Scope, event_time
-from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import SERIES_PREFIX
-from twinledger.mirror.reading.sql import rights
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.proofs import signed_transactions
-from twinledger.twins.access_rules import EVENTS
 from twinledger.twins.effects import EffectRecord
-from twinledger.twins.operations.registry import observed_at_us
 from twinledger.v1.operation_pb2 import SECTION_DESIRED, Operation
 
 HIDDEN: Final = "the proof would disclose a transaction, parts of which are hidden from you"
-LATER: Final = "the same transaction has values or owners from after the period"
+LATER: Final = "the same transaction has something dated after the period"
+LATER_OWNER: Final = "its author would give away an owner from after the period"
 UNCHOSEN: Final = "the same transaction has values that were not chosen"
 MISSING: Final = "this mirror lacks the block"
 
 _OF_LIFE: Final = (EventKind.TWIN_TRANSFERRED.value, EventKind.TWIN_RETIRED.value)
 _WITH_PROPERTIES: Final = ("create_twin", "update_twin", "migrate_twin")
-_UPDATES: Final = schema.updates.c
+_WITH_SAMPLES: Final = ("record", "recount_samples", "correct_samples")
 
 
-class Company(Enum):
+class Accompanying(Enum):
     """The things that may come along with an operation."""
 
     ANY = auto()
-    """All but values and owners from after the period: the operation matters too much."""
+    """All that is not from after the period: the operation matters too much."""
     CHOSEN = auto()
     """Only the chosen values of the period."""
 
 
 def update_piece(
-    scope: Scope, draft: Draft, twin_id: str, version: int, company: Company
+    scope: Scope, draft: Draft, twin_id: str, version: int, accompanying: Accompanying
 ) -> Piece | str:
     """Returns the effect or transaction that gave a twin a version, or why it is left out."""
-    stored = schema.transactions.c
-    row = scope.view.row(
-        select(schema.updates, stored.signed, stored.receipt)
-        .where(_UPDATES.twin_id == twin_id, _UPDATES.version == version)
-        .where(stored.height == _UPDATES.height)
-        .where(stored.transaction_index == _UPDATES.transaction_index)
-    )
+    row = readable.transaction(scope.view, twin_id, version)
     if row is None or row.height > scope.newest:
         return MISSING
-    receipt = Receipt.decode(row.receipt)
-    effect = receipt.events[row.operation_index].effect
+    effect = _effect_of(row)
     piece = draft.operation(row.height, row.transaction_index, row.signed, effect)
     if piece is None:
         return HIDDEN
@@ -62,29 +53,39 @@ def update_piece(
         operations = [EffectRecord.decode(raw).operation()]
     else:
         operations = [*operation_messages(signed_transactions.split(row.signed).body)]
-    for each in operations:
-        if company is Company.CHOSEN:
-            if not _is_chosen(scope, each, row.block_time_us):
-                return UNCHOSEN
-        elif any(time_us >= scope.to_us for _, time_us in _values(each, row.block_time_us)):
-            return LATER
-    return piece
+    if accompanying is Accompanying.CHOSEN and not all(
+        _is_chosen(scope, each, row.block_time_us) for each in operations
+    ):
+        return UNCHOSEN
+    if any(it >= scope.to_us for each in operations for _, it in _dates(each, row.block_time_us)):
+        return LATER
+    return LATER_OWNER if scope.names_later_owner(row.authors, row.height) else piece
 
 
-def _values(operation: Operation, block_time_us: int) -> Iterator[tuple[str, int]]:
-    """Yields the key and the time of each value or owner that an operation writes."""
-    kind = operation.WhichOneof("kind")
-    observed_us = (
-        observed_at_us(operation) if kind in (*_WITH_PROPERTIES, "transfer_twin") else None
-    )
-    time_us = block_time_us if observed_us is None else observed_us
-    if kind == "transfer_twin":
-        yield "owner", time_us
-    for change in getattr(operation, kind).changes if kind in _WITH_PROPERTIES else ():
-        section = "desired" if change.section == SECTION_DESIRED else "reported"
-        yield f"{section}/{change.path}", time_us
-    for batch in operation.record.batches:
-        yield from ((SERIES_PREFIX + batch.series, each) for each in batch.times_us)
+def _effect_of(update: Row[Any]) -> bytes:
+    index: int = update.operation_index
+    return Receipt.decode(update.receipt).events[index].effect
+
+
+def _dates(operation: Operation, block_time_us: int) -> Iterator[tuple[str, int]]:
+    """Yields the key and the time of each value in an operation, or else its kind and time."""
+    kind = operation.WhichOneof("kind") or ""
+    message: Any = getattr(operation, kind, None)
+    is_dated = hasattr(message, "observed_at_us") and message.HasField("observed_at_us")
+    time_us = message.observed_at_us if is_dated else block_time_us
+    if kind in _WITH_PROPERTIES:
+        for change in message.changes:
+            section = "desired" if change.section == SECTION_DESIRED else "reported"
+            yield f"{section}/{change.path}", time_us
+    if kind in _WITH_SAMPLES:
+        for batch in getattr(message, "batches", ()):
+            yield from ((SERIES_PREFIX + batch.series, each) for each in batch.times_us)
+        for change in getattr(message, "changes", ()):
+            yield SERIES_PREFIX + message.series, change.time_us
+    elif kind not in ("create_twin", "update_twin"):
+        yield kind, time_us
+    for each in operation.ask_approval.operations:
+        yield from _dates(each, block_time_us)
 
 
 def _is_chosen(scope: Scope, operation: Operation, block_time_us: int) -> bool:
@@ -95,43 +96,67 @@ def _is_chosen(scope: Scope, operation: Operation, block_time_us: int) -> bool:
         return False
     return getattr(operation, kind).twin_id == scope.twin_id and all(
         key in scope.keys and scope.has(time_us)
-        for key, time_us in _values(operation, block_time_us)
+        for key, time_us in _dates(operation, block_time_us)
     )
 
 
+def update_queue(
+    scope: Scope, draft: Draft, rows: Sequence[Row[Any]], accompanying: Accompanying, total: int = 0
+) -> Queue[Row[Any]]:
+    """Returns the updates of the case's twin that have the `version` of some rows."""
+
+    def piece_of(row: Row[Any]) -> Piece | str:
+        return update_piece(scope, draft, scope.twin_id, row.version, accompanying)
+
+    def least_bytes(row: Row[Any]) -> int:
+        update = readable.transaction(scope.view, scope.twin_id, row.version)
+        if update is None or update.height > scope.newest or _effect_of(update):
+            return 0
+        height, index, signed = update.height, update.transaction_index, update.signed
+        if not draft.may_disclose(height, index, signed, b""):
+            return 0
+        return draft.cost({Slot("transaction", height, index): signed})
+
+    return Queue(rows, piece_of, total, least_bytes)
+
+
 def alarms(scope: Scope, draft: Draft) -> Queue[Row[Any]]:
-    """Returns the readable alarms of the period: of each name the last and the first, and so on."""
-    return _named_events(scope, draft, schema.alarms)
+    """Returns the alarms of the period: of each name the last and the first, and so on."""
+    table = readable.alarms(scope.view, scope.twin_id)
+    return _queue(scope, draft, table, "name", scope.during(table))
+
+
+def open_alarms(scope: Scope, draft: Draft) -> Queue[Row[Any]]:
+    """Returns the earlier alarms that were still open when the period began, in the same order."""
+    table = readable.alarms(scope.view, scope.twin_id)
+    closing = readable.closings(scope.view, scope.twin_id)
+    closed = select(closing.c.version).where(event_time(closing) < scope.from_us)
+    was_open = func.coalesce(table.c.closed_version, 0).not_in(closed)
+    is_earlier = (event_time(table) < scope.from_us) & (table.c.height <= scope.newest)
+    return _queue(scope, draft, table, "name", is_earlier & was_open)
 
 
 def closings(scope: Scope, draft: Draft) -> Queue[Row[Any]]:
     """Returns the closings of alarms, in the same order."""
-    return _named_events(scope, draft, schema.alarm_closings)
-
-
-def _named_events(scope: Scope, draft: Draft, table: Table) -> Queue[Row[Any]]:
-    is_readable = rights.reads(scope.view, table.c.twin_id, f"{EVENTS}/" + table.c.name)
-    return _queue(scope, draft, table, "name", is_readable, Company.ANY)
+    table = readable.closings(scope.view, scope.twin_id)
+    return _queue(scope, draft, table, "name", scope.during(table))
 
 
 def ownership(scope: Scope, draft: Draft) -> Queue[Row[Any]]:
     """Returns the transfers and the retirement."""
-    return _queue(scope, draft, schema.updates, "kind", _UPDATES.kind.in_(_OF_LIFE), Company.ANY)
+    table = readable.updates(scope.view, scope.twin_id)
+    return _queue(scope, draft, table, "kind", table.c.kind.in_(_OF_LIFE) & scope.during(table))
 
 
 def creation(scope: Scope, draft: Draft) -> Queue[Row[Any]]:
     """Returns the creation, if it lies in the period."""
-    return _queue(scope, draft, schema.updates, "kind", _UPDATES.version == 1, Company.CHOSEN)
+    table = readable.updates(scope.view, scope.twin_id)
+    query = select(table.c.version).where(table.c.version == 1, scope.during(table))
+    return update_queue(scope, draft, scope.view.rows(query), Accompanying.CHOSEN)
 
 
-def _queue(
-    scope: Scope, draft: Draft, table: Table, group: str, where: Sql, company: Company
-) -> Queue[Row[Any]]:
-    query = select(
-        table.c.version, table.c.height, event_time(table).label("time_us"), table.c[group]
-    )
-    query = query.where(table.c.twin_id == scope.twin_id, where, scope.during(table))
+def _queue(scope: Scope, draft: Draft, table: Subquery, group: str, where: Sql) -> Queue[Row[Any]]:
+    time_us = event_time(table).label("time_us")
+    query = select(table.c.version, table.c.height, time_us, table.c[group]).where(where)
     rows, total = scope.from_both_ends(query, group)
-    return Queue(
-        rows, lambda row: update_piece(scope, draft, scope.twin_id, row.version, company), total
-    )
+    return update_queue(scope, draft, rows, Accompanying.ANY, total)

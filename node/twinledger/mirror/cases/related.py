@@ -1,96 +1,90 @@
 """Chooses the other twins of a case: its work orders, and its parts."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
-from sqlalchemy import Row, Select, and_, func, or_, select, union_all
+from sqlalchemy import Row, Subquery, Text, and_, func, or_, select, union_all
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_relationship
-from twinledger.ledger.names import TwinId
 from twinledger.ledger.untrusted import excerpt
-from twinledger.mirror.alarms.work_orders import OPEN, STATUS
+from twinledger.mirror.alarms.work_orders import STATUS, created_models
+from twinledger.mirror.cases import readable
 from twinledger.mirror.cases.draft import Draft, Piece, Queue
-from twinledger.mirror.cases.events import MISSING, Company, update_piece
-from twinledger.mirror.cases.scope import Scope, suggestion
+from twinledger.mirror.cases.events import MISSING, Accompanying, update_piece
+from twinledger.mirror.cases.scope import LISTED_MAX, Scope, named
 from twinledger.mirror.cases.states import STATES, States, dated
-from twinledger.mirror.database import schema
 from twinledger.mirror.reading import incoming
-from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX
+from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX, is_series
 from twinledger.mirror.reading.sql import rights
-from twinledger.mirror.reading.sql.aliases import Sql, alias
+from twinledger.mirror.reading.sql.aliases import Sql
+from twinledger.mirror.typed_names import suggestion
+from twinledger.proofs.claims import LeafProof
+from twinledger.proofs.wording.phrases import name, some
 
 _STATES_MAX: Final = STATES + 6
 """A former part may need a state of its own."""
 _NO_STATE: Final = "each needs a state of its own, and a shorter period leaves more for them"
 _NEVER_HELD: Final = "no state before the period's end has the relationship"
+_FINISHED: Final = ("closed", "done", "completed", "finished", "resolved", "cancelled", "canceled")
+"""With any other status, a work order counts as going on."""
+_CREATION_BYTES_MAX: Final = 10_000
+"""A work order does without a larger creation, which is an import of many things."""
 
 
 class Related:
     """The twins that were related to a case's twin at some time in the period.
 
-    A row stands for one such time, and has `source_id`, `key`, `version`, `height`, `time_us`, and
-    the `next_version` and `next_height` that changed or removed the relationship.
+    A row stands for one such time, and has `source_id`, `key`, `other_id`, `version`, `height`,
+    `time_us`, and the `next_version` and `next_height` that changed or removed the relationship.
 
     Attributes:
-        orders: The rows of the work orders, and their number.
+        orders: The rows of the work orders that went on in the period, and their number.
         parts: The rows of the others, one for each relationship, if they were asked for.
-        has_all: Whether all parts were looked at.
     """
 
     def __init__(self, scope: Scope) -> None:
         """Raises BAD_REQUEST for the name of a relationship that the twin never had."""
         self._scope = scope
-        links, self.has_all = incoming.links_ever(scope.view, scope.twin_id)
-        query, is_order = _spells(scope, links)
-        rows, total = scope.from_both_ends(query.where(is_order, _was_open(scope, query)))
-        self.orders = rows, total
+        links, self._has_all = _links(scope)
+        self._spells = spells = _spells(scope, links)
+        other_id = spells.c.other_id
+        self._has_status = and_(other_id != scope.twin_id, _has_status(scope, other_id))
+        self._is_order = and_(self._has_status, _is_like_order(scope, other_id))
+        self._goes_on = _goes_on(scope, other_id)
+        self.orders = scope.from_both_ends(select(spells).where(self._is_order, self._goes_on))
         self.parts: list[Row[Any]] = []
         if scope.request.with_parts or scope.request.relationships:
-            self._find_parts(links, query.where(~is_order))
+            self._find_parts(links)
 
-    def _find_parts(self, links: Select[Any], inward: Select[Any]) -> None:
-        scope, change = self._scope, alias(schema.changes, "own").c
-        own = select(change.twin_id.label("source_id"), change.key).distinct()
-        own = own.where(change.twin_id == scope.twin_id, change.key.startswith(RELATIONSHIP_PREFIX))
-        spells = union_all(inward, _spells(scope, own)[0]).subquery()
-        query = select(spells)
+    def _find_parts(self, links: Subquery) -> None:
+        scope, key = self._scope, self._spells.c.key
+        is_part: Sql = ~self._is_order
         if wanted := [escape_relationship(each) for each in scope.request.relationships]:
-            self._require_names(wanted, union_all(links, own).subquery())
+            self._require_names(wanted, links)
             prefixes = (f"{RELATIONSHIP_PREFIX}{each}/" for each in wanted)
-            query = query.where(
-                or_(*(func.substr(spells.c.key, 1, len(it)) == it for it in prefixes))
-            )
-        rows, total = scope.from_both_ends(query)
-        self.has_all &= len(rows) == total
-        by_version = sorted(filter(self._is_readable, rows), key=lambda each: each.version)
+            is_wanted = or_(*(func.substr(key, 1, len(it)) == it for it in prefixes))
+            is_part = and_(is_wanted, or_(is_part, ~self._goes_on))
+        rows, total = scope.from_both_ends(select(self._spells).where(is_part))
+        self._has_all &= len(rows) == total
+        by_version = sorted(rows, key=lambda each: each.version)
         newest = {(each.source_id, each.key): each for each in by_version}
-        self.parts = [each for each in rows if newest.get((each.source_id, each.key)) is each]
+        self.parts = [each for each in rows if newest[each.source_id, each.key] is each]
 
-    def _require_names(self, wanted: Sequence[str], links: Any) -> None:
-        rows = self._scope.view.rows(select(links))
-        known = sorted({each.key.split("/")[1] for each in rows if self._is_readable(each)})
-        for name in wanted:
-            if name not in known:
-                detail = (
-                    f"{self._scope.twin_id} has no relationship {excerpt(name)} that you may read"
-                )
-                raise LedgerError(Code.BAD_REQUEST, detail + suggestion(name, known))
-
-    def _is_readable(self, link: Row[Any]) -> bool:
-        return self._scope.view.visibility.follows(link.source_id, *link.key.split("/")[1:])
-
-    def other_of(self, link: Row[Any]) -> TwinId:
-        """Returns the twin at the other end of a relationship."""
-        is_own = link.source_id == self._scope.twin_id
-        return TwinId(link.key.rpartition("/")[2] if is_own else link.source_id)
+    def _require_names(self, wanted: Sequence[str], links: Subquery) -> None:
+        scope = self._scope
+        known = {key.split("/")[1] for (key,) in scope.view.rows(select(links.c.key).distinct())}
+        for each in wanted:
+            if each not in known:
+                detail = f"{scope.twin_id} has no relationship {excerpt(each)} that you may read"
+                raise LedgerError(Code.BAD_REQUEST, detail + suggestion(each, known))
 
     def heights(self) -> list[int]:
         """Returns the heights at which the twins last got something dated before the end."""
-        scope, change = self._scope, schema.changes.c
+        scope, change = self._scope, readable.changes(self._scope.view).c
         rows = [*self.orders[0], *self.parts]
         query = select(func.max(change.height)).where(
-            change.twin_id.in_({*map(self.other_of, rows)}),
+            change.twin_id.in_({each.other_id for each in rows}),
             change.key.in_([STATUS, *scope.keys]),
             change.time_us < scope.to_us,
         )
@@ -103,7 +97,9 @@ class Related:
         def piece_of(link: Row[Any]) -> Piece | str:
             piece = self._linked(draft, states, link, [STATUS])
             if not isinstance(piece, str):
-                made = update_piece(self._scope, draft, link.source_id, 1, Company.ANY)
+                made = update_piece(self._scope, draft, link.other_id, 1, Accompanying.ANY)
+                if not isinstance(made, str) and draft.cost(made) > _CREATION_BYTES_MAX:
+                    made = "the same transaction has too much else"
                 if isinstance(made, str):
                     self._scope.left_out.append(f"The creation of some work orders: {made}.")
                 else:
@@ -120,7 +116,7 @@ class Related:
             piece = self._linked(draft, states, link, scope.keys)
             if not isinstance(piece, str) and link.next_version and scope.has(link.next_time_us):
                 ended = update_piece(
-                    scope, draft, link.source_id, link.next_version, Company.CHOSEN
+                    scope, draft, link.source_id, link.next_version, Accompanying.CHOSEN
                 )
                 if isinstance(ended, str):
                     scope.left_out.append(f"The removal of some parts: {ended}.")
@@ -134,36 +130,94 @@ class Related:
         self, draft: Draft, states: States, link: Row[Any], keys: Sequence[str]
     ) -> Piece | str:
         """Returns a state with a relationship and its other twin, or why there is none."""
-        scope, other, heights = self._scope, self.other_of(link), draft.state_heights
+        scope, other, heights = self._scope, link.other_id, draft.state_heights
         last = min(states.end, scope.last_height(other), (link.next_height or scope.newest + 1) - 1)
         if last < link.height:
             return _NEVER_HELD
         if last not in heights and len(heights) >= _STATES_MAX:
             return _NO_STATE
-
-        def is_in_time(proof: Any) -> bool:
-            if dated(proof) >= scope.to_us:
-                scope.left_out.append("Values of related twins that are dated after the period.")
-            return dated(proof) < scope.to_us
-
         try:
             piece = {} if last in heights else states.piece(last)
             piece |= draft.twin(last, link.source_id, [link.key])
-            return piece | draft.twin(last, other, keys, is_in_time)
+            return piece | draft.twin(last, other, keys, lambda it: self._keeps(link, last, it))
         except LedgerError as error:
             if error.code is not Code.PRUNED:
                 raise
             return MISSING
 
+    def _keeps(self, link: Row[Any], height: int, proof: LeafProof) -> bool:
+        """Returns whether a related twin's value in a state may be shown, and notes it if not."""
+        scope, key, time_us = self._scope, proof.leaf.key.decode(), dated(proof)
+        if time_us >= scope.to_us:
+            scope.left_out.append("Values of related twins that are dated after the period.")
+            return False
+        if is_series(key):
+            row = readable.corrections(scope.view, link.other_id, key.removeprefix(SERIES_PREFIX)).c
+            later = select(row.height).where(row.time_us == time_us, row.height > height)
+            if scope.view.row(later.limit(1)):
+                scope.left_out.append(
+                    f"The last sample of {name(link.other_id)}'s {named([key])}: it was corrected"
+                    " or withdrawn later. The evidence about that twin shows how."
+                )
+                return False
+        return True
 
-def _spells(scope: Scope, links: Select[Any]) -> tuple[Select[Any], Sql]:
-    """Returns the query for the rows of some relationships, and the test for a work order."""
-    link, change = links.subquery(), alias(schema.changes, "spell")
-    later, first = alias(schema.changes, "later").c, alias(schema.updates, "first").c
+    def omissions(self, draft: Draft) -> Iterator[str]:
+        """Yields sentences about the twins that no queue was given."""
+        shown = {slot.holder for slot, _ in draft.records("twin")}
+        if ids := self._ids(self._is_order, ~self._goes_on) - shown:
+            yield (
+                f"Work orders that were finished before the period: {_some(ids)}."
+                " An earlier beginning includes them."
+            )
+        ids = self._ids(self._has_status, ~self._is_order, self._goes_on)
+        if STATUS in self._scope.keys:
+            ids -= {each.other_id for each in self.parts}
+        if ids:
+            yield (
+                f"The status of related twins that may be work orders: {_some(ids)}."
+                " To include it, ask for the parts, and name status among the values."
+            )
+        if not self._has_all:
+            yield "Further related twins: there are too many to look at. Name a relationship."
+
+    def _ids(self, *conditions: Sql) -> set[str]:
+        other_id = self._spells.c.other_id
+        query = select(other_id).distinct().where(*conditions).order_by(other_id)
+        return {each for (each,) in self._scope.view.rows(query.limit(LISTED_MAX))}
+
+
+def _some(twin_ids: set[str]) -> str:
+    return some([name(each) for each in sorted(twin_ids)]) + " or so" * (
+        len(twin_ids) == LISTED_MAX
+    )
+
+
+def _links(scope: Scope) -> tuple[Subquery, bool]:
+    """Returns the readable relationships that ever were, and whether those are all."""
+    view, change = scope.view, readable.changes(scope.view).c
+    ever, has_all = incoming.links_ever(view, scope.twin_id)
+    inward = ever.add_columns(ever.selected_columns.source_id.label("other_id"))
+    up_to_last_slash = func.rtrim(change.key, func.replace(change.key, "/", ""))
+    target_id = func.substr(change.key, func.length(up_to_last_slash) + 1, type_=Text)
+    outward = select(change.twin_id, change.key, target_id).distinct()
+    outward = outward.where(
+        change.twin_id == scope.twin_id,
+        change.key > RELATIONSHIP_PREFIX,
+        change.key < RELATIONSHIP_PREFIX.replace("/", "0"),  # "0" follows "/"
+    )
+    both = union_all(inward, outward).subquery()
+    return select(both).where(rights.sees(view, both.c.other_id)).subquery(), has_all
+
+
+def _spells(scope: Scope, link: Subquery) -> Subquery:
+    """Returns the rows of `Related` for some relationships."""
+    changes, later = readable.changes(scope.view), readable.changes(scope.view).c
+    change = changes.c
     following = (
         select(later.version)
-        .where(later.twin_id == change.c.twin_id, later.key == change.c.key)
-        .where(later.version > change.c.version, later.height <= scope.newest)
+        .where(later.twin_id == change.twin_id, later.key == change.key)
+        .where(later.version > change.version, later.height <= scope.newest)
         .order_by(later.version)
         .limit(1)
     )
@@ -171,30 +225,43 @@ def _spells(scope: Scope, links: Select[Any]) -> tuple[Select[Any], Sql]:
         following.with_only_columns(later[each]).scalar_subquery().label(f"next_{each}")
         for each in ("version", "height", "time_us")
     )
-    written = func.coalesce(change.c.copied_at_height, change.c.height).label("height")
-    query = (
-        select(*link.c, change.c.version, written, change.c.time_us, version, height, time_us)
-        .join(change, and_(change.c.twin_id == link.c.source_id, change.c.key == link.c.key))
-        .where(~change.c.removed, change.c.time_us < scope.to_us, change.c.height <= scope.newest)
+    written = change.written.label("height")
+    return (
+        select(*link.c, change.version, written, change.time_us, version, height, time_us)
+        .join(changes, and_(change.twin_id == link.c.source_id, change.key == link.c.key))
+        .where(~change.removed, change.time_us < scope.to_us, change.height <= scope.newest)
         .where(func.coalesce(time_us, scope.to_us) > scope.from_us)
+        .subquery()
     )
-    status = alias(schema.changes, "status").c
-    is_order = and_(
-        select(first.version)
-        .where(first.twin_id == link.c.source_id, first.version == 1, first.authors.contains("@"))
-        .exists(),
-        select(status.key).where(status.twin_id == link.c.source_id, status.key == STATUS).exists(),
-        rights.reads(scope.view, link.c.source_id, STATUS),
-    )
-    return query, is_order
 
 
-def _was_open(scope: Scope, spells: Select[Any]) -> Sql:
-    """Returns the condition that a work order was not closed for good before the period."""
-    status = alias(schema.changes, "open").c
-    of_order = select(status.text).where(
-        status.twin_id == spells.selected_columns.source_id, status.key == STATUS
+def _has_status(scope: Scope, twin_id: Sql) -> Sql:
+    change = readable.changes(scope.view).c
+    return select(change.key).where(change.twin_id == twin_id, change.key == STATUS).exists()
+
+
+def _is_like_order(scope: Scope, twin_id: Sql) -> Sql:
+    """Returns the condition that a rule made a twin, or that its model is one of work orders.
+
+    A status alone does not say so: a valve has one too, and must not come without being asked for.
+    """
+    twin = readable.twins(scope.view).c
+    spelled: Sql = func.lower(twin.model)
+    for separator in "_- ":
+        spelled = func.replace(spelled, separator, "", type_=Text)
+    of_rules = twin.model.in_(created_models(scope.view) or ())
+    is_like = or_(twin.by_rule, of_rules, spelled.contains("workorder"))
+    return select(twin.twin_id).where(twin.twin_id == twin_id, is_like).exists()
+
+
+def _goes_on(scope: Scope, twin_id: Sql) -> Sql:
+    """Returns the condition that a twin was neither finished nor retired before the period."""
+    change = readable.changes(scope.view).c
+    own = select(func.lower(change.text)).where(change.twin_id == twin_id)
+    status, is_earlier = own.where(change.key == STATUS), change.time_us < scope.from_us
+    before = status.where(is_earlier).order_by(change.version.desc()).limit(1).scalar_subquery()
+    during = status.where(~is_earlier, change.time_us < scope.to_us)
+    retired = own.where(change.key == readable.RETIRED, change.json == "true", is_earlier)
+    return and_(
+        or_(func.coalesce(before, "").not_in(_FINISHED), during.exists()), ~retired.exists()
     )
-    before = of_order.where(status.time_us < scope.from_us).order_by(status.version.desc())
-    during = of_order.where(status.time_us >= scope.from_us, status.time_us < scope.to_us)
-    return or_(before.limit(1).scalar_subquery() == OPEN, during.exists())

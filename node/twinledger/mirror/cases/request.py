@@ -1,6 +1,5 @@
 """A request for evidence, and the file that answers it."""
 
-from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
@@ -45,12 +44,6 @@ class CaseRequest:
         if not KILOBYTES_MIN <= self.kilobytes <= KILOBYTES_MAX:
             detail = f"the size is from {KILOBYTES_MIN} to {KILOBYTES_MAX:,} KB"
             raise LedgerError(Code.BAD_REQUEST, detail)
-
-
-def split_names(texts: Iterable[str]) -> tuple[str, ...]:
-    """Returns the names in lists such as ``soh, co2``, each once."""
-    names = (each.strip() for text in texts for each in text.split(","))
-    return tuple(dict.fromkeys(filter(None, names)))
 
 
 @dataclass(frozen=True, slots=True)

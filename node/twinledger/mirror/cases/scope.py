@@ -2,22 +2,22 @@
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
-from difflib import get_close_matches
 from typing import Any, Final
 
-from sqlalchemy import FromClause, Row, Select, and_, case, func, select, union
+from sqlalchemy import FromClause, Row, Select, and_, case, func, select
 
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_key, escape_path
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror.cases import readable
 from twinledger.mirror.cases.request import VALUES_MAX, CaseRequest
-from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.sql.lookups import clamped
 from twinledger.mirror.reading.view import View
+from twinledger.mirror.typed_names import suggestion
 from twinledger.proofs.wording import phrases
 
 LISTED_MAX: Final = 2_000
@@ -25,8 +25,6 @@ LISTED_MAX: Final = 2_000
 LARGER: Final = "A shorter period or a larger size gives more."
 
 _PREFIXES: Final = ("reported/", "desired/", SERIES_PREFIX)
-_NAMED_MAX: Final = 10
-_CHANGES: Final = schema.changes.c
 
 
 @dataclass(slots=True)
@@ -37,7 +35,8 @@ class Scope:
         view: The archive, with the asker's rights.
         request: The request.
         newest: The newest height that can be proven.
-        keys: The chosen keys of the twin's tree.
+        keys: The chosen keys, of the twin or of its parts.
+        own_keys: Those of them that the twin has or had, and that the asker may read there.
         choices: As in `CaseNotes`.
         left_out: As in `CaseNotes`.
     """
@@ -46,6 +45,7 @@ class Scope:
     request: CaseRequest
     newest: int
     keys: list[str] = field(default_factory=list)
+    own_keys: list[str] = field(default_factory=list)
     choices: list[str] = field(default_factory=list)
     left_out: list[str] = field(default_factory=list)
 
@@ -75,14 +75,27 @@ class Scope:
 
     def last_height(self, twin_id: str) -> int:
         """Returns the last height before a twin's first transfer or retirement after the period."""
-        later = select(func.min(_CHANGES.height)).where(
-            _CHANGES.twin_id == twin_id,
-            _CHANGES.key.in_(("owner", "retired")),
-            _CHANGES.version > 1,
-            _CHANGES.time_us >= self.to_us,
+        change = readable.changes(self.view).c
+        later = select(func.min(change.height)).where(
+            change.twin_id == twin_id,
+            change.key.in_((readable.OWNER, readable.RETIRED)),
+            change.version > 1,
+            change.time_us >= self.to_us,
         )
-        height = self.view.scalar(later)
+        height = None if self.request.to_us is None else self.view.scalar(later)
         return self.newest if height is None else min(self.newest, int(height) - 1)
+
+    def names_later_owner(self, authors: str, height: int) -> bool:
+        """Returns whether an author is of a company that had got the twin after the period."""
+
+        def buyers() -> dict[str, int]:
+            owner = readable.changes_of(self.view, self.twin_id, readable.OWNER).c
+            query = select(owner.text, func.min(owner.height)).group_by(owner.text)
+            query = query.having(func.min(owner.time_us) >= self.to_us, func.min(owner.version) > 1)
+            return dict(self.view.rows(query))
+
+        since = self.view.once((Scope.names_later_owner, self.request), buyers)
+        return any(since.get(it.partition("/")[0], INT_MAX) <= height for it in authors.split())
 
     def from_both_ends(self, query: Select[Any], *groups: str) -> tuple[Sequence[Row[Any]], int]:
         """Returns rows with `time_us` and their number: the last, the first, the last but one...
@@ -117,14 +130,12 @@ def short_name(key: str) -> str:
 
 def named(keys: Iterable[str]) -> str:
     """Returns the first names of some values for a sentence."""
-    names = [phrases.name(each) for each in dict.fromkeys(map(short_name, keys))]
-    more = [f"{len(names) - VALUES_MAX:,} more"] if len(names) > VALUES_MAX else []
-    return phrases.listing(names[:VALUES_MAX] + more)
+    return phrases.some([*map(phrases.name, dict.fromkeys(map(short_name, keys)))], VALUES_MAX)
 
 
 def choose_values(scope: Scope, part_ids: Sequence[str]) -> None:
     """Sets the scope's keys. Raises PROPERTY_NOT_FOUND, BAD_PATH or BAD_REQUEST."""
-    own, private = public_keys(scope.view, scope.twin_id), _private_keys(scope)
+    own, private = readable.readable_keys(scope.view, [scope.twin_id]), _private_keys(scope)
     if scope.request.values:
         chosen, private = _named_keys(scope, own, private, part_ids)
     else:
@@ -138,48 +149,33 @@ def choose_values(scope: Scope, part_ids: Sequence[str]) -> None:
             scope.left_out.append(
                 f"{named(rest)}: a file has at most {VALUES_MAX} values. Name those that you need."
             )
-    if private:
+    once_public = [each for each in private if _matching(each, chosen)]
+    advice = "Only the proof of one property discloses a private value."
+    if rest := [each for each in private if each not in once_public]:
+        scope.left_out.append(f"{named(rest)}: private. {advice}")
+    if once_public:
         scope.left_out.append(
-            f"{named(private)}: private. Only the proof of one property discloses a private value."
+            f"The private value of {named(once_public)}, but NOT its earlier public ones. {advice}"
         )
-    scope.keys = chosen
-
-
-def public_keys(view: View, twin_id: str) -> list[str]:
-    """Returns the readable keys of all properties and series that a twin has or had."""
-    ids, series = schema.series_ids.c, schema.series.c
-    is_property = _CHANGES.key.startswith("reported/") | _CHANGES.key.startswith("desired/")
-    query = union(
-        select(_CHANGES.key).where(_CHANGES.twin_id == twin_id, is_property),
-        select(SERIES_PREFIX + ids.series).where(ids.twin_id == twin_id),
-        select(SERIES_PREFIX + series.name).where(series.twin_id == twin_id),
-    )
-    keys = sorted(key for (key,) in view.rows(query))
-    return [key for key in keys if view.visibility.reads_leaf(TwinId(twin_id), key.encode())]
+    scope.keys, scope.own_keys = chosen, [each for each in chosen if each in own]
 
 
 def _private_keys(scope: Scope) -> list[str]:
-    view, contents = scope.view, schema.contents.c
-    rows = view.rows(select(contents.path).where(contents.twin_id == scope.twin_id))
-    paths = sorted(path for (path,) in rows if path.startswith(_PREFIXES))
-    return [each for each in paths if view.visibility.reads(scope.twin_id, each)]
+    paths = readable.private_paths(scope.view, scope.twin_id)
+    return [each for each in paths if each.startswith(_PREFIXES)]
 
 
 def _named_keys(
     scope: Scope, own: Sequence[str], private: Sequence[str], part_ids: Sequence[str]
 ) -> tuple[list[str], list[str]]:
     """Returns the public keys that the request names, of the twin or its parts, and the private."""
-    view, chosen, secret = scope.view, list[str](), list[str]()
-
-    def of_parts() -> list[str]:
-        return sorted({key for each in part_ids for key in public_keys(view, each)})
-
+    known, chosen, secret = [*own, *readable.readable_keys(scope.view, part_ids)], [], list[str]()
     for name in scope.request.values:
-        secret += (hidden := _matching(name, private))
-        keys = _matching(name, own) or _matching(name, view.once(_named_keys, of_parts))
+        keys, hidden = _matching(name, known), _matching(name, private)
         if not keys and not hidden:
-            raise _no_such_value(scope, name, [*own, *private, *view.once(_named_keys, of_parts)])
+            raise _no_such_value(scope, name, [*known, *private])
         chosen += keys
+        secret += hidden
     chosen = [*dict.fromkeys(chosen)]
     if len(chosen) > VALUES_MAX:
         detail = f"these names stand for {len(chosen):,} values; a file has at most {VALUES_MAX}"
@@ -207,14 +203,3 @@ def _no_such_value(scope: Scope, name: str, keys: Sequence[str]) -> LedgerError:
     known = [*dict.fromkeys(map(short_name, keys))]
     detail = f"{scope.twin_id} has no value {excerpt(name)} that you may read"
     return LedgerError(Code.PROPERTY_NOT_FOUND, detail + suggestion(name, known))
-
-
-def suggestion(name: str, known: Sequence[str]) -> str:
-    """Returns the end of an error about an unknown name: the similar names, or else the first."""
-    by_folded = {each.casefold(): each for each in known}
-    near = [by_folded[each] for each in get_close_matches(name.casefold()[:200], by_folded)]
-    near += [each for each in known if each.endswith(f"/{name}") and each not in near]
-    if near:
-        return f"; did you mean {' or '.join(near[:_NAMED_MAX])}?"
-    more = ", ..." if len(known) > _NAMED_MAX else ""
-    return f"; it has {', '.join(known[:_NAMED_MAX])}{more}" if known else ""

@@ -6,15 +6,16 @@ the block before its successor was written: the verifier then knows that none li
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from itertools import chain, zip_longest
+from itertools import chain, pairwise, zip_longest
 from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Row, Select, func, select
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.cases import readable
 from twinledger.mirror.cases.draft import Draft, Piece
+from twinledger.mirror.cases.readable import BLOCKS, MODEL, OWNER
 from twinledger.mirror.cases.scope import LARGER, Scope, event_time, named
-from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import is_series
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.proofs.claims import LeafProof
@@ -23,11 +24,6 @@ from twinledger.twins.records import Origin
 from twinledger.twins.state_kinds import read_leaf
 
 STATES: Final = 12
-OWNER: Final = "owner"
-"""Owners have rows in `changes` as a property has, and every state shows one."""
-
-_CHANGES: Final = schema.changes.c
-_WRITTEN: Final = func.coalesce(_CHANGES.copied_at_height, _CHANGES.height)
 _STATE_BYTES_MIN: Final = 1_500
 """With less room than this, no tree is built to see whether a state fits."""
 _SIXTEENTHS: Final = (8, 4, 12, 2, 10, 6, 14, 1, 9, 5, 13, 3, 11, 7, 15)
@@ -73,28 +69,28 @@ def end_height(scope: Scope, related_heights: Sequence[int]) -> int:
 
     That is the last block before the end, or the last that brought something dated before it.
     """
-    view, blocks, updates = scope.view, schema.blocks.c, schema.updates
+    view, blocks, updates = scope.view, BLOCKS, readable.updates(scope.view, scope.twin_id)
     if scope.request.to_us is None:
         return scope.newest
     before = select(blocks.height).where(blocks.time_us < scope.to_us)
-    of_twin = select(func.max(updates.c.height)).where(updates.c.twin_id == scope.twin_id)
+    of_twin = select(func.max(updates.c.height))
     queries = (
         before.order_by(blocks.time_us.desc(), blocks.height.desc()).limit(1),
         of_twin.where(event_time(updates) < scope.to_us),
     )
     heights = [*related_heights, *(view.scalar(each) or 0 for each in queries)]
     created = view.scalar(of_twin.where(updates.c.version == 1)) or 0
-    if max(heights) < created and not _has_samples_before(scope):
+    if max(heights) < created and not readable.has_samples_before(view, scope.twin_id, scope.to_us):
         detail = f"{scope.twin_id} has nothing dated before {moment(scope.to_us)}"
         raise LedgerError(Code.BAD_REQUEST, f"{detail}; choose a later end")
-    return min(max(created, *heights), scope.last_height(scope.twin_id))
-
-
-def _has_samples_before(scope: Scope) -> bool:
-    series = schema.series.c
-    query = select(series.name).filter_by(twin_id=scope.twin_id)
-    rows = scope.view.rows(query.where(series.earliest_us < scope.to_us))
-    return any(scope.view.visibility.reads_series(scope.twin_id, each) for (each,) in rows)
+    last = scope.last_height(scope.twin_id)
+    if last < created:
+        detail = (
+            f"the block that created {scope.twin_id} also has its transfer or retirement, which is"
+            f" not dated before {moment(scope.to_us)}"
+        )
+        raise LedgerError(Code.BAD_REQUEST, f"{detail}; choose a later end")
+    return min(max(created, *heights), last)
 
 
 def dated(proof: LeafProof) -> int:
@@ -114,8 +110,10 @@ class States:
     def __init__(self, scope: Scope, draft: Draft, end: int) -> None:
         self.end = end
         self._scope, self._draft = scope, draft
-        keys = [OWNER, *(key for key in scope.keys if not is_series(key))]
+        keys = [OWNER, *(key for key in scope.own_keys if not is_series(key))]
         self._courses = {key: _course(scope, key, end) for key in keys}
+        self._migrations = _migrations(scope, end)
+        self._too_large: set[str] = set()
         self._unreachable = ""
 
     def piece(self, height: int) -> Piece:
@@ -134,9 +132,15 @@ class States:
         piece = self.piece(self.end)
         draft.insist({slot: each for slot, each in piece.items() if slot.kind != "leaf"})
         for slot in sorted(piece, key=lambda slot: draft.cost({slot: piece[slot]})):
-            draft.add({slot: piece[slot]})
+            if not draft.add({slot: piece[slot]}) and slot.kind == "leaf":
+                self._too_large.add(slot.key.decode())
         if scope.request.to_us is not None and self.end < scope.newest:
             draft.insist(draft.header(self.end + 1))
+        for old, new in self._migrations[
+            :1
+        ]:  # with two models, the verifier gives no series a unit
+            if old.written < new.written:
+                self._add(new.written - 1, floor)
         for position in (0, 1):
             ends = (each.ends[position] for each in self._courses.values() if each.ends[position:])
             for held in sorted(ends, key=lambda each: each.last):
@@ -192,13 +196,20 @@ class States:
                 )
             if course.is_removed:
                 yield f"That {named([key])} was removed in the period: a file shows only values."
-        newest_us = scope.view.scalar(select(schema.blocks.c.time_us).filter_by(height=self.end))
+        for old, new in self._migrations:
+            yield (
+                f"The migration from the model {name(old.text)} to {name(new.text)} on"
+                f" {moment(new.time_us)}. Values from before it may have other units."
+            )
+        newest_us = scope.view.scalar(select(BLOCKS.time_us).where(BLOCKS.height == self.end))
         if scope.request.to_us is not None and self.end == scope.newest and newest_us < scope.to_us:
             yield f"That nothing changed after {moment(newest_us)}: there is no later block yet."
         if self._unreachable:
             yield f"Some earlier states. {self._unreachable}"
 
     def _reason(self, course: _Course) -> str:
+        if course.key in self._too_large:
+            return "there is no room. A larger size gives more."
         heights = self._draft.state_heights
         is_plan_met = all(each.is_shown(heights) for each in course.others)
         if is_plan_met and len(course.others) < STATES:
@@ -215,32 +226,42 @@ class States:
             yield f"{named(keys)}: {name(self._scope.twin_id)} had no such value in the period."
 
 
+def _migrations(scope: Scope, end: int) -> list[tuple[Row[Any], Row[Any]]]:
+    """Returns the model before and after the last migrations since the beginning, newest first."""
+    model = readable.changes_of(scope.view, scope.twin_id, MODEL).c
+    query = select(model.text, model.time_us, model.written).where(model.written <= end)
+    pairs = pairwise(scope.view.rows(query.order_by(model.version.desc()).limit(STATES)))
+    return [
+        (old, new) for new, old in pairs if old.text != new.text and new.time_us >= scope.from_us
+    ]
+
+
 def _course(scope: Scope, key: str, end: int) -> _Course:
     """Reads a property's course: one pass in the database, and a few dozen steps in an index."""
-    view, time_us = scope.view, _CHANGES.time_us
-    own = (_CHANGES.twin_id == scope.twin_id, _CHANGES.key == key, _CHANGES.height <= scope.newest)
+    view, change = scope.view, readable.changes_of(scope.view, scope.twin_id, key).c
+    time_us, is_proven = change.time_us, change.height <= scope.newest
     rows: Select[Any] = select(
-        _CHANGES.version, _WRITTEN.label("height"), time_us, _CHANGES.removed
-    ).where(*own)
-    newest_first = (time_us.desc(), _CHANGES.version.desc())
+        change.version, change.written.label("height"), time_us, change.removed
+    ).where(is_proven)
+    newest_first = (time_us.desc(), change.version.desc())
     before = view.row(rows.where(time_us <= scope.from_us).order_by(*newest_first).limit(1))
     begins = [before] if before and not before.removed else []
     dated_in = (time_us > scope.from_us, time_us < scope.to_us)
-    during = rows.where(*dated_in, ~_CHANGES.removed)
-    figures = (func.count(), func.min(_CHANGES.number), func.max(_CHANGES.number))
+    during = rows.where(*dated_in, ~change.removed)
+    figures = (func.count(), func.min(change.number), func.max(change.number))
     count, least, greatest = view.row(during.with_only_columns(*figures))
 
     def earliest(*conditions: Sql) -> list[Row[Any]]:
-        query = during.where(*conditions).order_by(time_us, _CHANGES.version)
+        query = during.where(*conditions).order_by(time_us, change.version)
         return [*view.rows(query.limit(1 if conditions else STATES))]
 
     def held(changes: Sequence[Row[Any]]) -> list[Held]:
         """Takes the value with which each one's block ended: no state shows another."""
         spans = []
         for each in changes:
-            later = select(_WRITTEN).where(*own, _CHANGES.version > each.version)
-            later = later.where(each.height < _WRITTEN)
-            following = view.scalar(later.order_by(_CHANGES.version).limit(1))
+            later = select(change.written).where(is_proven, change.version > each.version)
+            later = later.where(each.height < change.written)
+            following = view.scalar(later.order_by(change.version).limit(1))
             spans.append(Held(each.height, end if following is None else min(end, following - 1)))
         return [each for each in dict.fromkeys(spans) if each.first <= each.last]
 
@@ -248,12 +269,12 @@ def _course(scope: Scope, key: str, end: int) -> _Course:
     last = [*view.rows(during.order_by(*newest_first).limit(1))] or begins
     ends = held(last) + held((begins + others)[:1])
     if least is not None and least != greatest:
-        extremes = earliest(_CHANGES.number == least) + earliest(_CHANGES.number == greatest)
+        extremes = earliest(change.number == least) + earliest(change.number == greatest)
     if count + len(begins) > STATES:
         # Even times come first. Even versions fill up, in case most changes came in one burst.
         others = [
             row
-            for column in (time_us, _CHANGES.version)
+            for column in (time_us, change.version)
             for each in _steps(getattr(others[0], column.name), getattr(last[0], column.name))
             for row in view.rows(during.where(column >= each).order_by(column).limit(1))
         ]
@@ -264,7 +285,7 @@ def _course(scope: Scope, key: str, end: int) -> _Course:
         ends,
         held(extremes),
         held(begins + others),
-        view.row(rows.where(*dated_in, _CHANGES.removed).limit(1)) is not None,
+        view.row(rows.where(*dated_in, change.removed).limit(1)) is not None,
     )
 
 

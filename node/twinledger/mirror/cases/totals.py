@@ -6,17 +6,15 @@ a full one, so only those with samples are divided.
 
 from collections.abc import Iterator, Sequence
 from itertools import islice
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
-from sqlalchemy import func, select
+from sqlalchemy import Row, func, select
 
 from twinledger.ledger.limits import HOUR_US
+from twinledger.mirror.cases import readable
 from twinledger.mirror.cases.draft import Draft, Piece, Queue
-from twinledger.mirror.cases.events import Company, update_piece
+from twinledger.mirror.cases.events import LATER_OWNER, Accompanying, update_queue
 from twinledger.mirror.cases.scope import LARGER, LISTED_MAX, Scope
-from twinledger.mirror.database import schema
-from twinledger.mirror.reading.sql.aliases import Sql
-from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.proofs.wording.phrases import moment, name, plural
 from twinledger.twins.series.corrections import correction_key
 from twinledger.twins.series.range_totals import PERIODS_MAX
@@ -29,7 +27,6 @@ _MONTH, _DAY, _HOUR = range(3)
 """The positions in `periods_at`."""
 _LAST_US: Final = CALENDAR_END_US - HOUR_US
 _PERIOD_BYTES_MIN: Final = 150
-_TOTALS: Final = schema.totals.c
 
 
 class _Range(NamedTuple):
@@ -45,6 +42,8 @@ class SeriesTotals:
         self._periods: Sequence[Period] = ()
         self._piece: Piece = {}
         self._is_cut = False
+        self._totals = readable.totals(scope.view, scope.twin_id, series).c
+        self._sample_rows = readable.samples(scope.view, scope.twin_id, series).c
         from_us, to_us = (max(0, min(each, _LAST_US)) for each in (scope.from_us, scope.to_us))
         hours = _Range(from_us - from_us % HOUR_US, to_us + -to_us % HOUR_US)
         first_us, last_us = self._filled(hours)
@@ -66,14 +65,19 @@ class SeriesTotals:
         if not self._is_empty or self._is_in_calendar():
             self._choose([(each, _MONTH) for each in ranges], bytes_max * 3 // 4)
         self._corrections.fill(draft, draft.room - floor)
-        if not self._corrections.cut:  # or a sample might pass for what it no longer is
+        if self._has_all_corrections:
             self._samples.fill(draft, draft.room - floor)
 
     def add_rest(self) -> None:
         """Adds the corrections and samples for which there was no room at first."""
         self._corrections.fill(self._draft, self._draft.room)
-        if not self._corrections.cut:
+        if self._has_all_corrections:
             self._samples.fill(self._draft, self._draft.room)
+
+    @property
+    def _has_all_corrections(self) -> bool:
+        """Without them, a single sample might pass for what it no longer is."""
+        return len(self._corrections.added) == self._corrections.total
 
     @property
     def is_chart(self) -> bool:
@@ -133,7 +137,7 @@ class SeriesTotals:
                 for position, each in enumerate(periods_at(time_us))
                 if each.from_us == time_us
                 and each.to_us <= own.to_us
-                and (position >= unit or not self._scope.view.state.get(self._key(each).encode()))
+                and (position >= unit or not self._has_totals(each))
             )
             yield period
             time_us = period.to_us
@@ -149,15 +153,15 @@ class SeriesTotals:
 
     def _filled(self, own: _Range) -> tuple[int | None, int | None]:
         """Returns the first and the last hour of a range that ever had a sample."""
-        query = select(_TOTALS.from_us).where(*self._hours(own)).limit(1)
-        orders = (_TOTALS.from_us.asc(), _TOTALS.from_us.desc())
+        hour_us = self._totals.from_us
+        query = select(hour_us).where(self._totals.period == "hour").limit(1)
+        query = query.where(hour_us >= own.from_us, hour_us < own.to_us)
+        orders = (hour_us.asc(), hour_us.desc())
         first_us, last_us = (self._scope.view.scalar(query.order_by(each)) for each in orders)
         return first_us, last_us
 
-    def _hours(self, own: _Range) -> list[Sql]:
-        series = [_TOTALS.twin_id == self._scope.twin_id, _TOTALS.series == self._series]
-        within = [_TOTALS.from_us >= own.from_us, _TOTALS.from_us < own.to_us]
-        return [*series, _TOTALS.period == "hour", *within]
+    def _has_totals(self, period: Period) -> bool:
+        return readable.has_totals(self._scope.view, self._key(period))
 
     def _is_in_calendar(self) -> bool:
         return 0 <= self._sampled.from_us < _LAST_US - HOUR_US
@@ -165,40 +169,40 @@ class SeriesTotals:
     def _key(self, period: Period) -> TotalsKey:
         return TotalsKey(self._scope.twin_id, self._series, period)
 
-    def _correction_queue(self) -> Queue[tuple[int, int]]:
-        scope, row = self._scope, schema.corrections.c
+    def _correction_queue(self) -> Queue[Row[Any]]:
+        scope = self._scope
+        row = readable.corrections(scope.view, scope.twin_id, self._series).c
+        correction = (row.hour_us, row.revision, row.authors, row.height)
         query = (
-            select(row.hour_us, row.revision)
-            .distinct()
-            .filter_by(twin_id=scope.twin_id, series=self._series)
+            select(*correction, func.max(row.time_us).label("last_us"))
             .where(row.hour_us >= self._sampled.from_us, row.hour_us < self._sampled.to_us)
             .where(row.height <= scope.newest)
+            .group_by(*correction)
         )
         total = scope.view.scalar(select(func.count()).select_from(query.subquery()))
         rows = scope.view.rows(query.order_by(row.hour_us.desc(), row.revision).limit(LISTED_MAX))
 
-        def piece_of(correction: tuple[int, int]) -> Piece | None:
-            hour_us, revision = correction
-            if not self._periods or hour_us < self._periods[0].from_us:
+        def piece_of(each: Row[Any]) -> Piece | str | None:
+            if each.last_us >= scope.to_us:
+                return "it has a sample from after the period"
+            if scope.names_later_owner(each.authors, each.height):
+                return LATER_OWNER
+            if not self._periods or each.hour_us < self._periods[0].from_us:
                 return None
-            key = correction_key(self._key(periods_at(hour_us)[_HOUR]), revision)
+            key = correction_key(self._key(periods_at(each.hour_us)[_HOUR]), each.revision)
             return self._draft.values(scope.newest, [key])
 
-        return Queue([(each.hour_us, each.revision) for each in rows], piece_of, total)
+        return Queue(rows, piece_of, total)
 
-    def _sample_queue(self) -> Queue[int]:
+    def _sample_queue(self) -> Queue[Row[Any]]:
         """Returns the versions that recorded the samples of a sparse series, the newest first."""
-        scope, table = self._scope, schema.sample_rows
-        query = select(table.c.version).where(
-            of_series(scope.twin_id, self._series, table),
-            *(table.c.time_us >= scope.from_us, table.c.time_us < scope.to_us),
-            table.c.height <= scope.newest,
+        scope, row = self._scope, self._sample_rows
+        query = select(row.version).where(
+            row.time_us >= scope.from_us, row.time_us < scope.to_us, row.height <= scope.newest
         )
-        rows = scope.view.rows(query.order_by(table.c.time_us.desc()).limit(SPARSE_MAX + 1))
-        versions = [*dict.fromkeys(each for (each,) in rows)] if len(rows) <= SPARSE_MAX else []
-        return Queue(
-            versions, lambda it: update_piece(scope, self._draft, scope.twin_id, it, Company.CHOSEN)
-        )
+        rows = scope.view.rows(query.order_by(row.time_us.desc()).limit(SPARSE_MAX + 1))
+        versions = [*dict.fromkeys(rows)] if len(rows) <= SPARSE_MAX else []
+        return update_queue(scope, self._draft, versions, Accompanying.CHOSEN)
 
     def choices(self) -> Iterator[str]:
         """Yields a sentence if the totals reach beyond the period."""
@@ -216,9 +220,8 @@ class SeriesTotals:
             )
 
     def _has_samples(self, from_us: int, to_us: int) -> bool:
-        table = schema.sample_rows
-        query = select(table.c.version).where(of_series(self._scope.twin_id, self._series, table))
-        query = query.where(table.c.time_us >= from_us, table.c.time_us < to_us)
+        row = self._sample_rows
+        query = select(row.version).where(row.time_us >= from_us, row.time_us < to_us)
         return self._scope.view.row(query.limit(1)) is not None
 
     def omissions(self) -> Iterator[str]:
@@ -239,12 +242,16 @@ class SeriesTotals:
         if count := self._corrections.cut:
             corrections = plural(count, "correction")
             yield f"The details of {corrections} of {series}: there is no room. {LARGER}"
-        yield from self._samples.omissions(f"recording of {series}", f"recordings of {series}")
+        for reason, count in self._corrections.refused.items():
+            yield f"The details of {plural(count, 'correction')} of {series}: {reason}."
+        if self._corrections.refused and self._samples.total:
+            yield f"The single samples of {series}: they come only with all their corrections."
+        else:
+            yield from self._samples.omissions(f"recording of {series}", f"recordings of {series}")
 
     def resolution(self) -> Iterator[str]:
         """Yields a sentence if the totals are coarser than hours."""
-        state = self._scope.view.state
-        filled = (each for each in self._periods if state.get(self._key(each).encode()))
+        filled = filter(self._has_totals, self._periods)
         longest_us = max((each.to_us - each.from_us for each in filled), default=0)
         if longest_us > HOUR_US and self.is_chart:
             unit = "day" if longest_us == 24 * HOUR_US else "month"

@@ -6,7 +6,6 @@ may read all of them.
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
-from difflib import get_close_matches
 from typing import Any, Final
 
 from sqlalchemy import ColumnElement, Select, Table, func, select
@@ -14,11 +13,12 @@ from sqlalchemy import ColumnElement, Select, Table, func, select
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path, escape_relationship, path_name
-from twinledger.ledger.untrusted import excerpt, printable
+from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.database import schema
 from twinledger.mirror.public.settings import VALUE_PREFIXES, Parts, Publication, PublicSettings
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.view import View
+from twinledger.mirror.typed_names import some_names, suggestion
 from twinledger.twins.models.family import abbreviated_by, short_name
 from twinledger.twins.models.records import load_model
 from twinledger.twins.records import TwinRecord
@@ -27,7 +27,6 @@ _REPORTED, _SERIES = VALUE_PREFIXES
 _RELATIONSHIP: Final = "relationship/"
 _NAMES_MAX: Final = 10_000
 """The distinct names of a model's twins that are compared with a typed one."""
-_LISTED_MAX: Final = 10
 _TWINS: Final = schema.twins.c
 
 
@@ -91,11 +90,11 @@ def model_named(view: View, name: str) -> str:
     if len(meant) == 1:
         return meant[0]
     if meant:
-        detail = f"{excerpt(name)} stands for {_listed(meant)}; name one by its id, in quotes"
+        detail = f"{excerpt(name)} stands for {some_names(meant)}; name one by its id, in quotes"
         raise LedgerError(Code.BAD_REQUEST, detail)
     known = {each for model in in_use | registered if model for each in (model, short_name(model))}
     detail = f"{excerpt(name)} is no registered model, nor that of a twin of {view.reader.member}"
-    raise LedgerError(Code.BAD_REQUEST, detail + _hint(name, known, in_use - {""}))
+    raise LedgerError(Code.BAD_REQUEST, detail + suggestion(name, known, in_use - {""}))
 
 
 def reach(view: View, settings: PublicSettings, publication: Publication) -> Reach:
@@ -168,7 +167,7 @@ def _value_key(view: View, model: str, typed: str, existing: Collection[str]) ->
         raise LedgerError(Code.BAD_REQUEST, detail)
     if not (present or prefix):
         known = {path_name(each.partition("/")[2]) for each in existing}
-        detail = f"none of these twins has {excerpt(typed)}{_hint(typed, known, known)}"
+        detail = f"none of these twins has {excerpt(typed)}{suggestion(typed, known)}"
         later = f"For one that they get later, write {' or '.join(keys)}"
         raise LedgerError(Code.BAD_REQUEST, f"{detail}. {later}")
     return (present or keys)[0]
@@ -191,7 +190,7 @@ def _refuse_private(view: View, model: str, path: str) -> None:
 def _refuse_other_form(path: str, key: str, existing: Iterable[str]) -> None:
     """An object is stored whole or by fields, and a proof can disclose it only as it is stored."""
     if fields := [it.partition("/")[2] for it in existing if it.startswith(f"{key}/")]:
-        raise LedgerError(Code.BAD_REQUEST, f"name the fields of {path}: {_listed(fields)}")
+        raise LedgerError(Code.BAD_REQUEST, f"name the fields of {path}: {some_names(fields)}")
     if whole := next((it.partition("/")[2] for it in existing if key.startswith(f"{it}/")), None):
         detail = f"{whole} is stored as one value, so {path} cannot be published without the rest"
         raise LedgerError(Code.BAD_REQUEST, detail)
@@ -209,7 +208,7 @@ def _relationship(view: View, model: str, typed: str, *, incoming: bool) -> str:
     if name in _relationship_names(view, model, incoming=not incoming):
         detail += f"; for the other direction use {'--parts' if incoming else '--incoming-parts'}"
     else:
-        detail += _hint(name, known, known)
+        detail += suggestion(name, known)
     later = f"For one that they get later, write {_RELATIONSHIP}{name}"
     raise LedgerError(Code.BAD_REQUEST, f"{detail}. {later}")
 
@@ -251,16 +250,3 @@ def _of_own_twins(view: View, model: str, twin_id: Any, selected: Any) -> Select
 
 def _distinct(view: View, query: Select[Any]) -> set[str]:
     return set(view.connection.scalars(query.distinct().limit(_NAMES_MAX)))
-
-
-def _hint(typed: str, known: Iterable[str], others: Collection[str]) -> str:
-    """Returns a clause with the nearest known name, or else with some others."""
-    folded = {each.casefold(): each for each in sorted(known)}
-    if near := get_close_matches(typed.casefold()[:128], folded, n=1):
-        return f"; the nearest name is {printable(folded[near[0]])}"
-    return f"; there are {_listed(others)}" if others else ""
-
-
-def _listed(texts: Collection[str]) -> str:
-    more = f" and {len(texts) - _LISTED_MAX:,} more" if len(texts) > _LISTED_MAX else ""
-    return printable(", ".join(sorted(texts)[:_LISTED_MAX])) + more

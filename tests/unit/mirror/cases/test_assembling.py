@@ -1,48 +1,35 @@
 """A case has what was asked for and may be read, and names everything else."""
 
 from contextlib import closing
-from datetime import UTC, datetime
 
 import pytest
 
-from tests.support.execution.chain import MAKER, START_US, UTILITY, key_proof, signer
+from tests.support.execution.chain import MAKER, UTILITY
 from tests.support.execution.protocol_2 import approving, asked, correcting, upgraded
 from tests.support.execution.ruling import adopt
-from tests.support.mirror.evidence import Archive, courses, entries, facts, owners
+from tests.support.mirror.evidence import (
+    GUEST,
+    Archive,
+    admit_guest,
+    courses,
+    day,
+    entries,
+    facts,
+    granting,
+    old,
+    owners,
+)
 from tests.support.servers.postgres import empty_database
 from tests.support.twins import build
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, HOUR_US
-from twinledger.ledger.roles import Role
-from twinledger.twins.access_rules import Permission
+from twinledger.ledger.limits import HOUR_US
 from twinledger.twins.series.corrections import SampleChange
 
 DATABASES = ["sqlite", pytest.param("postgresql", marks=pytest.mark.full)]
-GUEST = "plant/guest"
 GUESTS_PATHS = ("reported/soh", "relationship", "event/door")
 BASE, OVEN = "dtmi:utility:Base;1", "dtmi:utility:Oven;1"
-OLD_US = int(datetime(2013, 12, 1, tzinfo=UTC).timestamp()) * 1_000_000
-
-
-def day(number: float) -> int:
-    return START_US + int(number * DAY_US)
-
-
-def old(hours: float) -> int:
-    return OLD_US + int(hours * HOUR_US)
-
-
-def admit_guest(archive):
-    key = signer(GUEST).key.public_key
-    admit = op.admit_identity(GUEST, key, Role.OPERATOR, key_proof=key_proof(key, GUEST))
-    archive.run(admit, by=[signer("plant/admin")])
-
-
-def granting(twin_id, *paths):
-    rules = (op.rule(f"identity:{GUEST}", [Permission.READ], path=each) for each in paths)
-    return [op.put_rule(twin_id, each) for each in rules]
 
 
 def life_of_a_pack(archive):
@@ -128,7 +115,7 @@ def test_a_period_has_its_first_value_each_change_and_nothing_later(archive):
 def test_an_open_end_has_the_sale_by_an_approval_and_the_retirement(archive):
     case = archive.case("pack", day(7.5), values=("co2",))
     assert owners(case) == ["utility", "maker"]
-    assert kinds(case) == ["transfer", "retirement"]
+    assert kinds(case) == ["alarm", "transfer", "retirement"]  # the door was never closed
     assert "1 FURTHER value in those operations: pack's soh." in case.notes.discloses
 
 
@@ -151,12 +138,15 @@ def test_a_name_is_of_a_desired_value_or_of_all_below_it(archive):
     [
         ({"values": ("SOH",)}, "pack has no value 'SOH' that you may read; did you mean soh?"),
         ({"values": ("size/x",)}, "size was written whole, so name it instead of 'size/x'"),
-        ({"values": ("price",), "by": GUEST}, "no value 'price' that you may read; it has soh"),
+        (
+            {"values": ("price",), "by": GUEST},
+            "no value 'price' that you may read; choose from soh",
+        ),
         (
             {"relationships": ("contain",)},
             "relationship 'contain' that you may read; did you mean contains?",
         ),
-        ({"relationships": ("tested_by",), "by": GUEST}, "may read; it has fitted_in"),
+        ({"relationships": ("tested_by",), "by": GUEST}, "may read; choose from fitted_in"),
         ({"from_us": day(2), "to_us": day(2)}, "its end is excluded"),
         ({"to_us": day(0.5)}, "choose a later end"),
     ],
@@ -219,10 +209,12 @@ def test_old_readings_in_new_blocks_are_chosen_by_their_own_times(archive):
     assert case.notes.left_out == ()
 
 
-def test_a_period_after_the_alarm_has_only_the_work_order_that_is_still_open(archive):
+def test_a_period_after_the_alarm_has_the_alarm_and_the_work_order_that_are_still_open(archive):
     case = archive.case("oven", old(99.5), old(100.5), ("heat",))
-    assert (entries(case, "alarm"), [*courses(case).values()]) == ([], [["open"]])
-    assert case.notes.choices[0].startswith("The totals of heat are widened to whole hours")
+    assert entries(case, "alarm") == [("alarm", old(30.5))]
+    assert [*courses(case).values()] == [["open"]]
+    assert case.notes.choices[0] == "It has 1 earlier alarm, still open when the period began."
+    assert case.notes.choices[1].startswith("The totals of heat are widened to whole hours")
 
 
 def test_an_hour_that_takes_in_a_later_sample_is_announced(archive):

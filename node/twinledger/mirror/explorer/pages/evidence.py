@@ -10,8 +10,8 @@ from twinledger.client.local_time import iso_time, local_microseconds
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.cases.assembling import assemble
-from twinledger.mirror.cases.request import KILOBYTES, VALUES_MAX, Case, CaseRequest, split_names
-from twinledger.mirror.cases.scope import public_keys
+from twinledger.mirror.cases.readable import readable_keys
+from twinledger.mirror.cases.request import KILOBYTES, VALUES_MAX, Case, CaseRequest
 from twinledger.mirror.explorer import elements, verifying, viewer_zone, vocabulary
 from twinledger.mirror.explorer.acting import forms
 from twinledger.mirror.explorer.dialogs import Dialog
@@ -20,6 +20,7 @@ from twinledger.mirror.explorer.elements import Tag
 from twinledger.mirror.explorer.visit import Visit
 from twinledger.mirror.past import jobs
 from twinledger.mirror.reading.view import View
+from twinledger.mirror.typed_names import split_names
 from twinledger.mirror.web.headers import file_name
 
 _OFFERED_MAX: Final = 200
@@ -35,7 +36,7 @@ def button(visit: Visit, twin_id: str) -> None:
 def _offered(view: View, twin_id: str) -> dict[str, str]:
     """Returns the words for each value that a twin has or had."""
     model = vocabulary.of_twin(view, twin_id)
-    return {key: model.name(key) for key in public_keys(view, twin_id)}
+    return {key: model.name(key) for key in readable_keys(view, [twin_id])}
 
 
 async def _open(visit: Visit, twin_id: str) -> None:

@@ -1,0 +1,156 @@
+"""The mirror's tables, cut down to the rows that the asker may read.
+
+`Draft` keeps hidden records out of a file. But hidden rows would still move its heights, its counts
+and its notes. So no other module of this package names a table, which a test makes sure of.
+"""
+
+from collections.abc import Collection
+from typing import Any, Final
+
+from sqlalchemy import Row, Select, Subquery, Table, and_, false, func, or_, select, true, union
+
+from twinledger.ledger.names import TwinId
+from twinledger.mirror.database import schema
+from twinledger.mirror.reading.answers import SERIES_PREFIX
+from twinledger.mirror.reading.sql import rights
+from twinledger.mirror.reading.sql.aliases import Sql, alias
+from twinledger.mirror.reading.sql.lookups import of_series
+from twinledger.mirror.reading.view import View
+from twinledger.twins.access_rules import EVENTS
+from twinledger.twins.series.totals import TotalsKey
+
+BLOCKS: Final = schema.blocks.c
+"""Everybody may read a block's header."""
+
+OWNER: Final = "owner"
+MODEL: Final = "model"
+RETIRED: Final = "retired"
+_OF_RECORD: Final = (OWNER, MODEL, RETIRED)
+"""Keys of `changes` that every state shows to whoever sees the twin."""
+
+_CHANGES: Final = schema.changes.c
+_WRITTEN: Final = func.coalesce(_CHANGES.copied_at_height, _CHANGES.height).label("written")
+
+
+def readable_keys(view: View, twin_ids: Collection[str]) -> list[str]:
+    """Returns the keys of all properties and series that some twins have or had, but no private."""
+    ids, series = schema.series_ids.c, schema.series.c
+    is_property = _CHANGES.key.startswith("reported/") | _CHANGES.key.startswith("desired/")
+    query = union(
+        select(_CHANGES.twin_id, _CHANGES.key).where(_CHANGES.twin_id.in_(twin_ids), is_property),
+        select(ids.twin_id, SERIES_PREFIX + ids.series).where(ids.twin_id.in_(twin_ids)),
+        select(series.twin_id, SERIES_PREFIX + series.name).where(series.twin_id.in_(twin_ids)),
+    )
+    reads = view.visibility.reads_leaf
+    return sorted({key for twin_id, key in view.rows(query) if reads(twin_id, key.encode())})
+
+
+def private_paths(view: View, twin_id: TwinId) -> list[str]:
+    """Returns the paths of a twin's private values and files."""
+    rows = view.rows(select(schema.contents.c.path).filter_by(twin_id=twin_id))
+    return sorted(path for (path,) in rows if view.visibility.reads(twin_id, path))
+
+
+def twins(view: View) -> Subquery:
+    """Returns `twins`, and whether a rule created each, as `by_rule`."""
+    twin, first = alias(schema.twins, "case"), alias(schema.updates, "case").c
+    by_rule = select(first.version).where(
+        first.twin_id == twin.c.twin_id, first.version == 1, first.authors.contains("@")
+    )
+    query = select(twin, by_rule.exists().label("by_rule"))
+    return query.where(rights.sees(view, twin.c.twin_id)).subquery()
+
+
+def changes(view: View) -> Subquery:
+    """Returns `changes`, with the first height whose state has each, as `written`."""
+    of_record = and_(_CHANGES.key.in_(_OF_RECORD), rights.sees(view, _CHANGES.twin_id))
+    is_readable = or_(of_record, rights.reads(view, _CHANGES.twin_id, _CHANGES.key))
+    return select(schema.changes, _WRITTEN).where(is_readable).subquery()
+
+
+def changes_of(view: View, twin_id: TwinId, key: str) -> Subquery:
+    """Returns the same for one key, at the cost of one decision instead of one for each row."""
+    may = view.visibility
+    is_readable = may.knows(twin_id) if key in _OF_RECORD else may.reads_leaf(twin_id, key.encode())
+    query = select(schema.changes, _WRITTEN).where(_CHANGES.twin_id == twin_id, _CHANGES.key == key)
+    return _if(query, is_readable=is_readable)
+
+
+def alarms(view: View, twin_id: TwinId) -> Subquery:
+    """Returns a twin's `alarms`."""
+    return _events(view, twin_id, schema.alarms)
+
+
+def closings(view: View, twin_id: TwinId) -> Subquery:
+    """Returns a twin's `alarm_closings`."""
+    return _events(view, twin_id, schema.alarm_closings)
+
+
+def _events(view: View, twin_id: TwinId, table: Table) -> Subquery:
+    is_readable = rights.reads(view, table.c.twin_id, f"{EVENTS}/" + table.c.name)
+    return select(table).where(table.c.twin_id == twin_id, is_readable).subquery()
+
+
+def updates(view: View, twin_id: TwinId) -> Subquery:
+    """Returns a twin's `updates`; if any of it is hidden, those of readable changes and events."""
+    query = select(schema.updates).filter_by(twin_id=twin_id)
+    if view.visibility.whole or view.visibility.reads_all_of(twin_id):
+        return query.subquery()
+    tables = (changes(view), alarms(view, twin_id), closings(view, twin_id))
+    versions = union(*(select(it.c.version).where(it.c.twin_id == twin_id) for it in tables))
+    return query.where(schema.updates.c.version.in_(versions)).subquery()
+
+
+def transaction(view: View, twin_id: str, version: int) -> Row[Any] | None:
+    """Returns the update of a readable row, with the `signed` and `receipt` of its transaction.
+
+    Those two may hold hidden things: ask `Draft.may_disclose` before anything depends on them.
+    """
+    update, stored = schema.updates.c, schema.transactions.c
+    row: Row[Any] | None = view.row(
+        select(schema.updates, stored.signed, stored.receipt)
+        .where(update.twin_id == twin_id, update.version == version)
+        .where(stored.height == update.height, stored.transaction_index == update.transaction_index)
+    )
+    return row
+
+
+def has_samples_before(view: View, twin_id: TwinId, time_us: int) -> bool:
+    """Returns whether any series of a twin begins before a time."""
+    series = schema.series.c
+    query = select(series.name).where(series.twin_id == twin_id, series.earliest_us < time_us)
+    return any(view.visibility.reads_series(twin_id, each) for (each,) in view.rows(query))
+
+
+def has_totals(view: View, key: TotalsKey) -> bool:
+    """Returns whether a period of a series ever had a sample."""
+    twin_id, series, _ = key
+    return view.visibility.reads_series(twin_id, series) and bool(view.state.get(key.encode()))
+
+
+def samples(view: View, twin_id: TwinId, series: str) -> Subquery:
+    """Returns the `sample_rows` of a series."""
+    return _of_series(view, twin_id, series, schema.sample_rows)
+
+
+def totals(view: View, twin_id: TwinId, series: str) -> Subquery:
+    """Returns the `totals` of a series."""
+    return _of_series(view, twin_id, series, schema.totals)
+
+
+def corrections(view: View, twin_id: TwinId, series: str) -> Subquery:
+    """Returns the `corrections` of a series."""
+    return _of_series(view, twin_id, series, schema.corrections)
+
+
+def _of_series(view: View, twin_id: TwinId, series: str, table: Table) -> Subquery:
+    own: Sql
+    if table is schema.sample_rows:
+        own = of_series(twin_id, series, table)
+    else:
+        own = and_(table.c.twin_id == twin_id, table.c.series == series)
+    return _if(select(table).where(own), is_readable=view.visibility.reads_series(twin_id, series))
+
+
+def _if(query: Select[Any], *, is_readable: bool) -> Subquery:
+    return query.where(true() if is_readable else false()).subquery()
