@@ -43,6 +43,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The mirror cannot trigger a rule. `twinledger mirror status` says why.
+      - alert: TwinledgerReplayFails
+        expr: twinledger_mirror_replay_problem == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The mirror cannot replay an old block. `twinledger mirror status` says why.
       - alert: TwinledgerWebhookWaits
         expr: twinledger_mirror_webhook_problem == 1 or twinledger_mirror_webhooks_file_problem == 1
         for: 15m
