@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.cli.commands import answer, refusal, run
+from tests.support.cli.commands import answer, invoke, refusal, run
 from tests.support.cli.user import until
 from tests.support.client.fake_node import Refusal
 from tests.support.mirror.followed import Followed, create, node_in
@@ -218,3 +218,38 @@ def test_a_repair_never_deletes_history_that_the_node_has_pruned(liar, mirror: F
     liar.refuse = pruned
     assert refusal("mirror", "check", "--repair", *mirror.where) == "ARCHIVE_AT_RISK"
     assert mirror.column("SELECT count(*) FROM transactions") == [3]
+
+
+def follow_without_a_body(liar, mirror: Followed, height: int, *statements: str) -> None:
+    """Has the mirror get all changes but not one block's body, and then damages its tables."""
+    lie(liar, {BLOCKS: lambda message: message.parts[height].ClearField("body")})
+    with mirror:
+        mirror.reaches(HEIGHT)
+    with closing(sqlite3.connect(mirror.folder / "mirror.sqlite")) as connection, connection:
+        for statement in statements:
+            assert connection.execute(statement).rowcount
+
+
+def test_a_repair_keeps_blocks_before_a_gap_that_the_node_has_pruned(liar, mirror: Followed):
+    def pruned(method: str, request: bytes) -> Refusal | None:
+        asked = ProveRequest.FromString(request) if method.endswith("Prove") else ProveRequest()
+        return Refusal(Code.PRUNED) if asked.HasField("block") and asked.block.height < 4 else None
+
+    follow_without_a_body(liar, mirror, 3, "DELETE FROM updates WHERE twin_id = 'c'")
+    liar.refuse = pruned
+    assert refusal("mirror", "check", "--repair", *mirror.where) == "ARCHIVE_AT_RISK"
+    assert mirror.column("SELECT height FROM transactions ORDER BY height") == [2, 4]
+
+
+def test_a_repair_says_which_heights_it_replayed_and_which_it_had_to_leave(liar, mirror: Followed):
+    damage = (
+        "DELETE FROM record_versions WHERE height IN (2, 3) AND CAST(key AS TEXT) LIKE 'twin/%'"
+    )
+    follow_without_a_body(liar, mirror, 3, damage, "DELETE FROM twins WHERE twin_id = 'a'")
+    done = invoke("mirror", "check", "--repair", *mirror.where)
+    assert done.exit_code == 1
+    assert "Replaced the versions of 1 height (2) by a replay.\nRemoved the state" in done.stdout
+    assert "ARCHIVE_AT_RISK: The versions of 2 heights (3 to 4) were left" in done.stderr
+    assert mirror.column("SELECT last_height FROM version_ranges") == [HEIGHT]
+    report = json.loads(run("mirror", "check", "--repair", *mirror.where).stdout)
+    assert (report["removed"], report["damaged_heights"]) == (None, [[3, 4]])

@@ -1,8 +1,9 @@
 """`twinledger mirror check`: compares a mirror with what the members signed, and repairs it."""
 
 import asyncio
+from collections.abc import Iterable
 from contextlib import closing
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from typing import Any
 
 import click
@@ -19,11 +20,15 @@ from twinledger.ledger.json_form import record_to_json
 from twinledger.mirror.database.checking import Report, check
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.findings import Finding
+from twinledger.mirror.database.schema import record_versions
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.following.link import Link
 from twinledger.proofs.checking.result import Proven
 from twinledger.proofs.verify import verify
 from twinledger.proofs.wording.phrases import plural
+
+_Heights = tuple[tuple[int, int], ...]
+"""Ranges, each with its first and last height."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,12 +40,35 @@ class _Checked:
     certified_by: tuple[str, ...]
 
 
+@dataclass(frozen=True, slots=True)
+class _Repair:
+    """Whether "state" or "everything" was removed, and what became of unsound versions."""
+
+    removed: str | None = None
+    replayed_heights: _Heights = ()
+    removed_heights: _Heights = ()
+    damaged_heights: _Heights = ()
+
+
+class _PastKept(LedgerError):  # noqa: N818 - named like the errors of the SDK
+    """ARCHIVE_AT_RISK after all else has been repaired."""
+
+    @property
+    def message(self) -> str:
+        """The detail alone: the usual sentence says that nothing was repaired."""
+        return (
+            f"The versions of {self.detail} were left as they are. Some are false, but the mirror"
+            " cannot replay them, and the others may be the only copy. It proves none that is"
+            " false."
+        )
+
+
 @exampled_command("check", example="twinledger mirror check --profile auditor.toml")
 @mirror_options
 @click.option(
     "--repair",
     is_flag=True,
-    help="Remove what is damaged, so that the mirror copies it again. It must be stopped.",
+    help="Replace what is damaged, if it can be copied or replayed. The mirror must be stopped.",
 )
 def check_mirror(connection: Connection, files: Files, repair: bool) -> None:
     """Checks every table of a mirror against a block that the members signed.
@@ -55,14 +83,17 @@ def check_mirror(connection: Connection, files: Files, repair: bool) -> None:
         if repair:
             with closing(Writer(database, chain_id)) as writer:
                 checked = _check(database, connection)
-                removed = _repair(writer, checked.report, connection)
+                result = _repair(database, writer, checked.report, connection)
         else:
-            checked, removed = _check(database, connection), None
+            checked, result = _check(database, connection), _Repair()
     report = checked.report
     if wants_json():
-        print_json(_report_json(checked, removed))
+        print_json(_report_json(checked, result))
     else:
-        _print(checked, removed)
+        _print(checked)
+        _print_repair(result)
+    if result.damaged_heights:
+        raise _PastKept(Code.ARCHIVE_AT_RISK, _heights_text(result.damaged_heights))
     if report.finding_count and not repair:
         raise LedgerError(Code.MIRROR_DAMAGED, plural(report.finding_count, "finding"))
     if report.height is None and not repair:
@@ -103,14 +134,26 @@ def _prove(question: proofs.Question, connection: Connection) -> Proven:
     return asyncio.run(ask())
 
 
-def _repair(writer: Writer, report: Report, connection: Connection) -> str | None:
-    """Removes the state, or everything if history is damaged too; returns which it was."""
-    if not report.findings:
-        return None
+def _repair(database: Database, writer: Writer, report: Report, connection: Connection) -> _Repair:
+    """Mends the versions and removes a damaged state, or everything if history is damaged too."""
+    # The replay imports the ledger's execution, which a running mirror must not load.
+    from twinledger.mirror.past.replay.mending import mend, oldest_block_needed
+
     if all(finding.in_state for finding in report.findings):
-        writer.forget_state(report.unsound_heights)
-        return "state"
-    oldest = min(max(1, report.position.history_from), report.position.next_height - 1)
+        with spinner("Replaying the blocks of false versions"):
+            mending = mend(database, writer, report.unsound_heights)
+        is_state_damaged = any(each.table != record_versions.name for each in report.findings)
+        if is_state_damaged:
+            writer.forget_state()
+        size = report.position.next_height
+        return _Repair(
+            "state" if is_state_damaged or mending.removed else None,
+            _bounds(mending.replaced, size),
+            _bounds(mending.removed, size),
+            _bounds(mending.kept, size),
+        )
+    with database.reading(None) as snapshot:
+        oldest = oldest_block_needed(snapshot)
     try:
         _prove(proofs.block(oldest), connection)
     except LedgerError as error:
@@ -118,10 +161,21 @@ def _repair(writer: Writer, report: Report, connection: Connection) -> str | Non
             raise
         raise LedgerError(Code.ARCHIVE_AT_RISK, f"the node has pruned block {oldest}") from None
     writer.clear()
-    return "everything"
+    return _Repair("everything")
 
 
-def _report_json(checked: _Checked, removed: str | None) -> Any:
+def _bounds(ranges: Iterable[range], size: int) -> _Heights:
+    """Of rows beyond the newest block, only the first height is named."""
+    return tuple((each.start, max(each.start, min(each.stop, size) - 1)) for each in ranges)
+
+
+def _heights_text(heights: _Heights) -> str:
+    count = sum(last + 1 - first for first, last in heights)
+    names = (f"{first}" if first == last else f"{first} to {last}" for first, last in heights)
+    return f"{plural(count, 'height')} ({', '.join(names)})"
+
+
+def _report_json(checked: _Checked, repair: _Repair) -> Any:
     return record_to_json(
         checked.report,
         without=("position", "unsound_heights"),
@@ -129,11 +183,11 @@ def _report_json(checked: _Checked, removed: str | None) -> Any:
         block_height=checked.header.height,
         state_root=checked.header.state_root.hex(),
         certified_by=checked.certified_by,
-        removed=removed,
+        **asdict(repair),
     )
 
 
-def _print(checked: _Checked, removed: str | None) -> None:
+def _print(checked: _Checked) -> None:
     report, header = checked.report, checked.header
     if report.findings:
         rows = [(each.table, each.key, each.problem) for each in report.findings]
@@ -145,7 +199,17 @@ def _print(checked: _Checked, removed: str | None) -> None:
             click.echo(f"{records} its state root, {header.state_root.hex()}.")
         transactions = plural(report.transactions, "transaction is", "transactions are")
         click.echo(f"{transactions} as signed, and the readable tables agree.")
-    if removed == "state":
+
+
+def _print_repair(repair: _Repair) -> None:
+    if repair.replayed_heights:
+        click.echo(
+            f"Replaced the versions of {_heights_text(repair.replayed_heights)} by a replay."
+        )
+    if repair.removed_heights:
+        heights = _heights_text(repair.removed_heights)
+        click.echo(f"Removed the versions of {heights}. The mirror replays what it has blocks for.")
+    if repair.removed == "state":
         click.echo("Removed the state and kept the history. Start the mirror: it copies the state.")
-    elif removed is not None:
+    elif repair.removed is not None:
         click.echo("Removed everything. Start the mirror: it copies the ledger again.")

@@ -73,7 +73,7 @@ class Report:
         transactions: The number of transactions that were hashed.
         findings: The first findings of each table. Empty if all is as the header says.
         finding_count: The number of all findings.
-        unsound_heights: The heights whose rows in `record_versions` a repair removes.
+        unsound_heights: The heights from the first false one on, of each range of versions.
     """
 
     position: Position

@@ -163,6 +163,11 @@ class Writer:
                 versions.store_replayed(connection, blocks)
             return read_position(connection)
 
+    def replace_versions(self, heights: range, blocks: Iterable[versions.ReplayedBlock]) -> None:
+        """Replaces the versions of covered heights by their blocks' writes, unless those raise."""
+        with self._transaction() as connection:
+            versions.replace(connection, heights, blocks)
+
     def note_replay_failure(self, height: int, problem: str) -> Position:
         """Stores why the first block of a gap cannot be replayed, for those who ask for it."""
         with self._transaction() as connection:
@@ -179,7 +184,7 @@ class Writer:
     def forget_state(self, unsound_heights: Iterable[range] = ()) -> Position:
         """Marks the state as one that must be replaced, and removes the versions of some heights.
 
-        History stays, so those heights can be replayed.
+        History stays. The caller makes sure that those heights can be replayed from it.
         """
         with self._transaction() as connection:
             for heights in unsound_heights:

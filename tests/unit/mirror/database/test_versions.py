@@ -9,12 +9,13 @@ from tests.support.mirror.story import (
     execute,
     postgresql_in_the_long_suite,
     refused,
+    rows,
     story,
     without_writes,
 )
 from twinledger.ledger.errors import Code
 from twinledger.mirror.database.checking import check
-from twinledger.mirror.database.versions import checking
+from twinledger.mirror.database.versions import checking, lookups
 from twinledger.mirror.database.versions.lookups import PastState, covered_ranges, gaps
 from twinledger.mirror.database.versions.storing import ReplayedBlock
 
@@ -73,7 +74,6 @@ def test_replayed_blocks_must_be_the_stored_ones_at_the_start_of_a_gap(database,
             pytest.param(*each, marks=pytest.mark.full)
             for each in (
                 ("UPDATE record_versions SET value = :starts WHERE key = :starts", 1),
-                ("INSERT INTO record_versions VALUES (:starts, 4, NULL)", 4),
                 ("INSERT INTO record_versions VALUES (:starts, 8, NULL)", 8),
                 ("UPDATE version_ranges SET last_height = 4", 5),
                 ("UPDATE version_ranges SET last_height = 9", 8),
@@ -95,6 +95,31 @@ def test_a_check_finds_a_false_past_and_the_repair_lets_a_replay_restore_it(
     writer.replace_state(story().height, story().states[-1])
     writer.store_replayed(replayed(height, 6))
     assert content(filled) == expected
+
+
+@postgresql_in_the_long_suite
+def test_a_page_of_keys_may_end_with_the_beginning_of_the_next_key(filled, monkeypatch):
+    monkeypatch.setattr(lookups, "_KEYS", lookups._KEYS.replace(str(lookups.PAGE_KEYS), "1"))
+    monkeypatch.setattr(lookups, "PAGE_KEYS", 1)
+    with filled.reading(None) as connection:
+        pages = list(lookups.key_pages(connection, b"twin/meter-1", b"twin/meter-2"))
+    assert pages == [[f"twin/meter-{n}".encode()] for n in (1, *range(10, 20))]
+
+
+@postgresql_in_the_long_suite
+def test_a_check_finds_a_value_that_changed_without_its_twin(shared, filled):
+    statement = "INSERT INTO record_versions VALUES (:key, 4, NULL)"
+    execute(shared[0], statement, key=b"property/pump/reported/starts")
+    assert check(filled).unsound_heights == (range(4, 8),)
+
+
+@postgresql_in_the_long_suite
+def test_a_cut_forgets_why_the_blocks_above_it_could_not_be_replayed(database, writer):
+    writer.append(without_writes(*story().blocks[:5]))
+    for height in (2, 3):
+        writer.note_replay_failure(height, "why")
+    writer.cut(2)
+    assert rows(database, "SELECT * FROM replay_failures") == [(2, "why")]
 
 
 @pytest.mark.full

@@ -4,6 +4,7 @@ import asyncio
 import logging
 import sys
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from functools import cache
 from types import SimpleNamespace
 from typing import Any, cast
@@ -15,7 +16,7 @@ from tests.support.execution.approval_traffic import upgrade
 from tests.support.execution.chain import signer
 from tests.support.execution.transactions import proposal_of, proposing
 from tests.support.mirror.mirrored import certified
-from tests.support.mirror.story import execute, pruned, refused, rows, without_writes
+from tests.support.mirror.story import content, execute, pruned, refused, rows, without_writes
 from tests.support.proofs import stories
 from tests.support.proofs.files import Ledger
 from tests.support.proofs.world import NAMES, World, founded
@@ -26,14 +27,16 @@ from twinledger.consortium.configuration import load_configuration
 from twinledger.consortium.governance import proposals
 from twinledger.consortium.governance.changes import AdmitMember, Change
 from twinledger.ledger.errors import Code
+from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.versions.lookups import PastState
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.following.progress import PastReport, Tracker
 from twinledger.mirror.following.storing import Store
 from twinledger.mirror.past.advice import uncovered
-from twinledger.mirror.past.replay import filling, scratch, worker
+from twinledger.mirror.past.replay import executing, filling, scratch, worker
 from twinledger.mirror.past.replay.coverage import Coverage, Span, span_at, spans
+from twinledger.mirror.past.replay.mending import Mending, mend, oldest_block_needed
 
 
 class Archive:
@@ -56,6 +59,29 @@ class Archive:
         self.writer.append(blocks, None, self.proof)
         self.writer.replace_state(self.top, sorted(self.world.states[-1].items()))
         return self
+
+    def store_without_bodies(self, *heights: int) -> "Archive":
+        """Stores the writes of all blocks, as from a node that had pruned only some bodies."""
+        blocks = [
+            replace(it, body=None) if it.header.height in heights else it for it in self.blocks
+        ]
+        self.writer.append(blocks, None, self.proof)
+        return self
+
+    def store_from_copy(self, height: int, *, lacking: Sequence[int] = ()) -> "Archive":
+        """Stores history up to a height, the state of that, and the later blocks with writes."""
+        blocks = without_writes(*self.blocks[: height + 1])
+        self.writer.append([pruned(it)[0] if it.header.height in lacking else it for it in blocks])
+        self.writer.replace_state(height, sorted(self.world.states[height].items()))
+        self.writer.append(self.blocks[height + 1 :], None, self.proof)
+        return self
+
+    def lose_row(self, height: int, key: bytes = b"twin/pump") -> None:
+        statement = f"DELETE FROM record_versions WHERE key = :key AND height = {height}"
+        assert execute(self.url, statement, key=key) == 1
+
+    def mend(self) -> Mending:
+        return mend(self.database, self.writer, check(self.database).unsound_heights)
 
     def spans(self) -> list[Span]:
         with self.database.reading(None) as connection:
@@ -165,6 +191,12 @@ def test_rules_approvals_and_corrections_replay_alike_through_a_tiny_cache(archi
     assert archive.writes() == archive.expected()
 
 
+def test_blocks_that_do_not_fit_into_one_read_are_each_replayed_whole(archive_of, monkeypatch):
+    monkeypatch.setattr(executing, "_READ_BYTES", 1)
+    archive = archive_of(eventful()).store()
+    assert archive.writes() == archive.expected()
+
+
 @pytest.mark.parametrize("first", [2, 3, -3])
 def test_a_gap_in_the_middle_needs_only_the_state_before_it(archive_of, first):
     archive = archive_of(eventful())
@@ -257,6 +289,73 @@ def test_an_unforeseen_error_is_reported_after_the_blocks_before_it(archive_of):
     blocks, failure = cast("Any", worker.answers(worker.replayed(archive.database, range(5))))
     assert [block.header.height for block in blocks] == [0]
     assert (failure.code, failure.detail[:10]) == (Code.REPLAY_FAILED, "ValueError")
+
+
+@pytest.mark.parametrize(
+    "database_url", ["sqlite", pytest.param("postgresql", marks=pytest.mark.full)], indirect=True
+)
+def test_a_repair_replays_false_heights_and_keeps_those_beyond_a_missing_body(
+    archive_of, database_url
+):
+    archive = archive_of(eventful(), database_url).store_without_bodies(4)
+    expected = content(archive.database)
+    archive.lose_row(1)
+    archive.lose_row(2)
+    assert archive.mend() == Mending(replaced=(range(1, 2), range(2, 4)))
+    assert content(archive.database) == expected
+
+
+@pytest.mark.parametrize(
+    ("statement", "first"),
+    [
+        ("DELETE FROM record_versions WHERE height = 2", 2),
+        ("UPDATE version_ranges SET last_height = 0", 1),
+    ],
+)
+def test_a_repair_leaves_versions_whose_block_is_missing(archive_of, statement, first):
+    archive = archive_of(eventful()).store_without_bodies(2)
+    execute(archive.url, statement)
+    expected = content(archive.database)
+    assert archive.mend() == Mending(kept=(range(first, archive.top + 1),))
+    assert content(archive.database) == expected
+
+
+def test_a_repair_leaves_versions_whose_replay_fails(archive_of, monkeypatch):
+    archive = archive_of(eventful()).store_without_bodies()
+    archive.lose_row(2)
+    expected = content(archive.database)
+    monkeypatch.setattr(executing.Replay, "_entries", lambda *_: ())
+    assert archive.mend() == Mending(kept=(range(2, archive.top + 1),))
+    assert content(archive.database) == expected
+
+
+def test_a_false_row_in_a_copied_state_does_not_cost_the_past_after_it(archive_of):
+    archive = archive_of(eventful()).store_from_copy(3, lacking=[1])
+    archive.lose_row(3)
+    expected = content(archive.database)
+    assert archive.mend() == Mending(kept=(range(3, archive.top + 1),))
+    assert content(archive.database) == expected
+
+
+def test_a_false_copied_state_is_removed_if_the_blocks_lead_to_it(archive_of):
+    archive = archive_of(eventful()).store_from_copy(3)
+    archive.lose_row(3)
+    assert archive.mend() == Mending(removed=(range(3, archive.top + 1),))
+    archive.writer.replace_state(archive.top, sorted(archive.world.states[-1].items()))
+    archive.writer.store_replayed(list(worker.replayed(archive.database, range(archive.top))))
+    archive.assert_complete()
+
+
+def test_emptying_needs_the_oldest_stored_body_and_for_a_past_all_blocks(archive_of):
+    def needed() -> int:
+        with archive.database.reading(None) as connection:
+            return oldest_block_needed(connection)
+
+    archive = archive_of(eventful()).store(lacking=[0, 1, 4])
+    assert (needed(), archive.writer.position().history_from) == (2, 5)
+    archive.writer.clear()
+    archive.store_from_copy(3, lacking=range(4))
+    assert needed() == 1
 
 
 KILLED = """

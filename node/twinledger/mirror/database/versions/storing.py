@@ -1,6 +1,6 @@
 """Stores versions, and keeps the covered ranges true. Each call is part of a transaction."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from itertools import takewhile
 from typing import Final, NamedTuple
 
@@ -54,6 +54,15 @@ def store_replayed(connection: Connection, blocks: Sequence[ReplayedBlock]) -> N
     _extend(connection, first, [block.writes for block in blocks])
     _join_at(connection, first + len(blocks))
     store_failure(connection, first, None)
+
+
+def replace(connection: Connection, heights: range, blocks: Iterable[ReplayedBlock]) -> None:
+    """Replaces the rows of covered heights, of which none begins a range with a copied state."""
+    bounds = heights.start, heights.stop - 1
+    connection.execute(delete(record_versions).where(record_versions.c.height.between(*bounds)))
+    for height, block in zip(heights, blocks, strict=True):
+        rows = [(key, height, raw) for key, raw in block.writes.items()]
+        bulk.insert(connection, record_versions, rows)
 
 
 def store_failure(connection: Connection, height: int, problem: str | None) -> None:

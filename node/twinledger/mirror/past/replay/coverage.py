@@ -57,7 +57,7 @@ def spans(connection: Connection) -> list[Span]:
     result = [Span(each[0], each[-1], Coverage.COVERED) for each in covered_ranges(connection)]
     failures = schema.replay_failures.c
     for gap in gaps(connection):
-        stop = _first_without_body(connection, gap)
+        stop = first_without_body(connection, gap)
         if stop > gap.start:
             problem = connection.scalar(
                 select(failures.problem).where(failures.height == gap.start)
@@ -69,7 +69,7 @@ def spans(connection: Connection) -> list[Span]:
     return sorted(result, key=lambda span: span.first_height)
 
 
-def _first_without_body(connection: Connection, gap: range) -> int:
+def first_without_body(connection: Connection, gap: range) -> int:
     """Returns the first height of a gap whose transactions are missing, or else its stop."""
     blocks = schema.blocks.c
     history_from = read_position(connection).history_from

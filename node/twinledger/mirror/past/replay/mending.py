@@ -1,0 +1,110 @@
+"""Repairs the versions that a check has found unsound, and loses none that is true.
+
+A false row spoils every height up to the next version of its key, but the rows around it are true,
+and may be the only copy left. So the rows of a height are replaced only by its replayed writes, and
+removed only if the running mirror can replay them. All others stay: no proof relies on them without
+checking its root.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from sqlalchemy import Connection, func, select
+
+from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.mirror.database import schema
+from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.database.position import read_position
+from twinledger.mirror.database.roots import scratch_database
+from twinledger.mirror.database.versions.checking import unsound_heights
+from twinledger.mirror.database.versions.lookups import covered_ranges
+from twinledger.mirror.database.writing import Writer
+from twinledger.mirror.past.replay.coverage import first_without_body
+from twinledger.mirror.past.replay.worker import replayed
+
+_GROWTH: Final = 16
+"""Mostly one height is false. Each round checks all again, so later ones replay ever more."""
+_BLOCKS_AT_ONCE_MAX: Final = 1 << 16
+_VERSIONS: Final = schema.record_versions.c
+
+
+@dataclass(frozen=True, slots=True)
+class Mending:
+    """The heights whose versions a repair has replaced, has removed, and has left unsound."""
+
+    replaced: tuple[range, ...] = ()
+    removed: tuple[range, ...] = ()
+    kept: tuple[range, ...] = ()
+
+
+def mend(database: Database, writer: Writer, unsound: Sequence[range]) -> Mending:
+    """Repairs what it can, given sound blocks. After a removal the state must be copied again."""
+    replaced, tried, count = list[range](), set[int](), 1
+    while windows := _windows(database, [it for it in unsound if it.start not in tried], count):
+        for heights in windows:
+            tried.add(heights.start)
+            with suppress_codes(Code.REPLAY_FAILED, Code.MIRROR_NOT_READY):
+                writer.replace_versions(heights, replayed(database, heights))
+                replaced.append(heights)
+        with database.reading(None) as connection, scratch_database() as scratch:
+            unsound = unsound_heights(connection, scratch, read_position(connection).next_height)
+        count = min(_GROWTH * count, _BLOCKS_AT_ONCE_MAX)
+    with database.reading(None) as connection:
+        removed = [
+            heights
+            for heights in unsound
+            if not _has_rows(connection, heights)
+            or (heights.start not in tried and _is_replayable(connection, heights, unsound))
+        ]
+    if removed:
+        writer.forget_state(removed)
+    kept = (heights for heights in unsound if heights not in removed)
+    return Mending(tuple(replaced), tuple(removed), tuple(kept))
+
+
+def oldest_block_needed(connection: Connection) -> int:
+    """Returns the first block that a node must have, for an emptied mirror to get all back."""
+    newest, blocks = read_position(connection).next_height - 1, schema.blocks.c
+    if _has_rows(connection, range(newest)):  # an empty mirror replays from the genesis
+        return 1
+    queries = (
+        select(func.min(blocks.height)).where(blocks.height > 0, blocks.transactions.is_not(None)),
+        select(func.min(schema.transactions.c.height)),
+    )
+    return min(connection.scalar(each) or newest for each in queries)
+
+
+def _windows(database: Database, unsound: Sequence[range], count: int) -> list[range]:
+    """Returns the first heights of each that can be replayed inside their covered range."""
+    with database.reading(None) as connection:
+        covered, size = covered_ranges(connection), read_position(connection).next_height
+        candidates = [
+            range(heights.start, min(heights.start + count, heights.stop, size))
+            for heights in unsound
+            if any(heights.start in each and max(heights.start - 1, 0) in each for each in covered)
+        ]
+        windows = (range(it.start, first_without_body(connection, it)) for it in candidates)
+        return list(filter(None, windows))
+
+
+def _has_rows(connection: Connection, heights: range) -> bool:
+    query = select(_VERSIONS.height).where(
+        _VERSIONS.height.between(heights.start, heights.stop - 1)
+    )
+    return connection.scalar(query.limit(1)) is not None
+
+
+def _is_replayable(connection: Connection, heights: range, unsound: Sequence[range]) -> bool:
+    """Returns whether stored blocks lead there, from the genesis or from a sound height."""
+    if heights.start >= read_position(connection).next_height:
+        return True  # no block has written these rows
+    below = (each for each in covered_ranges(connection) if each.start < heights.start)
+    first = max((min(each.stop, heights.start) for each in below), default=0)
+    failures = schema.replay_failures.c
+    has_failed = select(failures.height).where(failures.height.between(first, heights[-1]))
+    return (
+        not any(first - 1 in each for each in unsound)
+        and first_without_body(connection, range(first, heights.stop)) == heights.stop
+        and connection.scalar(has_failed.limit(1)) is None
+    )
