@@ -67,6 +67,10 @@ def pytest_configure(config: pytest.Config) -> None:
     os.environ["TWINLEDGER_DEVNET_MIRROR"] = "0"
     for name in ("SSH_AUTH_SOCK", "TWINLEDGER_PKCS11_MODULE"):  # the developer's own keys
         os.environ.pop(name, None)
+    # Other tests would starve a mirror's children, so the `nice` that starts them does nothing.
+    os.environ["PATH"] = os.pathsep.join(
+        [str(ROOT / "tests/support/mirror/programs"), *os.get_exec_path()]
+    )
     # Imports keep a journal there.
     state = tempfile.TemporaryDirectory(prefix="twinledger-state-")
     config.add_cleanup(state.cleanup)

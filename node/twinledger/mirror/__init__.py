@@ -5,7 +5,8 @@ rebuilt from its node's blocks, and no query to it can slow consensus down (docs
 
 Read in this order: `database` (the tables), `following` (from the node into them), `reading` (from
 them to one identity), `graphs`, `proofs`, `trials` (of rules), `predictions`, `approvals`,
-`alarms`, `bindings` (a twin's rules), `triggers`, `past` (proofs of old heights), `cases`, `signing`,
-`web` (who is asking), then `api`, `aas`, `explorer`, `public`, `tiles`, `metrics` and `webhooks`.
-`access_log` and `request_log` record who did what. `running` puts them together.
+`alarms`, `bindings` (a twin's rules), `triggers`, `past` (proofs of old heights), `cases`,
+`signing`, `web` (who is asking), then `api`, `aas`, `explorer`, `public`, `tiles`, `metrics` and
+`webhooks`. `access_log` and `request_log` record who did what. `children` starts the processes of
+`past` and `public`. `running` puts them together.
 """

@@ -27,7 +27,6 @@ from twinledger.client import operations as op
 from twinledger.client.blocking.generated import SyncLedger
 from twinledger.mirror.following.status_file import read_running
 from twinledger.mirror.public import settings
-from twinledger.mirror.public.process import NICENESS
 from twinledger.proofs.verify import verify
 
 
@@ -99,8 +98,7 @@ def test_settings_that_appear_start_a_server_whose_proof_verifies_and_leaks_noth
     assert b"hidden" not in (page.content.replace(b'hidden=""', b"").split(b"</style>")[1]).lower()
     assert b"hidden" not in (document.content + proof).lower()
     assert document.json()["stale"] is False
-    assert status_of(site.mirror)["public_url"] == site.settings.base_url
-    assert server_of(site.mirror).nice() >= NICENESS
+    until(lambda: status_of(site.mirror)["public_url"] == site.settings.base_url, "the status")
     assert "twinledger verifier" in get(f"{site.settings.base_url}/verifier.html").text
 
 

@@ -2,7 +2,7 @@
 
 To the server:
 
-* first ``{"folder", "database", "identity", "chain_id"}``. A password must not be an argument.
+* first ``{"folder", "database", "identity", "chain_id"}``.
 * ``{"confirmed": [HEIGHT, TIME_US]}``: that height was the newest at that time.
 * ``{"proof": HEX}`` or ``{"error": CODE, "detail"}``: the answer to the oldest open question.
 
@@ -14,25 +14,19 @@ To the mirror:
 
 import asyncio
 import json
-import socket
-from typing import Any, Final, Self
+from typing import Any, Final
 
 from twinledger.proofs.bundle import MAX_BYTES
 
-_LINE_BYTES_MAX: Final = 2 * MAX_BYTES + 100
+LINE_BYTES_MAX: Final = 2 * MAX_BYTES + 100
 
 
 class Channel:
     """One end of the connection."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Use `open`."""
+        """The limit of `reader` must be `LINE_BYTES_MAX`."""
         self._reader, self._writer = reader, writer
-
-    @classmethod
-    async def open(cls, end: socket.socket) -> Self:
-        """Takes a socket over."""
-        return cls(*await asyncio.open_unix_connection(sock=end, limit=_LINE_BYTES_MAX))
 
     async def send(self, **message: Any) -> None:
         """Sends a message. If the other end is gone, `receive` says so."""
@@ -41,7 +35,7 @@ class Channel:
             try:
                 await self._writer.drain()
             except ConnectionError:
-                self.close()
+                self._writer.transport.abort()
 
     async def receive(self) -> dict[str, Any] | None:
         """Returns the next message; None once the other process has ended, however it did."""
@@ -50,7 +44,3 @@ class Channel:
         except (asyncio.IncompleteReadError, ConnectionError):
             return None
         return message
-
-    def close(self) -> None:
-        """Ends the connection."""
-        self._writer.transport.abort()

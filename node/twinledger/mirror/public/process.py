@@ -5,9 +5,7 @@ taken port do not end it. It reports them, serves nothing, and tries again.
 """
 
 import asyncio
-import logging
 import os
-import signal
 import socket
 from collections import deque
 from collections.abc import Mapping
@@ -17,16 +15,15 @@ from typing import Any, Final, NoReturn
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import member_of
+from twinledger.mirror import children
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.public import routes, settings
-from twinledger.mirror.public.channel import Channel
+from twinledger.mirror.public.channel import LINE_BYTES_MAX, Channel
 from twinledger.mirror.public.editions import Editions
 from twinledger.mirror.public.settings import PublicSettings
 from twinledger.mirror.web import server
 from twinledger.mirror.web.settings import Settings
 
-NICENESS: Final = 10
-"""A tenth of a busy core. With less, it could hold a snapshot so long that the writer waits."""
 _WATCH_S: Final = 0.5
 _RETRY_S: Final = 2.0
 
@@ -123,8 +120,8 @@ def _where(current: PublicSettings) -> tuple[object, ...]:
     return current.listen, current.base_url, current.tls_certificate, current.tls_key, changed_ns
 
 
-async def _run() -> None:
-    channel = await Channel.open(socket.socket(fileno=0))
+async def _run(mirror: socket.socket) -> None:
+    channel = Channel(*await asyncio.open_unix_connection(sock=mirror, limit=LINE_BYTES_MAX))
     if start := await channel.receive():
         with closing(Database.open(start["database"])) as database:
             public = _Server(channel, start, database)
@@ -136,7 +133,4 @@ async def _run() -> None:
 
 
 if __name__ == "__main__":
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C is for the mirror
-    os.nice(NICENESS)
-    logging.basicConfig(format="%(message)s", level=logging.WARNING)  # the mirror logs each line
-    asyncio.run(_run())
+    asyncio.run(_run(children.socket_to_mirror()))

@@ -6,10 +6,7 @@ Whatever visitors do, all that reaches the mirror's event loop is a few question
 import asyncio
 import logging
 import os
-import socket
-import sys
 import time
-from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
@@ -17,17 +14,17 @@ from twinledger.client import proofs
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.limits import SECOND_US
+from twinledger.mirror import children
 from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.public import settings
-from twinledger.mirror.public.channel import Channel
+from twinledger.mirror.public.channel import LINE_BYTES_MAX, Channel
 from twinledger.mirror.reading.mirror import Mirror, node_calls_per_second
 from twinledger.mirror.web.limits import TokenBucket
 
 PROOFS_PER_S: Final = 2
 PROOF_BURST: Final = 8
-COMMAND: Final = (sys.executable, "-P", "-m", "twinledger.mirror.public.process")
+_ARGUMENTS: Final = ("-m", "twinledger.mirror.public.process")
 _FETCHING_S: Final = 5.0
-_ENDING_S: Final = 5.0
 _WATCH_S: Final = 0.5
 _PAUSE_S_MIN: Final = 1.0
 _PAUSE_S_MAX: Final = 60.0
@@ -90,31 +87,9 @@ class PublicServer:
             pause_s = min(2 * pause_s, _PAUSE_S_MAX)
 
     async def _run_process(self) -> int:
-        near, far = socket.socketpair()
-        channel = await Channel.open(near)
-        try:
-            with far:
-                process = await asyncio.create_subprocess_exec(
-                    *COMMAND,
-                    stdin=far.fileno(),
-                    stdout=asyncio.subprocess.PIPE,
-                    stderr=asyncio.subprocess.STDOUT,
-                    env={name: text for name, text in os.environ.items() if _is_harmless(name)},
-                )
-            logging_task = asyncio.create_task(_log_output(process))
-            try:
-                await self._attend(channel)
-                async with asyncio.timeout(_ENDING_S):
-                    await logging_task
-                    await process.wait()
-            finally:
-                with suppress(ProcessLookupError):
-                    process.kill()
-                await cancel_and_wait(logging_task)
-                status = await process.wait()
-            return status
-        finally:
-            channel.close()
+        async with children.running("public server", _ARGUMENTS, LINE_BYTES_MAX) as child:
+            await self._attend(Channel(child.reader, child.writer))
+            return await child.status()
 
     async def _attend(self, channel: Channel) -> None:
         """Answers the process until it ends."""
@@ -161,13 +136,3 @@ class PublicServer:
         elif url and url != self.url:
             _logger.info("public pages are served at %s", url)
         self.url, self.problem = url, problem
-
-
-def _is_harmless(variable: str) -> bool:
-    """Returns whether a variable may go to the process, which must not reach the mirror's key."""
-    return "PASSPHRASE" not in variable and variable != "SSH_AUTH_SOCK"
-
-
-async def _log_output(process: asyncio.subprocess.Process) -> None:
-    while process.stdout and (output := await process.stdout.read(1 << 16)):
-        _logger.warning("public server: %s", output.decode(errors="replace").rstrip())

@@ -60,6 +60,13 @@ def name(served) -> str:
     return str(served.new_login())
 
 
+def guard_of(served: Served) -> guard.Guard:
+    layer: Any = served.app.middleware_stack
+    while not isinstance(layer, guard.Guard):
+        layer = layer.app
+    return layer
+
+
 def bearer(served: Served, name: str, **changes) -> dict[str, str]:
     chain, identity = served.mirrored.chain, f"utility/{name}"
     fields: dict[str, Any] = {
@@ -109,9 +116,10 @@ def test_a_stranger_gets_the_verifier_compressed_and_only_once(served):
 
 
 def test_one_address_cannot_ask_for_the_verifier_without_end(served, monkeypatch):
-    monkeypatch.setattr(TokenBucket, "wait_s", lambda *_: 2.0)
-    refused = served.get("/verifier.html")
-    assert (refused.headers["Retry-After"], "OVERLOADED" in refused.text) == ("2", True)
+    monkeypatch.setattr(guard_of(served)._entrance, "_verifiers", TokenBucket(2, 3600, lambda: 0))
+    answers = [served.get("/verifier.html") for _ in range(3)]
+    assert [each.headers.get("Retry-After") for each in answers] == [None, None, "3600"]
+    assert "OVERLOADED" in answers[-1].text
 
 
 def test_no_route_answers_without_a_login(served):
@@ -287,10 +295,7 @@ def test_another_member_gains_no_room_by_admitting_identities(served, name, monk
 
 
 def test_a_login_that_asks_too_often_is_told_when_to_come_back(served, name, monkeypatch):
-    layer = served.app.middleware_stack
-    while not isinstance(layer, guard.Guard):
-        layer = layer.app
-    monkeypatch.setattr(layer, "_requests", TokenBucket(2, 3600, lambda: 0))
+    monkeypatch.setattr(guard_of(served), "_requests", TokenBucket(2, 3600, lambda: 0))
     answers = [served.get(WHO, auth=(name, PASSWORD)) for _ in range(3)]
     assert [each.headers.get("Retry-After") for each in answers] == [None, None, "3600"]
 

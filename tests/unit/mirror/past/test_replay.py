@@ -2,7 +2,6 @@
 
 import asyncio
 import logging
-import sys
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import cache
@@ -117,9 +116,8 @@ class Archive:
 
 
 @pytest.fixture
-def archive_of(tmp_path, monkeypatch) -> Iterator[Any]:
+def archive_of(tmp_path) -> Iterator[Any]:
     """Opens an archive, by default in SQLite."""
-    monkeypatch.setattr(filling, "NICENESS", 0)  # or other tests would starve it
     opened: list[Archive] = []
 
     def open_archive(world: World, url: str = f"sqlite:///{tmp_path}/mirror") -> Archive:
@@ -376,12 +374,19 @@ worker.main()
 def test_after_a_kill_it_goes_on_where_it_was(archive_of, database_url, monkeypatch):
     archive = archive_of(eventful(), database_url).store()
     with monkeypatch.context() as patch:
-        patch.setattr(filling, "WORKER", (sys.executable, "-c", KILLED))
+        patch.setattr(filling, "WORKER", ("-c", KILLED))
         assert archive.fill() == (False, PastReport(archive.top, archive.top - 9, has_failed=True))
     assert archive.spans()[1].problem == "its process ended with the status -9"
     execute(archive.url, "DELETE FROM transactions WHERE height < 9")
     assert archive.fill()[0]
     archive.assert_complete()
+
+
+def test_a_child_that_ends_before_it_has_read_its_request_is_reported(archive_of, monkeypatch):
+    archive = archive_of(eventful()).store()
+    monkeypatch.setattr(filling, "WORKER", ("-c", "raise SystemExit(3)"))
+    assert not archive.fill()[0]
+    assert archive.spans()[0].problem == "its process ended with the status 3"
 
 
 def test_a_failure_is_tried_again_after_ever_longer_pauses(monkeypatch):
@@ -398,7 +403,7 @@ def test_a_failure_is_tried_again_after_ever_longer_pauses(monkeypatch):
     tracker, unused = Tracker(), cast("Any", None)
     tracker.has_new_state.set()
     monkeypatch.setattr(filling.GapFiller, "fill", fail)
-    monkeypatch.setattr(asyncio, "wait_for", wait_for)
+    monkeypatch.setattr(filling, "asyncio", SimpleNamespace(wait_for=wait_for))
     with pytest.raises(asyncio.CancelledError):
         asyncio.run(filling.GapFiller(unused, "", unused, tracker).run())
     assert pauses == [5, 20, 80, 320, 1280, 5120, 20480, 21600, 21600]

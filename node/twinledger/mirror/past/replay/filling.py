@@ -2,16 +2,14 @@
 
 import asyncio
 import logging
-import os
 import pickle
-import sys
 import time
-from asyncio.subprocess import PIPE
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
 from typing import Final, NoReturn
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror import children
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.versions.storing import ReplayedBlock
 from twinledger.mirror.following.progress import PastReport, Tracker
@@ -19,13 +17,11 @@ from twinledger.mirror.following.storing import Store
 from twinledger.mirror.past.replay.coverage import Coverage, Span, replay_failure, spans
 from twinledger.mirror.past.replay.messages import LENGTH, Answer, ReplayRequest, pack
 
-WORKER: Final = (sys.executable, "-P", "-m", "twinledger.mirror.past.replay.worker")
+WORKER: Final = ("-m", "twinledger.mirror.past.replay.worker")
 PAUSE_SECONDS_MIN: Final = 5.0
 _PAUSE_SECONDS_MAX: Final = 6 * 3600.0
 _REST_FACTOR: Final = 2.0
 """It rests this many times as long as a batch took to store, which leaves the writer to others."""
-NICENESS: Final = 10
-"""It gets a tenth of a busy core. With 19 it would hardly advance on a busy machine."""
 _OVERTAKEN: Final = (Code.BLOCK_OUT_OF_ORDER, Code.MIRROR_NOT_READY)
 """A cut or a copy of the state came between. That is no failure: the gaps are others now."""
 
@@ -70,10 +66,9 @@ class GapFiller:
     async def _fill(self, span: Span) -> None:
         height, last = span.first_height, span.last_height
         _logger.info("replaying the blocks %d to %d, to be able to prove them", height, last)
+        request = ReplayRequest(self._database_url, span.heights)
         try:
-            async with aclosing(
-                _batches(ReplayRequest(self._database_url, span.heights))
-            ) as batches:
+            async with aclosing(_batches(request)) as batches:
                 async for batch in batches:
                     started = time.monotonic()
                     await self._store.store_replayed(batch)
@@ -107,33 +102,26 @@ class GapFiller:
 
 
 async def _batches(request: ReplayRequest) -> AsyncGenerator[list[ReplayedBlock], None]:
-    """Yields the results of a child, which waits while its pipe is full; raises its error."""
+    """Yields the results of a child, which waits while its socket is full; raises its error."""
     try:
-        # In a group of its own, it gets no Ctrl-C from the terminal.
-        child = await asyncio.create_subprocess_exec(
-            *WORKER, stdin=PIPE, stdout=PIPE, process_group=0
-        )
+        async with children.running("replay", WORKER) as child:
+            child.writer.write(pack(request))
+            left = len(request.heights)
+            while left:
+                answer = await _next_answer(child)
+                if isinstance(answer, LedgerError):
+                    raise answer
+                left -= len(answer)
+                yield answer
     except OSError as error:
         raise LedgerError(Code.REPLAY_FAILED, f"its process cannot start: {error}") from None
-    assert child.stdin is not None and child.stdout is not None  # noqa: PT018, S101
+
+
+async def _next_answer(child: children.Child) -> Answer:
     try:
-        with suppress(OSError):  # it may have ended already
-            os.setpriority(os.PRIO_PROCESS, child.pid, NICENESS)
-        child.stdin.write(pack(request))
-        left = len(request.heights)
-        while left:
-            (length,) = LENGTH.unpack(await child.stdout.readexactly(LENGTH.size))
-            answer: Answer = pickle.loads(await child.stdout.readexactly(length))  # noqa: S301
-            if isinstance(answer, LedgerError):
-                raise answer
-            left -= len(answer)
-            yield answer
-    except asyncio.IncompleteReadError:
-        detail = f"its process ended with the status {await child.wait()}"
-        raise LedgerError(Code.REPLAY_FAILED, detail) from None
-    finally:
-        with suppress(ProcessLookupError):
-            child.kill()
-        child.stdin.close()
-        await child.stdout.read()  # a full pipe would keep `wait` from returning
-        await child.wait()
+        (length,) = LENGTH.unpack(await child.reader.readexactly(LENGTH.size))
+        answer: Answer = pickle.loads(await child.reader.readexactly(length))  # noqa: S301
+    except (asyncio.IncompleteReadError, ConnectionError):
+        detail = f"its process ended with the status {await child.status()}"
+        return LedgerError(Code.REPLAY_FAILED, detail)
+    return answer

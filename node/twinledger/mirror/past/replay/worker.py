@@ -3,11 +3,11 @@
 import os
 import pickle
 import signal
-import sys
+import socket
 import threading
 import time
 from collections.abc import Iterable, Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Final
 
 from sqlalchemy import Connection
@@ -16,6 +16,7 @@ from twinledger.consortium.files.genesis import Genesis
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.untrusted import printable
+from twinledger.mirror import children
 from twinledger.mirror.database import subtrees
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.failures import typed_errors
@@ -94,22 +95,22 @@ def answers(blocks: Iterable[ReplayedBlock]) -> Iterator[Answer]:
 
 
 def main() -> None:
-    """Reads a request from standard input, and writes the answers to standard output."""
+    """Reads a request from the mirror, and sends it the answers."""
+    mirror = children.socket_to_mirror()
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)
-    signal.signal(signal.SIGTERM, signal.SIG_IGN)  # systemd sends it to all; the mirror ends this
-    source, sink = sys.stdin.buffer, sys.stdout.buffer
+    source = mirror.makefile("rb")
     if not (length := source.read(LENGTH.size)):
         return
     request: ReplayRequest = pickle.loads(source.read(*LENGTH.unpack(length)))  # noqa: S301
-    threading.Thread(target=_end_with_parent, daemon=True).start()
+    threading.Thread(target=_end_with, args=(mirror,), daemon=True).start()
     with closing(Database.open(request.database_url)) as database:
         for answer in answers(replayed(database, request.heights)):
-            sink.write(pack(answer))
-            sink.flush()
+            mirror.sendall(pack(answer))
 
 
-def _end_with_parent() -> None:
-    os.read(sys.stdin.fileno(), 1)  # returns when the mirror ends, however it does
+def _end_with(mirror: socket.socket) -> None:
+    with suppress(ConnectionError):
+        mirror.recv(1)  # returns when the mirror ends, however it does
     os._exit(0)
 
 
