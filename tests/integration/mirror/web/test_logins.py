@@ -117,9 +117,11 @@ def test_a_stranger_gets_the_verifier_compressed_and_only_once(served):
 
 def test_one_address_cannot_ask_for_the_verifier_without_end(served, monkeypatch):
     monkeypatch.setattr(guard_of(served)._entrance, "_verifiers", TokenBucket(2, 3600, lambda: 0))
-    answers = [served.get("/verifier.html") for _ in range(3)]
+    with served.program() as stranger:
+        answers = [stranger.get(served.url + "/verifier.html") for _ in range(3)]
     assert [each.headers.get("Retry-After") for each in answers] == [None, None, "3600"]
     assert "OVERLOADED" in answers[-1].text
+    assert served.get("/verifier.html").ok
 
 
 def test_no_route_answers_without_a_login(served):
