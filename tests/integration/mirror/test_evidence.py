@@ -1,6 +1,7 @@
 """`twinledger twin evidence`, with one node and its mirror in this process."""
 
 import json
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -77,6 +78,12 @@ def test_a_time_before_the_first_block_leads_to_evidence_by_stated_dates(command
     options = ["--property", "soh", "--at", "2020-01-01T00:00Z", "--out", "a.proof"]
     output = User().fail("OUTSIDE_LEDGER", "twin", "prove", *command[2:5], *options)
     assert printed(Step.MAKE_EVIDENCE, output)[:3] == ["twin", "evidence", command[2]]
+
+
+def test_without_the_mirrors_libraries_it_names_the_other_ways(command, monkeypatch):
+    monkeypatch.delitem(sys.modules, "twinledger.mirror.cases.assembling", raising=False)
+    monkeypatch.setitem(sys.modules, "sqlalchemy", None)
+    assert "or get /twins/ID/evidence" in User().fail("MISSING_EXTRA", *command, "--yes")
 
 
 def test_the_proof_of_an_idle_time_leads_to_evidence_that_covers_it(command, monkeypatch):

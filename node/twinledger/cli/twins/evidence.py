@@ -137,7 +137,14 @@ def _assemble(request: CaseRequest, connection: Connection, files: Files) -> Cas
         from twinledger.cli.mirror.jobs import run_job
         from twinledger.mirror.cases.assembling import assemble
     except ModuleNotFoundError as error:
-        raise missing_extra("mirror", error) from error
+        missing = missing_extra("mirror", error)
+        if not isinstance(missing, LedgerError):
+            raise
+        advice = (
+            "it also needs the mirror's database. Without that, press Download evidence on the"
+            " twin's page in the mirror's explorer, or get /twins/ID/evidence from its REST API"
+        )
+        raise LedgerError(missing.code, f"{missing.detail}; {advice}") from error
     try:
         return run_job(connection, files, partial(assemble, request=request))
     except LedgerError as error:
@@ -188,7 +195,7 @@ def _print_next_steps(path: Path, connection: Connection) -> None:
     click.echo(f"Saved {path}.")
     click.echo(
         "The recipient drops it on verifier.html, a page that every mirror serves and that works"
-        " offline. They should get the chain id from the members, and not only from you."
+        " offline. They should get the page and the chain id from somebody other than you."
     )
     check = next_command(Step.VERIFY, proof_file=path, chain_id=chain_id)
     click.echo(f"Or check it with: {check}")

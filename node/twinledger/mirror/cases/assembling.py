@@ -72,6 +72,7 @@ class _Assembly:
         self._creation = events.creation(scope, draft)
         self._orders = related.order_queue(draft, self._states)
         self._parts = related.part_queue(draft, self._states)
+        self._fittings = related.fitting_queue(draft, ())
         self._models: dict[str, bool] = {}
 
     def fill(self, progress: OnProgress) -> None:
@@ -101,6 +102,8 @@ class _Assembly:
             series.add_rest()
         for queue in (self._parts, self._creation):
             queue.fill(draft, draft.room)
+        self._fittings = self._related.fitting_queue(draft, self._parts.added)
+        self._fittings.fill(draft, draft.room // 2)
         self._open_alarms.fill(draft, draft.room // 2)  # they may be all that a twin ever had
         charts = [each for each in self._series if each.is_chart]
         self._states.add_between(draft.room // 2 if charts else draft.room)
@@ -164,6 +167,7 @@ class _Assembly:
         yield from self._states.absences()
         advice = "Naming a relationship or a larger size gives more."
         yield from self._parts.omissions("related twin", advice=advice)
+        yield from self._fittings.omissions("fitting of a part", "fittings of parts")
         if (scope.request.with_parts or scope.request.relationships) and not (
             self._parts.total or self._orders.total
         ):

@@ -11,7 +11,7 @@ from twinledger.ledger.transaction import operation_messages
 from twinledger.mirror.cases import readable
 from twinledger.mirror.cases.draft import Draft, Piece, Queue, Slot
 from twinledger.mirror.cases.scope import Scope, event_time
-from twinledger.mirror.reading.answers import SERIES_PREFIX
+from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.proofs import signed_transactions
 from twinledger.twins.effects import EffectRecord
@@ -21,6 +21,7 @@ HIDDEN: Final = "the proof would disclose a transaction, parts of which are hidd
 LATER: Final = "the same transaction has something dated after the period"
 LATER_OWNER: Final = "its author would give away an owner from after the period"
 UNCHOSEN: Final = "the same transaction has values that were not chosen"
+OTHERS: Final = "the same transaction is also about twins or matters that were not chosen"
 MISSING: Final = "this mirror lacks the block"
 
 _OF_LIFE: Final = (EventKind.TWIN_TRANSFERRED.value, EventKind.TWIN_RETIRED.value)
@@ -34,7 +35,7 @@ class Accompanying(Enum):
     ANY = auto()
     """All that is not from after the period: the operation matters too much."""
     CHOSEN = auto()
-    """Only the chosen values of the period."""
+    """Only the chosen twins, relationships and values of the period."""
 
 
 def update_piece(
@@ -53,10 +54,10 @@ def update_piece(
         operations = [EffectRecord.decode(raw).operation()]
     else:
         operations = [*operation_messages(signed_transactions.split(row.signed).body)]
-    if accompanying is Accompanying.CHOSEN and not all(
-        _is_chosen(scope, each, row.block_time_us) for each in operations
-    ):
-        return UNCHOSEN
+    if accompanying is Accompanying.CHOSEN:
+        for each in operations:
+            if reason := _why_unchosen(scope, each, row.block_time_us):
+                return reason
     if any(it >= scope.to_us for each in operations for _, it in _dates(each, row.block_time_us)):
         return LATER
     return LATER_OWNER if scope.names_later_owner(row.authors, row.height) else piece
@@ -88,16 +89,23 @@ def _dates(operation: Operation, block_time_us: int) -> Iterator[tuple[str, int]
         yield from _dates(each, block_time_us)
 
 
-def _is_chosen(scope: Scope, operation: Operation, block_time_us: int) -> bool:
-    kind = operation.WhichOneof("kind")
-    if kind == "unrelate":
-        return scope.twin_id in (operation.unrelate.source_id, operation.unrelate.target_id)
-    if kind not in ("create_twin", "update_twin", "record"):
-        return False
-    return getattr(operation, kind).twin_id == scope.twin_id and all(
-        key in scope.keys and scope.has(time_us)
-        for key, time_us in _dates(operation, block_time_us)
+def _why_unchosen(scope: Scope, operation: Operation, block_time_us: int) -> str:
+    """Returns why an operation holds more than the request asks for; nothing if it does not."""
+    kind = operation.WhichOneof("kind") or ""
+    message: Any = getattr(operation, kind, None)
+    if kind in ("relate", "unrelate"):
+        key = f"{RELATIONSHIP_PREFIX}{message.name}/{message.target_id}"
+        return "" if (message.source_id, key) in scope.links else OTHERS
+    if kind not in ("create_twin", "update_twin", "record", "retire_twin"):
+        return OTHERS
+    is_related = (
+        message.twin_id in (source_id, key.rpartition("/")[2]) for source_id, key in scope.links
     )
+    if message.twin_id != scope.twin_id and not any(is_related):
+        return OTHERS
+    dates = _dates(operation, block_time_us)
+    is_chosen = all(key in (*scope.keys, "retire_twin") and scope.has(it) for key, it in dates)
+    return "" if is_chosen else UNCHOSEN
 
 
 def update_queue(

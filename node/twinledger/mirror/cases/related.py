@@ -54,8 +54,10 @@ class Related:
         self._goes_on = _goes_on(scope, other_id)
         self.orders = scope.from_both_ends(select(spells).where(self._is_order, self._goes_on))
         self.parts: list[Row[Any]] = []
+        self._spells_of_parts: Sequence[Row[Any]] = ()
         if scope.request.with_parts or scope.request.relationships:
             self._find_parts(links)
+        scope.links = {(each.source_id, each.key) for each in (*self.orders[0], *self.parts)}
 
     def _find_parts(self, links: Subquery) -> None:
         scope, key = self._scope, self._spells.c.key
@@ -66,6 +68,7 @@ class Related:
             is_wanted = or_(*(func.substr(key, 1, len(it)) == it for it in prefixes))
             is_part = and_(is_wanted, or_(is_part, ~self._goes_on))
         rows, total = scope.from_both_ends(select(self._spells).where(is_part))
+        self._spells_of_parts = rows
         self._has_all &= len(rows) == total
         by_version = sorted(rows, key=lambda each: each.version)
         newest = {(each.source_id, each.key): each for each in by_version}
@@ -125,6 +128,21 @@ class Related:
             return piece
 
         return Queue(self.parts, piece_of)
+
+    def fitting_queue(self, draft: Draft, parts: Sequence[Row[Any]]) -> Queue[tuple[str, int]]:
+        """Returns the period's fittings of some parts, and their removals before the last."""
+        scope, last = self._scope, {(each.source_id, each.key): each for each in parts}
+        updates = list[tuple[str, int]]()
+        for link in self._spells_of_parts:
+            newest = last.get((link.source_id, link.key))
+            if newest and scope.has(link.time_us):
+                updates.append((link.source_id, link.version))
+            if newest and link is not newest and scope.has(link.next_time_us):
+                updates.append((link.source_id, link.next_version))
+        return Queue(
+            [*dict.fromkeys(updates)],
+            lambda each: update_piece(scope, draft, *each, Accompanying.CHOSEN),
+        )
 
     def _linked(
         self, draft: Draft, states: States, link: Row[Any], keys: Sequence[str]

@@ -37,6 +37,7 @@ class Scope:
         newest: The newest height that can be proven.
         keys: The chosen keys, of the twin or of its parts.
         own_keys: Those of them that the twin has or had, and that the asker may read there.
+        links: The source and the key of each relationship with a part or a work order.
         choices: As in `CaseNotes`.
         left_out: As in `CaseNotes`.
     """
@@ -46,6 +47,7 @@ class Scope:
     newest: int
     keys: list[str] = field(default_factory=list)
     own_keys: list[str] = field(default_factory=list)
+    links: set[tuple[str, str]] = field(default_factory=set)
     choices: list[str] = field(default_factory=list)
     left_out: list[str] = field(default_factory=list)
 

@@ -13,7 +13,8 @@ from sqlalchemy import Row, Select, func, select
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.cases import readable
-from twinledger.mirror.cases.draft import Draft, Piece
+from twinledger.mirror.cases.draft import Draft, Piece, Queue
+from twinledger.mirror.cases.events import Accompanying, update_queue
 from twinledger.mirror.cases.readable import BLOCKS, MODEL, OWNER
 from twinledger.mirror.cases.scope import LARGER, Scope, event_time, named
 from twinledger.mirror.reading.answers import is_series
@@ -52,7 +53,6 @@ class _Course:
         ends: Its last and its first value.
         extremes: Its least and its greatest number.
         others: All its values if they are few, or else some at even times.
-        is_removed: Whether it was removed in the period.
     """
 
     key: str
@@ -61,7 +61,6 @@ class _Course:
     ends: list[Held]
     extremes: list[Held]
     others: list[Held]
-    is_removed: bool
 
 
 def end_height(scope: Scope, related_heights: Sequence[int]) -> int:
@@ -112,16 +111,26 @@ class States:
         self._scope, self._draft = scope, draft
         keys = [OWNER, *(key for key in scope.own_keys if not is_series(key))]
         self._courses = {key: _course(scope, key, end) for key in keys}
+        self._removals = {key: _removals(scope, draft, key) for key in keys[1:]}
         self._migrations = _migrations(scope, end)
         self._too_large: set[str] = set()
         self._unreachable = ""
 
     def piece(self, height: int) -> Piece:
-        """Returns the twin at a height, with those of its values that belong to the period."""
+        """Returns the twin at a height, with those of its values that belong to the period.
+
+        A value that a later state shows is not repeated: it would prove nothing more.
+        """
+        later = {
+            (slot.key, each.leaf.record)
+            for slot, each in self._draft.records("leaf")
+            if slot.holder == self._scope.twin_id and slot.height > height
+        }
 
         def belongs(proof: LeafProof) -> bool:
             earliest_us = self._courses[proof.leaf.key.decode()].earliest_us
-            return earliest_us <= dated(proof) < self._scope.to_us
+            is_new = (proof.leaf.key, proof.leaf.record) not in later
+            return is_new and earliest_us <= dated(proof) < self._scope.to_us
 
         keys = [key for key in self._courses if key != OWNER]
         return self._draft.twin(height, self._scope.twin_id, keys, belongs)
@@ -148,8 +157,10 @@ class States:
                     self._add(held.last, floor, with_next_header=True)
 
     def add_between(self, bytes_max: int) -> None:
-        """Adds the extremes, then every value of the properties with few, then some of the rest."""
+        """Adds removals, extremes, every value of the properties with few, and some of the rest."""
         draft, floor = self._draft, self._draft.room - bytes_max
+        for queue in self._removals.values():
+            queue.fill(draft, (draft.room - floor) // 4)
         courses = sorted(self._courses.values(), key=lambda each: each.count)
         long = [each for each in courses if each.count > STATES]
         for held in chain.from_iterable(each.extremes for each in reversed(courses)):
@@ -194,8 +205,10 @@ class States:
                     f"{total - shown:,} of {plural(total, 'value')} of {named([key])}:"
                     f" {self._reason(course)}"
                 )
-            if course.is_removed:
-                yield f"That {named([key])} was removed in the period: a file shows only values."
+            own_name = named([key])
+            yield from self._removals[key].omissions(
+                f"removal of {own_name}", f"removals of {own_name}"
+            )
         for old, new in self._migrations:
             yield (
                 f"The migration from the model {name(old.text)} to {name(new.text)} on"
@@ -224,6 +237,15 @@ class States:
         empty = [key for key, it in self._courses.items() if not it.count and key != OWNER]
         if keys := [key for key in empty if key not in shown]:
             yield f"{named(keys)}: {name(self._scope.twin_id)} had no such value in the period."
+
+
+def _removals(scope: Scope, draft: Draft, key: str) -> Queue[Row[Any]]:
+    """Returns the operations that removed a property in the period, which no state shows."""
+    changes = readable.changes_of(scope.view, scope.twin_id, key)
+    query = select(changes.c.version, changes.c.height, changes.c.time_us)
+    query = query.where(changes.c.removed, scope.during(changes))
+    rows, total = scope.from_both_ends(query)
+    return update_queue(scope, draft, rows, Accompanying.CHOSEN, total)
 
 
 def _migrations(scope: Scope, end: int) -> list[tuple[Row[Any], Row[Any]]]:
@@ -285,7 +307,6 @@ def _course(scope: Scope, key: str, end: int) -> _Course:
         ends,
         held(extremes),
         held(begins + others),
-        view.row(rows.where(*dated_in, change.removed).limit(1)) is not None,
     )
 
 

@@ -93,6 +93,34 @@ class SeriesTotals:
         plans += [(asked, _MONTH), (sampled, _MONTH)]
         choices = [(it, unit) for own, unit in plans for it in self._variants(own, unit)]
         self._choose(choices, bytes_max + self._draft.room - room)
+        if self._periods and not self._is_cut:
+            self._divide(floor=room - bytes_max)
+
+    def _divide(self, floor: int) -> None:
+        """Spends the rest of the room on dividing the months and days whose values vary most."""
+        draft, newest, row = self._draft, self._scope.newest, self._totals
+        query = select(row.period, row.from_us, row.min, row.max).where(
+            row.period != "hour",
+            row.min < row.max,
+            row.from_us >= self._periods[0].from_us,
+            row.from_us < self._periods[-1].to_us,
+        )
+        spreads = {
+            periods_at(from_us)[_MONTH if unit == "month" else _DAY]: greatest - least
+            for unit, from_us, least, greatest in self._scope.view.rows(query)
+        }
+        while varied := [each for each in self._periods if each in spreads]:
+            whole = max(varied, key=spreads.__getitem__)
+            unit = periods_at(whole.from_us).index(whole) + 1
+            shorter = [*self._cover(_Range(whole.from_us, whole.to_us), unit)]
+            periods = sorted({*self._periods, *shorter} - {whole}, key=lambda each: each.from_us)
+            keys = sorted(self._key(each).encode() for each in shorter)
+            if len(periods) > PERIODS_MAX or not draft.add(
+                draft.values(newest, keys), draft.room - floor
+            ):
+                return
+            draft.remove_values(draft.values(newest, [self._key(whole).encode()]))
+            self._periods = periods
 
     def _variants(self, own: _Range, unit: int) -> Iterator[_Range]:
         """Yields a range that is widened only at an open end, and then at both."""
@@ -252,7 +280,9 @@ class SeriesTotals:
     def resolution(self) -> Iterator[str]:
         """Yields a sentence if the totals are coarser than hours."""
         filled = filter(self._has_totals, self._periods)
-        longest_us = max((each.to_us - each.from_us for each in filled), default=0)
-        if longest_us > HOUR_US and self.is_chart:
-            unit = "day" if longest_us == 24 * HOUR_US else "month"
-            yield f"The totals of {name(self._series)} are by {unit}, for lack of room. {LARGER}"
+        lengths_us = [each.to_us - each.from_us for each in filled]
+        if max(lengths_us, default=0) > HOUR_US and self.is_chart:
+            unit = "day" if max(lengths_us) == 24 * HOUR_US else "month"
+            share = "partly " * (min(lengths_us) <= (HOUR_US if unit == "day" else 24 * HOUR_US))
+            series = name(self._series)
+            yield f"The totals of {series} are {share}by {unit}, for lack of room. {LARGER}"

@@ -124,7 +124,7 @@ def test_without_names_it_has_all_values_and_says_so(archive):
     (choice,) = case.notes.choices
     assert choice.endswith("you may read: desired/soh, co2, motor/rpm, price, size and soh.")
     assert case.notes.left_out == (
-        "The creation: the same transaction has values that were not chosen.",
+        "The creation: the same transaction is also about twins or matters that were not chosen.",
     )
 
 
@@ -297,7 +297,7 @@ def test_alarms_come_before_charts_and_every_cut_is_announced(empty, blocks, per
 
 
 @pytest.mark.parametrize(
-    ("kilobytes", "periods"), [(30, 17), pytest.param(300, 400, marks=pytest.mark.full)]
+    ("kilobytes", "periods"), [(30, 40), pytest.param(300, 400, marks=pytest.mark.full)]
 )
 def test_totals_are_as_fine_as_the_size_allows(empty, kilobytes, periods):
     flood(empty, 0, 0, 400)

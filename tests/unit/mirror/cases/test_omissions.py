@@ -223,5 +223,44 @@ def test_a_private_value_that_once_was_public_is_not_said_to_be_left_out_wholly(
     assert case.notes.left_out[-1].startswith("The private value of price, but NOT its earlier")
 
 
+def test_a_swap_of_parts_and_the_removal_of_a_value_are_in_the_timeline(archive):
+    archive.run(op.create_twin("car", set={"seal": "intact"}))
+    archive.run(*(op.create_twin(each) for each in ("old", "new", "spare", "lessee")))
+    archive.run(op.relate("old", "fitted_in", "car"))
+    archive.run(op.unrelate("old", "fitted_in", "car"), op.relate("new", "fitted_in", "car"))
+    archive.run(op.relate("spare", "fitted_in", "car"), op.relate("car", "leased_to", "lessee"))
+    archive.run(op.update_twin("car", delete=["seal"]))
+    case = archive.case("car", relationships=("fitted_in",))
+    assert [(it["kind"], it["twin"]) for it in facts(case)["timeline"]][1:] == [
+        *(("relationship", each) for each in ("old", "old", "new")),
+        ("change", "car"),
+    ]
+    assert b"lessee" not in case.proof.raw
+    (sentence,) = case.notes.left_out
+    assert sentence.startswith("1 of 3 fittings of parts: the same transaction is also about twins")
+
+
+def test_constant_values_leave_the_room_to_the_one_that_changes(archive):
+    archive.run(op.create_twin("a", set={f"v{each}": "x" * 300 for each in range(10)}))
+    for soh in range(5):
+        archive.run(op.update_twin("a", set={"soh": soh}))
+    case = archive.case("a", kilobytes=40)
+    assert (courses(case)["a soh"], case.notes.left_out) == ([0, 1, 2, 3, 4], ())
+    assert all(each["complete"] for each in facts(case)["values"])
+
+
+def test_if_not_all_hours_fit_the_day_of_an_excursion_has_them(archive):
+    admit_guest(archive)
+    archive.run(op.create_twin("a"), *granting("a", "telemetry/heat"))
+    hours = (each for each in range(96) if each != 33)
+    samples = [(Timestamp(old(each)), 50.0 if each == 30 else 4.0 + each % 2) for each in hours]
+    archive.run(op.record("a", {"heat": samples}))
+    case = archive.case("a", kilobytes=30, by=GUEST)
+    (hottest,) = (each for each in facts(case)["series"][0]["periods"] if each["max"] == 50)
+    assert (hottest["from_us"], hottest["to_us"]) == (old(30), old(31))
+    assert (facts(case)["series"][0]["count"], len(case.proof.raw) < 30_000) == (95, True)
+    assert case.notes.choices[-1].startswith("The totals of heat are partly by day")
+
+
 def test_a_comma_in_the_brackets_of_a_name_does_not_end_it():
     assert split_names(["soh, Size (w, h),", "soh"]) == ("soh", "Size (w, h)")

@@ -150,8 +150,6 @@ def _download(visit: Visit, case: Case, back: Callable[[], None]) -> None:
         elements.button("Back", back)
     with Tag("p", text="The recipient drops the file on "):
         elements.link("the verifier", "/verifier.html", target="_blank")
-        elements.text(
-            ", a page that you can send along and that works offline, with this chain id:"
-        )
+        elements.text(", a page that works offline, with this chain id:")
     Tag("pre", text=chain_id, tabindex=0)
-    elements.note("They should get that id from the companies, and not only from you.")
+    elements.note("They should get the page and the id from somebody other than you.")
