@@ -17,7 +17,7 @@ from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.names import TwinId
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.building.histories import BlockTrees, history_claim
-from twinledger.proofs.building.reads import block_claim
+from twinledger.proofs.building.reads import block_claim, parts_claim
 from twinledger.proofs.claims import BlockReceipts, ReceiptProof
 from twinledger.proofs.traces import encode_trace
 from twinledger.twins.series.corrections import SampleChange
@@ -94,11 +94,13 @@ def machine_files() -> dict[str, ProofFile]:
     models = [f"model/{each}".encode() for each in (PACK, _BASE, _MOTOR)]
     totals = [key for each in ("heat", "load", "wear") for key in ledger.totals(each)]
     states = {at["made"]: {_ID: keys}, newest: twins}
+    parts = dict.fromkeys(_CELLS[:3], (b"reported/soh",)) | {_ID: [*map(str.encode, keys)]}
     claims = {
         "passport": history_claim(builder, _ID, None, everything, lambda *_: True),
         "pruned passport": history_claim(builder, _ID, None, lambda it, _: it == at["work"]),
         "passport without content": history_claim(builder, _ID, None, lambda *_: False),
         "block": block_claim(builder, newest),
+        "parts": parts_claim(builder, parts, newest),
         "crowded case": ledger.case(states, models + totals, at.keys(), at.keys()),
         "case without a needed model": ledger.case(states, models[:2], ["noise"]),
         "case of an old model": ledger.case(states | {newest: {}}, models + totals, [], ["hot"]),

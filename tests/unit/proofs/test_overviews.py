@@ -95,6 +95,14 @@ def test_a_trace_counts_the_successors_that_it_has_no_room_to_name():
     assert closing.endswith(f"a retired twin ({20 - named + 1}).")
 
 
+def test_the_overview_of_a_product_with_its_parts_leads_with_the_product():
+    named, retired, product, *parts, _ = overview("parts")[2:]
+    assert named == "The twins are pack-7, cell-0, cell-1 and cell-2."
+    assert retired == "RETIRED at that time: pack-7, cell-0, cell-1 and cell-2."
+    assert product.startswith("The twin pack-7 belonged to maker and had ")
+    assert [each.split()[2] for each in parts] == ["cell-0", "cell-1", "cell-2"]
+
+
 def test_a_recovery_stays_in_the_overview_of_a_history():
     (case,) = [each for each in cases() if each.name == "twin after a recovery from genesis"]
     recovery = verify(case.raw, recovered_world().genesis.chain_id).recovery

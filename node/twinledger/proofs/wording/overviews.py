@@ -1,7 +1,8 @@
 """The overview: a proof's meaning in half a page, however much the file holds.
 
-A short summary is its own overview. A long history is counted instead of listed. Of any other long
-summary the overview has the beginning and the warnings, and counts the warnings that do not fit.
+A short summary is its own overview. A long history is counted instead of listed, and parts of twins
+take a sentence a twin. Of any other long summary the overview has the beginning and the warnings,
+and counts the warnings that do not fit.
 The sentences keep their order, because many refer to the one before.
 """
 
@@ -17,7 +18,7 @@ from twinledger.ledger.names import Section
 from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.ledger.untrusted import legible
 from twinledger.proofs import signed_transactions
-from twinledger.proofs.claims import Claim, HistoryClaim
+from twinledger.proofs.claims import Claim, HistoryClaim, PartsClaim
 from twinledger.proofs.wording.operations import describe
 from twinledger.proofs.wording.phrases import day, listing, moment, name, names, plural, some, value
 from twinledger.twins.effects import EffectRecord
@@ -31,6 +32,7 @@ _CUT: Final = "[...]"
 _WORD: Final = re.compile(r'"[^"]*"| ')
 _QUOTE: Final = re.compile(r'"[^"]*"')
 _LISTED_MAX: Final = 4
+_NAMED_MAX: Final = 12
 
 
 class _Warning(NamedTuple):
@@ -99,11 +101,16 @@ def overview(summary: Sequence[str], claim: Claim, facts: dict[str, Any]) -> tup
     if claim.kind == "case" or _fits(sentences):
         return tuple(summary)
     opening = [_shortened(sentences[0], _MAIN_MAX), sentences[1]]
-    if not isinstance(claim, HistoryClaim):
+    if not isinstance(claim, HistoryClaim | PartsClaim):
         return _excerpt(opening, sentences)
     opening += [each for each in sentences[2:3] if _WARNINGS[0] in _warnings(each)]
     closing = _closing(len(sentences), Counter())
-    ranked = [(rank, _shortened(each, _OTHER_MAX)) for rank, each in _history(claim, facts["twin"])]
+    own = (
+        _history(claim, facts["twin"])
+        if isinstance(claim, HistoryClaim)
+        else _parts(facts["twins"])
+    )
+    ranked = [(rank, _shortened(each, _OTHER_MAX)) for rank, each in own]
     kept: dict[int, str] = {}
     for index, (_, sentence) in sorted(enumerate(ranked), key=lambda each: each[1][0]):
         if _fits([*opening, *kept.values(), sentence, closing]):
@@ -166,6 +173,31 @@ def _with_gaps(kept: Mapping[int, str]) -> Iterator[str]:
     present = {1, *kept}
     for index in sorted(kept):
         yield kept[index] if index - 1 in present else f"{_CUT} {kept[index]}"
+
+
+# Parts of twins.
+
+
+def _parts(twins: Sequence[dict[str, Any]]) -> Iterator[tuple[int, str]]:
+    """Yields ranked sentences. A product leads: it is the twin with most links to the others."""
+    ids = {twin["id"] for twin in twins}
+    links = Counter(
+        end
+        for twin in twins
+        for each in twin["relationships"]
+        if each["target"] in ids
+        for end in (twin["id"], each["target"])
+    )
+    twins = sorted(twins, key=lambda twin: -links[twin["id"]])
+    if len(twins) > 1:
+        yield 0, f"The twins are {some([name(twin['id']) for twin in twins], _NAMED_MAX)}."
+    if retired := [name(twin["id"]) for twin in twins if twin["retired"]]:
+        yield 0, f"RETIRED at that time: {some(retired, _LISTED_MAX)}."
+    for twin in twins[:SENTENCES_MAX]:
+        # The shortest first, so that a long text does not push a yes or no out.
+        phrases = sorted((phrase for phrase, _ in _value_phrases(twin)), key=len)
+        values = f" and had {listing(phrases)}" if phrases else ""
+        yield 1, f"The twin {name(twin['id'])} belonged to {name(twin['owner'])}{values}."
 
 
 # Histories.
@@ -267,9 +299,16 @@ def _corrections(changes: Sequence[_Change]) -> str:
 
 
 def _values(twin: dict[str, Any]) -> str:
+    newest_first = sorted(_value_phrases(twin), key=lambda each: -each[1])
+    return some([phrase for phrase, _ in newest_first], _LISTED_MAX)
+
+
+def _value_phrases(twin: dict[str, Any]) -> list[tuple[str, int]]:
+    """Returns `soh = 83` for each reported value and series, with the height that wrote it."""
     reported = [each for each in twin["properties"] if each["section"] == Section.REPORTED]
     labelled = [(name(each["path"]), each) for each in reported]
     labelled += [(f"the latest sample of {name(each['name'])}", each) for each in twin["series"]]
-    labelled.sort(key=lambda each: -each[1]["origin"]["height"])
-    phrases = [f"{label} = {value(value_from_json(it['value']))}" for label, it in labelled]
-    return some(phrases, _LISTED_MAX)
+    return [
+        (f"{label} = {value(value_from_json(it['value']))}", it["origin"]["height"])
+        for label, it in labelled
+    ]

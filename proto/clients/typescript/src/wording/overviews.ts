@@ -1,15 +1,23 @@
 /**
  * The overview: a proof's meaning in half a page, however much the file holds.
  *
- * A short summary is its own overview. A long history is counted instead of listed. Of any other
- * long summary the overview has the beginning and the warnings, and counts the warnings that do not
- * fit. The sentences keep their order, because many refer to the one before.
+ * A short summary is its own overview. A long history is counted instead of listed, and parts of
+ * twins take a sentence a twin. Of any other long summary the overview has the beginning and the
+ * warnings, and counts the warnings that do not fit. The sentences keep their order, because many
+ * refer to the one before.
  */
 
 import { create } from "@bufbuild/protobuf";
 import { natural } from "../core/bytes.js";
 import { type Operation, OperationSchema } from "../v1/operation_pb.js";
-import type { CheckedClaim, CheckedHistory, Leaf, TwinRecord, Update } from "../verify/result.js";
+import type {
+  CheckedClaim,
+  CheckedHistory,
+  CheckedParts,
+  Leaf,
+  TwinRecord,
+  Update,
+} from "../verify/result.js";
 import { day, grouped, moment } from "./formats.js";
 import { byKind } from "./leaves.js";
 import { done } from "./operations.js";
@@ -21,6 +29,7 @@ const MAIN_MAX = 500;
 const OTHER_MAX = 300;
 const CUT = "[...]";
 const LISTED_MAX = 4;
+const NAMED_MAX = 12;
 
 /** A kind of sentence that must not go unnoticed. */
 interface Warning {
@@ -74,10 +83,11 @@ export function overviewOf(summary: readonly string[], claim: CheckedClaim): rea
   if (claim.kind === "case" || fits(summary)) return summary;
   const [main = "", signed = "", third = ""] = summary;
   const opening = [shortened(main, MAIN_MAX), signed];
-  if (claim.kind !== "history") return excerpt(opening, summary);
+  if (claim.kind !== "history" && claim.kind !== "parts") return excerpt(opening, summary);
   if (RESTART.test(third)) opening.push(third);
   const end = closing(summary.length, [], []);
-  const ranked = Array.from(history(claim), ([rank, sentence], index) => ({
+  const own = claim.kind === "history" ? history(claim) : parts(claim);
+  const ranked = Array.from(own, ([rank, sentence], index) => ({
     rank,
     index,
     sentence: shortened(sentence, OTHER_MAX),
@@ -148,6 +158,31 @@ function withGaps(kept: ReadonlyMap<number, string>): string[] {
   return inOrder(kept).map(([index, sentence]) =>
     index === 2 || kept.has(index - 1) ? sentence : `${CUT} ${sentence}`,
   );
+}
+
+// Parts of twins.
+
+/** Yields ranked sentences. A product leads: it is the twin with most links to the others. */
+function* parts(claim: CheckedParts): Generator<[number, string]> {
+  const ids = new Set(claim.twins.map(({ twin }) => twin.id));
+  const ends = claim.twins.flatMap(({ twin, leaves }) =>
+    leaves.flatMap((it) =>
+      it.kind === "relationship" && ids.has(it.target) ? [twin.id, it.target] : [],
+    ),
+  );
+  const byId = grouping(ends, (id) => id);
+  const links = ({ id }: TwinRecord) => byId.get(id)?.length ?? 0;
+  const twins = claim.twins.toSorted((one, other) => links(other.twin) - links(one.twin));
+  const all = twins.map(({ twin }) => name(twin.id));
+  if (all.length > 1) yield [0, `The twins are ${some(all, NAMED_MAX)}.`];
+  const retired = twins.flatMap(({ twin }) => (twin.retired ? [name(twin.id)] : []));
+  if (retired.length) yield [0, `RETIRED at that time: ${some(retired, LISTED_MAX)}.`];
+  for (const { twin, leaves } of twins.slice(0, SENTENCES_MAX)) {
+    // The shortest first, so that a long text does not push a yes or no out.
+    const phrases = valuePhrases(byKind(leaves)).sort((one, other) => one.length - other.length);
+    const values = phrases.length ? ` and had ${listing(phrases)}` : "";
+    yield [1, `The twin ${name(twin.id)} belonged to ${name(twin.owner)}${values}.`];
+  }
 }
 
 // Histories.
@@ -265,13 +300,15 @@ function corrections(changes: readonly Change[]): string {
 
 function newestValues(leaves: readonly Leaf[]): string {
   const newestFirst = byKind(leaves).sort((a, b) => natural(b.origin.height, a.origin.height));
-  return some(
-    newestFirst.flatMap((leaf) => {
-      if (leaf.kind === "series")
-        return [`the latest sample of ${name(leaf.name)} = ${value(leaf.value)}`];
-      const isReported = leaf.kind === "property" && leaf.section === "reported";
-      return isReported ? [`${name(leaf.path)} = ${value(leaf.value)}`] : [];
-    }),
-    LISTED_MAX,
-  );
+  return some(valuePhrases(newestFirst), LISTED_MAX);
+}
+
+/** Returns `soh = 83` for each reported value and series. */
+function valuePhrases(leaves: readonly Leaf[]): string[] {
+  return leaves.flatMap((leaf) => {
+    if (leaf.kind === "series")
+      return [`the latest sample of ${name(leaf.name)} = ${value(leaf.value)}`];
+    const isReported = leaf.kind === "property" && leaf.section === "reported";
+    return isReported ? [`${name(leaf.path)} = ${value(leaf.value)}`] : [];
+  });
 }
