@@ -86,7 +86,11 @@ services:
       TWINLEDGER_MIRROR__PROBES: 127.0.0.1:7301
       TWINLEDGER_MIRROR__TLS_CERTIFICATE: trial/mirror/tls.pem
       TWINLEDGER_MIRROR__TLS_KEY: trial/mirror/tls.key
-    ports: ["127.0.0.1:7443:7443"]
+      TMPDIR: /var/lib/twinledger/trial/mirror # a replay needs twice the state, and /tmp is memory
+    # Nothing listens at 7482 until you publish. Type the commands of docs/publishing.md after
+    # `docker compose exec mirror`, and this one first:
+    #   twinledger publish address --url https://localhost:7482 --listen 0.0.0.0:7482 --tls-certificate trial/mirror/tls.pem --tls-key trial/mirror/tls.key
+    ports: ["127.0.0.1:7443:7443", "127.0.0.1:7482:7482"]
     depends_on:
       enrol: { condition: service_completed_successfully }
       postgres: { condition: service_healthy }

@@ -1,6 +1,7 @@
 """The image, the Compose file and the chart really run, as docs/operations/containers.md says."""
 
 import json
+import re
 import shutil
 import signal
 import subprocess
@@ -29,6 +30,7 @@ EVERYTHING = REQUIRED | {
     "mirror.databaseSecret": "database",
     "mirror.tlsSecret": "tls",
     "mirror.loginsSecret": "logins",
+    "mirror.publicTlsSecret": "tls",
     "connector.enabled": "true",
     "connector.identitySecret": "connector",
     "connector.brokerSecret": "broker",
@@ -114,6 +116,22 @@ def test_each_service_leads_to_a_port_of_one_pod_and_keeps_the_callers_addresses
     assert peer["publishNotReadyAddresses"]
     assert client["publishNotReadyAddresses"], "an operator must reach a node that is not ready"
     assert [pod["spec"]["enableServiceLinks"] for pod in pods] == [False] * 3
+
+
+def test_the_public_pages_get_a_port_only_with_their_own_certificate() -> None:
+    def public(values: dict[str, str]) -> tuple[bool, bool]:
+        objects = rendered("a", *options(values))
+        (mirror,) = objects["StatefulSet", "a-mirror"]["spec"]["template"]["spec"]["containers"]
+        has_port = {"name": "public", "containerPort": 7482} in mirror["ports"]
+        return ("Service", "a-mirror-public") in objects, has_port
+
+    assert public(EVERYTHING | {"mirror.publicTlsSecret": ""}) == (False, False)
+    assert public(EVERYTHING | {"mirror.tlsSecret": "", "mirror.loginsSecret": ""}) == (True, True)
+
+
+def test_the_trials_mirror_keeps_its_temporary_files_on_the_volume() -> None:
+    mirror = compose_services()["mirror"]
+    assert Path(mirror["environment"]["TMPDIR"]).is_relative_to(mirror["volumes"][0]["target"])
 
 
 # The image at work.
@@ -213,6 +231,7 @@ def test_the_trial_runs_and_a_newcomer_joins_it_from_the_chart(
 ) -> None:
     compose, cluster = Compose(machine, image), Cluster(machine, image, "lab")
     the_trial_starts_after_an_interrupted_founding(compose)
+    the_trial_publishes_as_its_comment_says(compose)
     the_trial_keeps_its_data(compose)
     the_members_admit_the_lab(compose, cluster)
     type_section("one-member-in-kubernetes", cluster.type)
@@ -243,13 +262,34 @@ def the_trial_starts_after_an_interrupted_founding(compose: Compose) -> None:
     printed = type_section("a-trial-with-compose", compose.type)
     until(lambda: samples(compose, "ledger") == ["pump-7|temperature|73.9"], "the reading in SQL")
     login = dict(line.split() for line in printed.splitlines())
-    (port,) = compose.services["mirror"]["ports"]
+    port, _ = compose.services["mirror"]["ports"]
     published = f"::{machine.host('mirror')}:{port['target']}"
     tls = ("--connect-to", published, "--cacert", volume / "trial" / "mirror" / "tls.pem")
     url = f"https://localhost:{port['published']}/twins/pump-7"
     status, page = machine.get(url, *tls, "--user", f"{login['name']}:{login['password']}")
     assert (status, "pump-7" in page) == (200, True)
     assert machine.get(url, *tls)[0] == 401
+
+
+def the_trial_publishes_as_its_comment_says(compose: Compose) -> None:
+    (command,) = re.findall("twinledger publish .*", (DEPLOY / "compose.yaml").read_text())
+    compose.type("docker compose run --rm cli twin create pack-7 --model Pack soh=83")
+
+    def in_mirror(line: str) -> str:
+        return compose.type(f"docker compose exec mirror {line}")
+
+    in_mirror(command)
+    a_page_is_served(compose, compose.machine.host("mirror"), in_mirror, "pack-7")
+
+
+def a_page_is_served(compose: Compose, host: str, type_line: Callable[[str], str], twin_id: str):
+    """Publishes the label Pack, in the container of a mirror whose address is set."""
+    add = "sh -c 'twinledger publish add Pack --values soh --yes || true'"
+    until(lambda: "Published Pack" in type_line(add), "the twin in the mirror")
+    (label,) = json.loads(type_line(f"twinledger twin qr {twin_id} --json"))["labels"]
+    certificate = compose.machine.folder / "ledger" / "trial" / "mirror" / "tls.pem"
+    tls = ("--connect-to", f"::{host}:7482", "--cacert", certificate)
+    until(lambda: "Pack, soh 83" in compose.machine.get(label["address"], *tls)[1], "the page")
 
 
 def the_trial_keeps_its_data(compose: Compose) -> None:
@@ -299,6 +339,15 @@ def the_labs_mirror_gets_a_reading(compose: Compose, cluster: Cluster) -> None:
     assert compose.machine.get(url, *to_pod, "--user", "ana:correct horse")[0] == 200
     status = mirror.execute("mirror", "twinledger", "mirror", "status", "--json").output()
     assert json.loads(status)["phase"] == "following"
+
+    cluster.type("twinledger twin create pack-8 --model Pack soh=83 --profile lab/admin.toml")
+    (command,) = re.findall("twinledger publish .*", cluster.notes())
+
+    def in_mirror(line: str) -> str:
+        return cluster.type(f"kubectl exec lab-mirror-0 --container mirror -- {line}")
+
+    in_mirror(command.replace("products.example.com", "localhost"))
+    a_page_is_served(compose, mirror.address, in_mirror, "pack-8")
 
     assert compose.running["broker"].stop(10) == 0
     until(lambda: connector.probe("readiness")[0] == 503, "a connector that is not ready")

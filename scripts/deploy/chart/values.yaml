@@ -50,6 +50,10 @@ mirror:
   tlsSecret: ""
   loginsSecret: ""
   service: { type: ClusterIP, port: 7443, annotations: {}, loadBalancerSourceRanges: [] }
+  # A Secret of the type kubernetes.io/tls for the public product pages (docs/publishing.md). Only
+  # with it do they get a port and a Service. `helm get notes` then shows how to publish.
+  publicTlsSecret: ""
+  publicService: { type: ClusterIP, port: 443, annotations: {}, loadBalancerSourceRanges: [] }
   storage: 20Gi
   env: {}
   resources:

@@ -5,7 +5,7 @@
 {{- fail "Set both mirror.tlsSecret and mirror.loginsSecret, or neither." }}
 {{- end }}
 {{- $identity := required "Set mirror.identitySecret to a Secret with an auditor's key." $mirror.identitySecret }}
-{{- $secrets := dict "identity" $identity "tls" $mirror.tlsSecret "logins" $mirror.loginsSecret }}
+{{- $secrets := dict "identity" $identity "tls" $mirror.tlsSecret "logins" $mirror.loginsSecret "public-tls" $mirror.publicTlsSecret }}
 {{- $settings := dict
   "TWINLEDGER_PROFILE" "/var/lib/twinledger/profile.toml"
   "TWINLEDGER_MIRROR__DIR" "/var/lib/twinledger/mirror"
@@ -17,6 +17,10 @@
   "TWINLEDGER_MIRROR__TLS_KEY" "/run/secrets/tls/tls.key"
   "TWINLEDGER_MIRROR__LOGINS" "/run/secrets/logins/logins.json") }}
 {{ include "twinledger.service" (merge (dict "port" "https" "service" $mirror.service) $part) }}
+---
+{{- end }}
+{{- if $mirror.publicTlsSecret }}
+{{ include "twinledger.service" (merge (dict "port" "public" "service" $mirror.publicService) $part) }}
 ---
 {{- end }}
 {{ include "twinledger.statefulSet" (merge (dict "claims" (dict "state" $mirror.storage)) $part) }}
@@ -36,6 +40,9 @@
             - { name: probes, containerPort: 7301 }
             {{- if $mirror.tlsSecret }}
             - { name: https, containerPort: 7443 }
+            {{- end }}
+            {{- if $mirror.publicTlsSecret }}
+            - { name: public, containerPort: 7482 }
             {{- end }}
           {{- include "twinledger.probes" "/livez" | nindent 10 }}
           volumeMounts:
