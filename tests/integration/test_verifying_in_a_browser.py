@@ -341,13 +341,16 @@ def test_the_page_is_accessible_fits_a_phone_and_prints_only_the_result(offline,
 SCRIPT = files("twinledger.mirror.public").joinpath("static/verify.js").read_bytes()
 PAGE = """<!doctype html><meta charset="utf-8"><link rel="icon" href="data:,">
 <main data-twin="pump"><h1 data-field="id">pump</h1><b data-field="owner">utility</b>
-<i data-key="reported/soh">83.1235</i> <i data-key="reported/co2">4,107</i>
+<i data-key="reported/soh">83.1235</i> <i data-key="reported/co2">4&#8239;107</i>
 <i data-key="reported/recall" data-word-for="no">no recall</i>
 <i data-key="relationship/has/seal">seal</i>
-<i data-key="reported/co2" data-field="by">utility/admin</i>
+<i data-key="reported/co2" data-field="company">utility</i>
+<dl><dt>Price</dt><dd>not recorded</dd></dl>
 </main><section id="verify" data-proof="/proof" data-twin="pump" data-height="{height}">
-<button id="verify-button" hidden>Verify</button><div id="verify-result"></div></section>
-<code id="chain-id">{chain_id}</code><script defer src="/verify.js"></script>"""
+<button id="verify-button" data-script="/verify.js" hidden>Verify</button>
+<div id="verify-result"></div></section>
+<code id="chain-id">{chain_id}</code>"""
+LOADER = files("twinledger.mirror.public").joinpath("static/loader.js").read_text("utf-8")
 KEYS = [b"relationship/has/seal", b"reported/co2", b"reported/recall", b"reported/soh"]
 
 
@@ -367,7 +370,10 @@ def press_verify(page: Page, *edits: str, twin="pump", address="pump", proof=Non
     answers = {
         "proof": proof or {"body": file.raw},
         "verify.js": {"body": SCRIPT, "content_type": "text/javascript"},
-        "code": {"body": html, "content_type": "text/html"},
+        "code": {
+            "body": f"{html}<script type=module>{LOADER}</script>",
+            "content_type": "text/html",
+        },
     }
     page.route("**", lambda route: route.fulfill(**answers[route.request.url.rsplit("/")[-1]]))
     page.goto(f"http://localhost/p/{address}/code")
@@ -378,25 +384,30 @@ def press_verify(page: Page, *edits: str, twin="pump", address="pump", proof=Non
 
 
 def test_a_true_public_page_is_proven_with_its_signers_and_what_the_site_adds(visitor):
-    verdict, values, signers, *rest = press_verify(visitor)
+    verdict, values, gaps, signers, *rest = press_verify(visitor)
     assert verdict == "PROVEN"
+    assert values.startswith("This page has 3 values as the ledger held them on ")
+    assert gaps.startswith('NOT checked: pump\'s "Price" (not recorded). The ledger may hold')
+    assert "83.1235 (recorded as 83.123456789)" in visitor.inner_text("main")
     assert values.endswith(f"UTC (block {pump().size - 1}).")
     assert signers == "Signed by 2 of its 2 companies: maker and utility."
-    assert any("Compare it with the one on the product's label" in line for line in rest)
+    assert any("Compare it with a label's" in line for line in rest)
     assert "no recall (recorded as no)" in visitor.inner_text("main")
 
 
 def test_every_edit_of_a_public_page_is_named(visitor):
-    edits = ("83.1235", "83.1", "4,107", "41,07", '"no"', '"yes"', ">utility<", ">maker<")
+    edits = ("83.1235", "83.1", "4&#8239;107", "4,107", '"no"', '"yes"', "y</b>", "ys</b>")
+    edits += ("not recorded", "no")
     lines = press_verify(visitor, *edits, 'data-key="relationship/has/seal"', "")
     assert lines == [
         "NOT PROVEN",
         "Do not rely on this page.",
-        'As pump\'s owner the page shows "maker", but the proof shows "utility".',
+        'As pump\'s owner the page shows "utilitys", but the proof shows "utility".',
         'As pump\'s reported/soh the page shows "83.1", but the proof shows 83.123456789.',
-        'As pump\'s reported/co2 the page shows "41,07", but the proof shows 4107.',
+        'As pump\'s reported/co2 the page shows "4,107", but the proof shows 4107.',
         'As pump\'s reported/recall the page shows "yes", but the proof shows false.',
         "The page leaves out pump's relationship/has/seal, which the proof shows.",
+        'As pump\'s "Price" the page shows "no", but the proof shows nothing.',
     ]
     assert visitor.locator("[data-proven=yes]").count() == 0
 
@@ -406,11 +417,12 @@ def test_every_edit_of_a_public_page_is_named(visitor):
     ("edits", "options", "verdict", "cause"),
     [
         ((), {"twin": "seal"}, "NOT PROVEN", "not that of a page about pump"),
+        ((">pump</h1>", ">seal</h1>"), {}, "NOT PROVEN", "As pump's id the page shows"),
         ((), {"address": "seal"}, "NOT PROVEN", "its address names seal"),
         (('chain-id">', 'chain-id">0'), {}, "NOT PROVEN", "64 hex digits"),
         ((), {"proof": {"body": RECEIPT.raw}}, "NOT PROVEN", "PROOF_WRONG_CHAIN"),
         ((), {"proof": {"status": 503}}, "Not checked", "the site answered 503"),
-        (("4,107", "4", 'height="', 'height="1" x="'), {}, "Not checked", "Reload it"),
+        (("4&#8239;107", "4", 'height="', 'height="1" x="'), {}, "Not checked", "Reload it"),
     ],
 )
 def test_a_public_page_without_its_own_proof_is_not_proven(visitor, edits, options, verdict, cause):

@@ -233,7 +233,7 @@ def parse(text: str) -> Any:
             text,
             parse_int=_parse_int,
             parse_constant=_refuse_constant,
-            object_pairs_hook=_unique_keys,
+            object_pairs_hook=unique_keys,
         )
     except ValueError as error:
         raise LedgerError(Code.BAD_REQUEST, f"not JSON: {error}") from error
@@ -251,7 +251,8 @@ def _refuse_constant(name: str) -> NoReturn:
     raise LedgerError(Code.NOT_FINITE, name)
 
 
-def _unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    """Builds an object for `json.loads`, and raises ValueError if it repeats a key."""
     entries = dict(pairs)
     if len(entries) != len(pairs):
         ((key, _),) = Counter(key for key, _ in pairs).most_common(1)

@@ -95,7 +95,8 @@ def test_settings_that_appear_start_a_server_whose_proof_verifies_and_leaks_noth
     proof = get(document.json()["proof"]).content
     twins = verify(proof, site.ledger.chain_id).as_json()["facts"]["twins"]
     assert [twin["id"] for twin in twins] == ["pack-7", "pack-7-fuse", "pack-7-m1"]
-    assert b"hidden" not in (page.content.replace(b'hidden=""', b"").split(b"</style>")[1]).lower()
+    markup = page.content.partition(b"</style>")[2].partition(b"<script")[0]
+    assert b"hidden" not in markup.replace(b'hidden=""', b"").lower()
     assert b"hidden" not in (document.content + proof).lower()
     assert document.json()["stale"] is False
     until(lambda: status_of(site.mirror)["public_url"] == site.settings.base_url, "the status")
@@ -134,6 +135,31 @@ def test_verify_proves_every_type_of_value_and_a_retirement(site: Site, tab: Pag
     expect(tab.locator("#verify-result:not([data-state=working]) h3")).to_be_visible()
     result = tab.locator("#verify-result")
     assert result.get_attribute("data-state") == "proven", result.inner_text()
+    tab.eval_on_selector("header .warning", "banner => banner.remove()")
+    tab.get_by_role("button", name="Verify").click()
+    expect(result).to_contain_text("is retired, which the proof shows", timeout=WITHIN_S * 1_000)
+
+
+@pytest.mark.full
+def test_verify_proves_a_decimal_comma_and_alone_loads_the_script(site: Site, chromium: Browser):
+    with chromium.new_context(locale="de-DE") as context, watched(context.new_page()) as page:
+        addresses: list[str] = []
+        page.on("request", lambda each: addresses.append(each.url))
+        page.goto(site.url("pack-7"))
+        assert page.title().startswith("Batterie, Gesundheitszustand 83,3 %")
+        assert addresses == [site.url("pack-7")]
+        page.get_by_role("button", name="Verify").click()
+        expect(page.locator("#verify-result h3")).to_have_text("PROVEN", timeout=WITHIN_S * 1_000)
+
+
+@pytest.mark.full
+def test_labels_get_a_notice_after_the_last_model_is_withdrawn(site: Site):
+    site.publish(publications=(), has_old_labels=True)
+    until(lambda: status_at(site.url("pack-7")) == 404, "the notice")
+    site.publish(has_old_labels=False)
+    until(lambda: status_at(site.url("pack-7")) is None, "the port to close")
+    site.publish(publications=products.PUBLICATIONS)
+    until(lambda: status_at(site.url("pack-7")) == 200, "the page to return")
 
 
 @pytest.mark.full

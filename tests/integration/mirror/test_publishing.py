@@ -81,6 +81,8 @@ def mirrored(tmp_path_factory) -> Iterator[tuple[Site, Path]]:
                 op.create_twin("cell-1", model="Cell", set={"volts": 3.7, "size/w": 1, "cost": 5}),
                 op.create_twin(ODD, model="Cell", set={"site": {"town": "Ulm"}, "Size (w, h)": 2}),
                 op.relate("pack-7", "contains", "cell-1"),
+                op.create_twin("bike-1", model="Bike", set=dict.fromkeys([*"abcde", "box"], 1)),
+                op.create_twin("bike-2", model="Bike", set={"box/w": 1, "note": "x" * 2_500}),
             )
             site.type("twin", "set", "pack-8", "price=4100", "--for", "member:utility")
             with Followed(site.profile_file, folder / "it's a mirror") as mirror:
@@ -154,6 +156,23 @@ def test_a_free_label_takes_own_names_and_a_value_that_comes_later(owner: Owner)
     assert (answer["twins"], answer["unlisted_parts"], answer["served"]) == (2, [BATTERY], False)
 
 
+def test_it_says_what_a_buyer_may_miss_and_which_twins_lost_their_page(owner: Owner) -> None:
+    owner.type("publish", "address", "--listen", "127.0.0.1:7999")
+    assert not owner.stored.opens_port
+    added = owner.type("publish", "add", "Bike", "--values", "a,b,c,d,e,box,note", "--yes")
+    assert "only the first 3 values (a, b, c)" in added
+    assert "as a part, these are left out: note." in added
+    owner.type("publish", "add", BATTERY, "--yes")
+    assert owner.json("publish", "list")["warnings"][:3] == [
+        "On 1 twin of Bike, reported/box is stored in another form, so no page shows it.",
+        "On 1 twin of Bike, reported/note is probably too large, so no page shows it.",
+        (
+            f"Twins of {NEWER} have no page (1 now), also if they were migrated there with a label:"
+            " publish each version and subtype itself."
+        ),
+    ]
+
+
 def test_a_preview_has_the_chosen_values_and_only_parts_that_have_a_page(owner: Owner) -> None:
     owner.type("publish", "add", BATTERY, "--values", "soh", "--parts", "contains", "--yes")
     alone = owner.json("publish", "preview", "pack-7")
@@ -181,6 +200,7 @@ def test_a_label_works_again_after_everything_was_withdrawn(owner: Owner) -> Non
     owner.user.follow(Step.RESTORE_PAGE, refusal, answer="y\n")
     owner.type("publish", "withdraw", "battery")
     assert "Nothing is public." in owner.type("publish", "list")
+    assert owner.stored.opens_port
     assert "Back up" not in owner.type("publish", "add", BATTERY, "--yes")
     assert owner.json("twin", "qr", "pack-7")["labels"] == [label]
 
@@ -195,7 +215,7 @@ def test_an_address_that_is_unfit_for_a_label_or_ends_labels_is_announced(owner:
     owner.fail("printed for http://example.com stop working", *words)
     owner.type(*words, "--yes")
     assert "stop working" not in owner.type("publish", "address", "--listen", "127.0.0.1:7999")
-    owner.fail("needs --tls-certificate", "publish", "address", "--listen", "0.0.0.0:7999")
+    owner.fail("need a TLS certificate", "publish", "address", "--listen", "0.0.0.0:7999")
     fit = owner.type("twin", "qr", "pack-7")
     assert fit.startswith("https://example.com/x/p/pack-7/")
     assert "Before you print" not in fit

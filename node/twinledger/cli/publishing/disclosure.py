@@ -7,9 +7,12 @@ from typing import Final
 import click
 
 from twinledger.cli.shell.output import print_sentence
+from twinledger.ledger.escapes import path_name
 from twinledger.ledger.untrusted import legible_quote
 from twinledger.mirror.public.choosing import PublishedValue, Reach
+from twinledger.mirror.public.content import VALUES_OF_PART_MAX
 from twinledger.mirror.public.settings import Parts, Publication, PublicSettings
+from twinledger.mirror.public.words import HEADLINE_VALUES
 from twinledger.proofs.wording.phrases import plural
 
 _IN_EVERY_PROOF: Final = (
@@ -38,6 +41,7 @@ def announcement(reach: Reach, old: PublicSettings, new: PublicSettings) -> list
         *(values or ["  no value"]),
         *(f"  parts under {parts_text(each)}, linked to their pages" for each in publication.parts),
     ]
+    lines += _order_notes(publication)
     if wholes := [each.model for each in new.publications if each.parts and each.model != model]:
         lines.append(f"Pages of {', '.join(wholes)} link to those that are their parts.")
     if previous:
@@ -49,13 +53,43 @@ def announcement(reach: Reach, old: PublicSettings, new: PublicSettings) -> list
     return [*lines, " ".join([_IN_EVERY_PROOF, *more]), FOR_GOOD]
 
 
+def _order_notes(publication: Publication) -> list[str]:
+    """Returns what a buyer may overlook because of the order of the values."""
+    paths = [path_name(key.partition("/")[2]) for key in publication.values]
+    if len(paths) <= HEADLINE_VALUES:
+        return []
+    first = ", ".join(paths[:HEADLINE_VALUES])
+    headline = (
+        f"The headline has only the first {HEADLINE_VALUES} values ({first}), skipping lists and"
+        " long texts. Name first what a buyer must not overlook, such as a recall."
+    )
+    notes = [headline]
+    if rest := ", ".join(paths[VALUES_OF_PART_MAX:]):
+        notes.append(f"Where such a twin is listed as a part, these are left out: {rest}.")
+    return notes
+
+
 def gap_warnings(reach: Reach) -> list[str]:
     """Returns warnings about twins that a user may expect to be public, and that are not."""
     warnings = []
     if models := ", ".join(reach.unlisted_parts):
         warnings.append(f"Parts of {reach.model} are not listed until you publish {models}.")
     if models := ", ".join(reach.unpublished_relatives):
-        warnings.append(f"Twins of {models} have no page: publish each version and subtype itself.")
+        warnings.append(
+            f"Twins of {models} have no page ({reach.twins_of_relatives:,} now), also if they were"
+            " migrated there with a label: publish each version and subtype itself."
+        )
+    if reach.sold:
+        twins = f"{plural(reach.sold, 'twin')} of {reach.model}"
+        warnings.append(f"No page for {twins} that you created and another member owns now.")
+    for each in reach.values:
+        causes = {"probably too large": each.too_large, "stored in another form": each.other_form}
+        warnings += [
+            f"On {plural(count, 'twin')} of {reach.model}, {each.key} is {cause},"
+            " so no page shows it."
+            for cause, count in causes.items()
+            if count
+        ]
     return warnings
 
 

@@ -31,7 +31,6 @@ from twinledger.mirror.public import addresses, choosing
 from twinledger.mirror.public.settings import PARTS_MAX, VALUES_MAX, PublicSettings
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.typed_names import split_names
-from twinledger.mirror.web.settings import Settings
 from twinledger.mirror.web.tls import server_context
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.models.family import abbreviated_by
@@ -54,8 +53,8 @@ twinledger twin qr pack-7 --out pack-7.svg --devnet D
 def publish() -> None:
     """Gives your company's twins a page that anybody with its address can open, without a login.
 
-    Nothing is public until you add a model. Run these commands where your mirror's folder is, as an
-    admin or auditor. A change counts at once, also while the mirror runs.
+    Nothing is public until you add a model. Run these commands as the user who owns your mirror's
+    folder, with an admin's or auditor's key. A running mirror follows a change within two seconds.
     """
 
 
@@ -69,7 +68,8 @@ publish.add_command(preview)
     multiple=True,
     callback=_names,
     metavar="A,B",
-    help="The reported properties to show, and series for their newest sample.",
+    help="The reported properties to show, and series for their newest sample. The most"
+    " important first: the headline has only three.",
 )
 @click.option(
     "--parts",
@@ -176,7 +176,7 @@ def withdraw(
     connection: Connection,
     files: Files,
 ) -> None:
-    """Ends the pages of MODEL, or of single twins, at once.
+    """Ends the pages of MODEL, or of single twins, within two seconds.
 
     If you publish them again they get the same addresses, so their labels work again.
     """
@@ -186,12 +186,13 @@ def withdraw(
     old = site.stored_or_new()
     if model:
         named = [_published_model(old, model)]
-        new = old.changed(publications=[it for it in old.publications if it.model not in named])
+        kept = [each for each in old.publications if each.model not in named]
+        new = old.changed(publications=kept, has_old_labels=True)
     else:
         named = sorted(set(twin_ids))
         new = _restored(old, named, yes=yes) if undo else _without_twins(site, old, named)
     warnings, listed = site.save(new), ", ".join(named)
-    text = f"Withdrew {listed}; labels lead to no page. {disclosure.FOR_GOOD}"
+    text = f"Withdrew {listed}; labels lead to a notice. {disclosure.FOR_GOOD}"
     text = f"No longer withdrawn: {listed}." if undo else text
     _report(site, new, {"restored" if undo else "withdrawn": named}, text, warnings)
 
@@ -263,7 +264,7 @@ def address(
     site = Site.open(connection, files)
     old = site.stored_or_new()
     new = old.changed(**fields)
-    _require_tls_beyond_loopback(new)
+    new.for_server()  # its refusal now, before it would take the pages down
     with site.reader():  # it is a mirror, and the user may manage it
         pass
     warnings = address_warnings(site, new)
@@ -274,17 +275,6 @@ def address(
     warnings += site.save(new)
     text = f"Addresses begin with {new.base_url}{addresses.PREFIX}"
     _report(site, new, {}, text, warnings, is_new=True)
-
-
-def _require_tls_beyond_loopback(new: PublicSettings) -> None:
-    """Applies the server's rule now, before its refusal would take the pages down."""
-    try:
-        Settings(new.listen, certificate=new.tls_certificate, key=new.tls_key)
-    except LedgerError as error:
-        if error.code is not Code.MIRROR_EXPOSED:  # whose advice is about logins too
-            raise
-        detail = f"{new.listen} needs --tls-certificate and --tls-key; behind a proxy use 127.0.0.1"
-        raise LedgerError(Code.CONFIG_INVALID, detail) from None
 
 
 def _report(

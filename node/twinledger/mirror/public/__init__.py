@@ -1,7 +1,7 @@
 """The public product page: chosen values of the company's own twins, for anybody with a label.
 
-Read in this order: `addresses` (a page's address, which cannot be guessed) and `settings` (the
-file that says what is published).
+Read in this order: `addresses` (a page's address, which cannot be guessed), `settings` (the file
+that says what is published) and `choosing` (from typed names to a publication).
 
 For a visit: `content` (all that is public of a twin), `words`, `editions` (caches and proofs),
 `document` (JSON), `page` (HTML) and `routes`. They run in a `process` of their own, which the

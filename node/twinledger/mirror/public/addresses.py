@@ -9,7 +9,6 @@ needs quoting in a path, and none begins with a dot.
 
 import base64
 import hmac
-import re
 from ipaddress import ip_address
 from typing import Final
 from urllib.parse import urlsplit
@@ -18,18 +17,13 @@ from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror.web.public_url import PublicUrl, is_loopback_name
 
 PREFIX: Final = "/p/"
 _DOMAIN: Final = b"twinledger public page 1\0"
 _CODE_BYTES: Final = 10
 """80 bits, which are 16 letters and digits. A guess costs a request."""
 _URL_LENGTH_MAX: Final = 200
-_URL: Final = re.compile(
-    r"(?P<scheme>https?)://(?P<host>[^/:\[\]]+|\[[^/]+\])(?::(?P<port>[0-9]+))?"
-    r"(?P<path>(?:/[a-z0-9][a-z0-9._~-]*)*)/?",
-    re.IGNORECASE | re.ASCII,
-)
-_DEFAULT_PORTS: Final = {"http": "80", "https": "443"}
 
 
 def code_of(secret: bytes, twin_id: TwinId) -> str:
@@ -59,13 +53,9 @@ def twin_at(secret: bytes, twin: str, code: str) -> TwinId | None:
 
 def base_url(text: str) -> str:
     """Returns the beginning of all addresses without a last slash, or raises CONFIG_INVALID."""
-    parts = _URL.fullmatch(text) if len(text) <= _URL_LENGTH_MAX else None
-    if parts:
-        scheme, host = parts["scheme"].lower(), parts["host"].lower()
-        port = parts["port"] or _DEFAULT_PORTS[scheme]
-        if names.is_address(f"{host}:{port}") and (host[0] != "[" or _is_ip(host[1:-1])):
-            authority = host if port == _DEFAULT_PORTS[scheme] else f"{host}:{port}"
-            return f"{scheme}://{authority}{parts['path']}"
+    url = PublicUrl.matching(text) if len(text) <= _URL_LENGTH_MAX else None
+    if url and names.is_address(f"{url.name}:1") and (url.name[0] != "[" or _is_ip(url.name[1:-1])):
+        return str(url)
     detail = (
         f"the address {excerpt(text)} is not like https://products.example.com: it has at most"
         f" {_URL_LENGTH_MAX} characters, no user or query, and only letters, digits and . _ ~ -"
@@ -76,9 +66,8 @@ def base_url(text: str) -> str:
 def is_local(url: str) -> bool:
     """Returns whether a base URL means the machine of whoever opens it."""
     host = urlsplit(url).hostname or ""
-    if _is_ip(host):
-        return ip_address(host).is_loopback or ip_address(host).is_unspecified
-    return f".{host}".endswith(".localhost")
+    is_unspecified = _is_ip(host) and ip_address(host).is_unspecified
+    return is_unspecified or is_loopback_name(host) or host.endswith(".localhost")
 
 
 def _is_ip(host: str) -> bool:

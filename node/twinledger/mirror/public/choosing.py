@@ -15,6 +15,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path, escape_relationship, path_name
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.database import schema
+from twinledger.mirror.public.content import RECORD_BYTES_MAX, in_other_form, is_below
 from twinledger.mirror.public.settings import VALUE_PREFIXES, Parts, Publication, PublicSettings
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.view import View
@@ -27,16 +28,28 @@ _REPORTED, _SERIES = VALUE_PREFIXES
 _RELATIONSHIP: Final = "relationship/"
 _NAMES_MAX: Final = 10_000
 """The distinct names of a model's twins that are compared with a typed one."""
+_TEXT_MAX: Final = RECORD_BYTES_MAX - 200
+"""The rest of a leaf is its origin."""
 _TWINS: Final = schema.twins.c
 
 
 @dataclass(frozen=True, slots=True)
 class PublishedValue:
-    """A value of a publication, and the number of twins that have it now."""
+    """A value of a publication.
+
+    Attributes:
+        key: Its leaf.
+        label: The model's name for it.
+        twins: The number of twins that have it now.
+        too_large: Those of them whose value is, by its text, too large for a page.
+        other_form: The twins that have it field by field, or inside a larger value.
+    """
 
     key: str
     label: str
     twins: int
+    too_large: int
+    other_form: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +64,8 @@ class Reach:
         unlisted_parts: The models of the company's own parts that have no publication.
         unpublished_relatives: Other versions and subtypes of the model that have twins of the
             company, but no publication.
+        twins_of_relatives: The number of those twins. A migration there ends a page.
+        sold: The twins of the model that the company created, and that others own now.
     """
 
     model: str
@@ -59,6 +74,8 @@ class Reach:
     parts: tuple[dict[str, Any], ...]
     unlisted_parts: tuple[str, ...]
     unpublished_relatives: tuple[str, ...]
+    twins_of_relatives: int
+    sold: int
 
 
 def choose(
@@ -102,27 +119,53 @@ def reach(view: View, settings: PublicSettings, publication: Publication) -> Rea
     model, published = publication.model, {each.model for each in settings.publications}
 
     def count(table: Table, *conditions: ColumnElement[bool]) -> int:
-        rows = _of_own_twins(view, model, table.c.twin_id, func.count()).where(*conditions)
+        twins = func.count(table.c.twin_id.distinct())
+        rows = _of_own_twins(view, model, table.c.twin_id, twins).where(*conditions)
         return int(view.scalar(rows.where(_TWINS.twin_id.not_in(sorted(settings.withdrawn)))))
 
     def value(key: str) -> PublishedValue:
-        path, properties = key.partition("/")[2], schema.properties
+        path, table = key.partition("/")[2], schema.properties
+        is_it = (table.c.section == "reported") & (table.c.path == path)
         if key.startswith(_SERIES):
-            twins = count(schema.series, schema.series.c.name == path)
-        else:
-            twins = count(properties, properties.c.section == "reported", properties.c.path == path)
-        return PublishedValue(key, models_of(view).unit_and_label(model, key)[1], twins)
+            table, is_it = schema.series, schema.series.c.name == path
+        return PublishedValue(
+            key,
+            models_of(view).unit_and_label(model, key)[1],
+            count(table, is_it),
+            too_large=count(table, is_it, func.length(table.c.json) > _TEXT_MAX),
+            other_form=count(schema.properties, in_other_form(key)),
+        )
 
     part_models = {it for parts in publication.parts for it in _part_models(view, model, parts)}
     families = schema.model_families.c
     relatives = select(families.model_id).where(families.family == model.partition(";")[0])
+    unpublished = sorted(set(view.connection.scalars(relatives)) & _own_models(view) - published)
+    own_count = select(func.count()).where(_TWINS.owner == view.reader.member)
     return Reach(
         model,
         count(schema.twins),
         tuple(map(value, publication.values)),
         tuple(each.model_dump() for each in publication.parts),
         tuple(sorted(part_models - published)),
-        tuple(sorted(set(view.connection.scalars(relatives)) & _own_models(view) - published)),
+        tuple(unpublished),
+        twins_of_relatives=view.scalar(own_count.where(_TWINS.model.in_(unpublished))),
+        sold=_sold(view, model),
+    )
+
+
+def _sold(view: View, model: str) -> int:
+    """Looks only at creations: to find each former owner would read all updates of these twins."""
+    updates, company = schema.updates.c, view.reader.member
+    creators = select(updates.authors, func.count()).where(
+        _TWINS.model == model,
+        _TWINS.owner != company,
+        updates.twin_id == _TWINS.twin_id,
+        updates.version == 1,
+    )
+    return sum(
+        count
+        for authors, count in view.rows(creators.group_by(updates.authors))
+        if company in map(names.member_of, authors.split())
     )
 
 
@@ -180,7 +223,7 @@ def _refuse_private(view: View, model: str, path: str) -> None:
     private = _of_own_twins(view, model, contents.twin_id, contents.twin_id).where(
         ~contents.erased,
         contents.path.in_([*above, f"file/{path.removeprefix('file/')}"])
-        | contents.path.between(f"{above[-1]}/", f"{above[-1]}/~"),
+        | is_below(contents.path, above[-1]),
     )
     if twin_id := view.scalar(private.limit(1)):
         detail = f"{path} of {twin_id} is private or a file, and those are never published"

@@ -4,13 +4,14 @@ A proof discloses whole leaves, so the leaf is the unit of publishing. A relatio
 hold properties, which nobody can choose to publish. Such a part is listed, but its leaf stays out.
 """
 
+import html
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
-from sqlalchemy import select
+from sqlalchemy import ColumnElement, select
 
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code
@@ -47,6 +48,8 @@ class Status(StrEnum):
     NOT_RECORDED = "not_recorded"
     """There is no plain value at the key. A private or erased one looks the same."""
     TOO_LARGE = "too_large"
+    OTHER_FORM = "other_form"
+    """This twin has it field by field, or inside a larger value. Only that one leaf was chosen."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,6 +155,19 @@ def public_content(view: View, settings: PublicSettings, twin_id: TwinId) -> Pub
     return PublicContent(header, twin, tuple(parts), more_parts=False)
 
 
+def in_other_form(key: str) -> ColumnElement[bool]:
+    """Returns the condition for the properties that are fields of a value, or that hold it."""
+    properties, (section, *steps) = schema.properties.c, key.split("/")
+    path, above = "/".join(steps), ["/".join(steps[:end]) for end in range(1, len(steps))]
+    is_related = is_below(properties.path, path) | properties.path.in_(above)
+    return (properties.section == section) & is_related
+
+
+def is_below(column: ColumnElement[str], path: str) -> ColumnElement[bool]:
+    """Returns the condition for paths under another. PostgreSQL takes no collation in BETWEEN."""
+    return (column > f"{path}/") & (column < f"{path}0")
+
+
 class _Reader:
     """Reads the content of one page, and counts its size."""
 
@@ -216,8 +232,12 @@ class _Reader:
 
     def _value(self, twin_id: TwinId, key: str) -> PublicValue:
         raw = self._record(twin_id, key.encode())
-        if raw is None or len(raw) > RECORD_BYTES_MAX:
-            return PublicValue(key, Status.NOT_RECORDED if raw is None else Status.TOO_LARGE)
+        if raw is None:
+            own = select(schema.properties.c.path).where(schema.properties.c.twin_id == twin_id)
+            has_other = self._view.scalar(own.where(in_other_form(key)).limit(1))
+            return PublicValue(key, Status.OTHER_FORM if has_other else Status.NOT_RECORDED)
+        if len(raw) > RECORD_BYTES_MAX:
+            return PublicValue(key, Status.TOO_LARGE)
         leaf = state_kinds.twin_leaf(key.encode(), raw)
         match state_kinds.read_leaf(twin_id, leaf.key, raw)[1]:
             case Series(value=value, latest_us=time_us, origin=origin):
@@ -239,5 +259,5 @@ def _value_bytes(value: PublicValue) -> int:
     """Returns the most that a value adds to its row and to the proof."""
     if value.leaf is None:
         return 0
-    text = json.dumps(value_to_json(value.value), ensure_ascii=False).encode()
+    text = html.escape(json.dumps(value_to_json(value.value), ensure_ascii=False)).encode()
     return _LEAF_BYTES + len(value.key) + len(value.leaf.record) + len(text)

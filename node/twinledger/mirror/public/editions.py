@@ -140,12 +140,15 @@ class Editions:
 
     @property
     def settings(self) -> PublicSettings | None:
-        """The settings in force. Changing them empties every cache."""
+        """The settings in force. Other ones empty every cache.
+
+        Equal ones leave this very object in force, so `is` tells whether they have changed.
+        """
         return self._settings
 
     @settings.setter
     def settings(self, settings: PublicSettings | None) -> None:
-        if settings is not self._settings:
+        if settings is not self._settings and settings != self._settings:
             self._settings = settings
             self._editions.clear()
             self._tickets.clear()

@@ -20,16 +20,23 @@ from twinledger.mirror.proofs import verifier_page
 from twinledger.mirror.public.content import PublicPart, PublicValue, Status
 from twinledger.mirror.public.document import JSON_SUFFIX, proof_suffix
 from twinledger.mirror.public.editions import Edition
-from twinledger.mirror.public.words import MISSING, Text, Words
+from twinledger.mirror.public.words import ABOUT, MISSING, Text, Words
 from twinledger.proofs.wording import phrases
 
 SCRIPT_PATH: Final = "/verify.js"
 _ROOT: Final = "../.."
 _STYLE: Final = files(__package__).joinpath("static/page.css").read_text("utf-8")
+_LOADER: Final = files(__package__).joinpath("static/loader.js").read_text("utf-8")
+
+
+def _source(inline: str) -> str:
+    return f"'sha256-{base64.b64encode(hashlib.sha256(inline.encode()).digest()).decode()}'"
+
+
 POLICY: Final = (
     "default-src 'none'; base-uri 'none'; form-action 'none'; frame-ancestors 'none';"
-    " script-src 'self'; connect-src 'self'; img-src data:;"
-    f" style-src 'sha256-{base64.b64encode(hashlib.sha256(_STYLE.encode()).digest()).decode()}'"
+    f" script-src 'self' {_source(_LOADER)}; connect-src 'self'; img-src data:;"
+    f" style-src {_source(_STYLE)}"
 )
 """The page's Content-Security-Policy."""
 _ENTRIES_MAX: Final = 12
@@ -59,14 +66,14 @@ def _element(tag: str, /, *children: str | None, **attributes: str | None) -> _H
     return _Html(f"<{name}{start}>{inner}</{name}>")
 
 
-def _whole(title: str, *body: _Html | None, head: str = "") -> str:
+def _whole(title: str, *body: _Html | None, end: str = "") -> str:
     return (
         '<!doctype html><html lang="en"><meta charset="utf-8">'
         '<meta name="viewport" content="width=device-width,initial-scale=1">'
         '<meta name="robots" content="noindex,nofollow"><link rel="icon" href="data:,">'
         '<meta name="format-detection" content="telephone=no">'
-        f"{_element('title', title)}<style>{_STYLE}</style>{head}"
-        f"<body>{_element('main', *body)}</body></html>"
+        f"{_element('title', title)}<style>{_STYLE}</style>"
+        f"<body>{_element('main', *body)}{end}</body></html>"
     )
 
 
@@ -88,7 +95,7 @@ def render(edition: Edition, languages: tuple[str, ...]) -> str:
         *_parts(edition, words),
         _verify(edition),
         _footer(edition),
-        head=_element("script", src=_ROOT + SCRIPT_PATH, defer=""),
+        end=_element("script", _Html(_LOADER), type="module"),
     )
 
 
@@ -114,7 +121,7 @@ def _header(edition: Edition, words: Words) -> _Html:
         pieces += [_element("span.comma", ", "), _element("span.fact", label, value)]
     return _element(
         "header",
-        _element("p.name", _element("bdi", words.name)),
+        _element("p.name", _element("bdi", words.name, data_field="id")),
         _element("h1", *pieces),
         _retirement(words),
         _element(
@@ -140,8 +147,18 @@ def _retirement(words: Words) -> _Html | None:
 
 def _marked(key: str, text: Text, at: str | None = None) -> _Html:
     """Returns a value that Verify compares, with its unit."""
-    value = _element("bdi", text.text, data_key=key, data_at=at, data_word_for=text.stands_for)
-    return _element("span", value, f"\N{NO-BREAK SPACE}{text.unit}") if text.unit else value
+    decimal = "," if text.has_decimal_comma else None
+    value = _element(
+        "bdi",
+        text.text,
+        data_key=key,
+        data_at=at,
+        data_word_for=text.stands_for,
+        data_decimal=decimal,
+    )
+    about = ABOUT if text.is_rounded else None
+    unit = f"\N{NO-BREAK SPACE}{text.unit}" if text.unit else None
+    return _element("span", about, value, unit) if about or unit else value
 
 
 def _values(words: Words, *, with_origins: bool) -> _Html:
@@ -177,9 +194,12 @@ def _origin(value: PublicValue) -> _Html | None:
     def time(field: str, time_us: int) -> _Html:
         return _element("span", phrases.moment(time_us), data_key=value.key, data_field=field)
 
-    if observed_us is None or abs(observed_us - recorded_us) < MINUTE_US:
+    # The last write to a series may have concerned an older sample, from another company.
+    is_series = value.key.startswith("telemetry/")
+    if observed_us is None or (not is_series and abs(observed_us - recorded_us) < MINUTE_US):
         return _element("dd.note", "Recorded ", time("recorded", recorded_us), " by ", by)
-    times = time("observed", observed_us), "\nRecorded ", time("recorded", recorded_us)
+    written = "\nSeries last changed " if is_series else "\nRecorded "
+    times = time("observed", observed_us), written, time("recorded", recorded_us)
     return _element("dd.note", "Observed ", *times, " by ", by)
 
 
@@ -234,10 +254,19 @@ def _verify(edition: Edition) -> _Html:
             "These values are kept in a ledger that its member companies sign."
             " Verify checks their signatures in your own browser.",
         ),
-        _element("button", "Verify", id="verify-button", type="button", hidden=""),
+        _element(
+            "button",
+            "Verify",
+            id="verify-button",
+            type="button",
+            hidden="",
+            data_script=_ROOT + SCRIPT_PATH,
+        ),
         _element("noscript", _element("p.warning", "Verify needs JavaScript.")),
         _element("div", id="verify-result", role="status"),
-        _element("p.note", "The ledger's chain id. Compare it with one from its members:"),
+        _element(
+            "p.note", "The ledger's chain id. Compare it with a label's, or one from its members:"
+        ),
         _element("code", groups, id="chain-id"),
         _element(
             "p.note",
@@ -259,6 +288,7 @@ def _footer(edition: Edition) -> _Html:
     return _element(
         "footer.note",
         "The owner chose the values and parts on this page; there may be others."
-        " “Not recorded” means that the ledger has no public value. It does not mean “no”. ",
+        " “Not recorded” means that the ledger has no public value. It does not mean “no”."
+        " A value may have replaced another, and a newer sample may have been withdrawn. ",
         _element("a", "JSON", href=_link(edition, twin.record.twin_id) + JSON_SUFFIX),
     )

@@ -22,18 +22,9 @@ from twinledger.mirror.public.channel import LINE_BYTES_MAX, Channel
 from twinledger.mirror.public.editions import Editions
 from twinledger.mirror.public.settings import PublicSettings
 from twinledger.mirror.web import server
-from twinledger.mirror.web.settings import Settings
 
 _WATCH_S: Final = 0.5
 _RETRY_S: Final = 2.0
-
-
-class _WithoutLogins(Settings):
-    """The mirror's rule holds here too, that others are served only with TLS."""
-
-    @property
-    def demands_login(self) -> bool:
-        return False
 
 
 class _Server:
@@ -68,7 +59,7 @@ class _Server:
             await asyncio.sleep(_WATCH_S)
             return
         where = _where(current)
-        with _open_port(current) as port:
+        with server.Port(current.for_server()) as port:
             serving = asyncio.create_task(server.serve(routes.application(self._editions), port))
             try:
                 await self._channel.send(url=current.base_url, problem=None)
@@ -82,14 +73,14 @@ class _Server:
                     await serving
 
     def _read_settings(self) -> PublicSettings | None:
-        """Puts the file in force and returns it; None if it publishes nothing."""
+        """Puts the file in force and returns it; None if the port stays closed."""
         current = settings.read(self._path)
         if current and (current.chain_id, current.company) != self._owner:
             detail = (
                 f"{self._path} is for the company {current.company} on chain {current.chain_id}"
             )
             raise LedgerError(Code.CONFIG_INVALID, f"{detail}, and this mirror is not")
-        self._editions.settings = current if current and current.publications else None
+        self._editions.settings = current if current and current.opens_port else None
         return self._editions.settings
 
     async def _prove(self, height: int, keys: Mapping[str, list[str]]) -> bytes:
@@ -99,17 +90,6 @@ class _Server:
         if "error" in answer:
             raise LedgerError(Code(answer["error"]), answer["detail"])
         return bytes.fromhex(answer["proof"])
-
-
-def _open_port(current: PublicSettings) -> server.Port:
-    try:
-        web = _WithoutLogins(current.listen, None, current.tls_certificate, current.tls_key)
-    except LedgerError as error:
-        if error.code is not Code.MIRROR_EXPOSED:  # whose text would ask for logins too
-            raise
-        detail = f"public pages on {current.listen} need a TLS certificate, or a proxy on loopback"
-        raise LedgerError(Code.CONFIG_INVALID, detail) from None
-    return server.Port(web)
 
 
 def _where(current: PublicSettings) -> tuple[object, ...]:

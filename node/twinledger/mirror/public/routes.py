@@ -4,13 +4,10 @@ A wrong code is refused before any work, and with the very answer of a twin that
 have fixed texts, because their details may name the database, the node or a twin.
 """
 
-import gzip
-import hashlib
 import json
 import logging
 import math
 import time
-from dataclasses import dataclass
 from functools import cache, lru_cache
 from http import HTTPStatus
 from importlib.resources import files
@@ -24,6 +21,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.proofs import verifier_page
+from twinledger.mirror.proofs.bodies import HTML, Body, weight
 from twinledger.mirror.public import addresses, document, page
 from twinledger.mirror.public.editions import Edition, Editions
 from twinledger.mirror.public.words import languages_of
@@ -33,7 +31,6 @@ from twinledger.mirror.web.limits import Clock, TokenBucket
 REQUESTS_PER_S: Final = 10
 BURST: Final = 100
 """Of one address. Many phones can share one."""
-_HTML: Final = "text/html; charset=utf-8"
 _JSON: Final = "application/json"
 _ALWAYS: Final = {
     "Cache-Control": "no-store",  # so that withdrawing takes effect
@@ -85,26 +82,6 @@ _READ_ONLY: Final = _Refusal(
 )
 
 
-@dataclass(frozen=True, slots=True)
-class _Body:
-    """A text, and the same compressed."""
-
-    media_type: str
-    plain: bytes
-    compressed: bytes
-
-    @classmethod
-    def of(cls, media_type: str, raw: bytes) -> "_Body":
-        return cls(media_type, raw, gzip.compress(raw, 6, mtime=0))
-
-    def response(self, request: Request, headers: dict[str, str], status: int = 200) -> Response:
-        headers = _ALWAYS | headers | (_FOR_ANY_SITE if self.media_type == _JSON else {})
-        if _weight(request.headers.get("accept-encoding", ""), "gzip"):
-            headers["Content-Encoding"] = "gzip"
-            return Response(self.compressed, status, headers, self.media_type)
-        return Response(self.plain, status, headers, self.media_type)
-
-
 def application(editions: Editions, clock_s: Clock = time.monotonic) -> ASGIApp:
     """Returns the public server's application."""
     return Router(default=_Site(editions, clock_s), redirect_slashes=False)
@@ -145,7 +122,7 @@ class _Site:
         # A proxy may have taken the prefix off. The prefix may itself be /p.
         for each in (path.removeprefix(settings.prefix), path):
             if each == page.SCRIPT_PATH:
-                return _script(request)
+                return _script().cacheable_response(request.headers, _ALWAYS)
             if each == verifier_page.PATH:
                 return _verifier(request)
             if each == "/livez":
@@ -166,10 +143,10 @@ class _Site:
                 return _refuse(request, _UNAVAILABLE, retry_s=1)
             name = edition.ticket.twin_id.replace(":", "-") + document.PROOF_SUFFIX
             headers = _FOR_ANY_SITE | {"Content-Disposition": f'attachment; filename="{name}"'}
-            return _proof_body(proof).response(request, headers)
+            return _response(request, _proof_body(proof), headers)
         self._editions.prepare_proof(edition, visitor)
         languages = languages_of(request.headers.get("accept-language", ""))
-        return _rendered(edition, languages, _wants_json(request)).response(request, {})
+        return _response(request, _rendered(edition, languages, _wants_json(request)), {})
 
     def _log(self, error: Exception) -> None:
         """Logs each kind of failure at most once a minute, since strangers can repeat it."""
@@ -191,46 +168,40 @@ def _wants_json(request: Request) -> bool:
     if request.scope["path"].endswith((document.JSON_SUFFIX, document.PROOF_SUFFIX)):
         return True
     accept = request.headers.get("accept", "")
-    return _weight(accept, _JSON) > _weight(accept, "text/html")
+    return weight(accept, _JSON) > weight(accept, "text/html")
 
 
-def _weight(header: str, wanted: str) -> float:
-    """Returns the weight that an Accept header gives exactly this name; 0 if it lacks it."""
-    for entry in header[:1000].lower().replace(" ", "").split(","):
-        if entry.partition(";")[0] == wanted:
-            try:
-                return float(entry.partition(";q=")[2] or 1)
-            except ValueError:
-                break
-    return 0
+def _response(request: Request, body: Body, headers: dict[str, str], status: int = 200) -> Response:
+    headers = _ALWAYS | headers | (_FOR_ANY_SITE if body.media_type == _JSON else {})
+    return body.response(request.headers, headers, status)
 
 
 @lru_cache(maxsize=32)
-def _rendered(edition: Edition, languages: tuple[str, ...], as_json: bool) -> _Body:
+def _rendered(edition: Edition, languages: tuple[str, ...], as_json: bool) -> Body:
     if as_json:
-        return _Body.of(_JSON, json.dumps(document.document(edition, languages)).encode())
-    return _Body.of(_HTML, page.render(edition, languages).encode())
+        return Body.of(_JSON, json.dumps(document.document(edition, languages)).encode())
+    return Body.of(HTML, page.render(edition, languages).encode())
 
 
 @lru_cache(maxsize=32)
-def _proof_body(proof: bytes) -> _Body:
-    return _Body.of("application/octet-stream", proof)
+def _proof_body(proof: bytes) -> Body:
+    return Body.of("application/octet-stream", proof)
 
 
 def _refuse(request: Request, refusal: _Refusal, retry_s: int = 0) -> Response:
     headers = {"Retry-After": str(retry_s)} if retry_s else {}
     if refusal is _READ_ONLY:
         headers["Allow"] = "GET, HEAD"
-    return _refusal_body(refusal, _wants_json(request)).response(request, headers, refusal.status)
+    return _response(request, _refusal_body(refusal, _wants_json(request)), headers, refusal.status)
 
 
 @cache
-def _refusal_body(refusal: _Refusal, as_json: bool) -> _Body:
+def _refusal_body(refusal: _Refusal, as_json: bool) -> Body:
     _, code, message, next_step = refusal
     if as_json:
         fields = {"code": code.value, "message": message, "next_step": next_step}
-        return _Body.of(_JSON, json.dumps(fields).encode())
-    return _Body.of(_HTML, page.notice(message, next_step).encode())
+        return Body.of(_JSON, json.dumps(fields).encode())
+    return Body.of(HTML, page.notice(message, next_step).encode())
 
 
 def _verifier(request: Request) -> Response:
@@ -240,16 +211,7 @@ def _verifier(request: Request) -> Response:
     return response
 
 
-def _script(request: Request) -> Response:
-    body, tag = _script_body()
-    headers = {"Cache-Control": "no-cache", "ETag": tag}
-    if request.headers.get("if-none-match") == tag:
-        return Response(None, HTTPStatus.NOT_MODIFIED, _ALWAYS | headers)
-    return body.response(request, headers)
-
-
 @cache
-def _script_body() -> tuple[_Body, str]:
+def _script() -> Body:
     raw = files(__package__).joinpath(f"static{page.SCRIPT_PATH}").read_bytes()
-    tag = f'W/"{hashlib.sha256(raw).hexdigest()[:32]}"'
-    return _Body.of("text/javascript; charset=utf-8", raw), tag
+    return Body.of("text/javascript; charset=utf-8", raw)

@@ -9,8 +9,10 @@ that extends it, may give a name another meaning or more fields, so it needs its
 
 import json
 import os
+import pwd
 import secrets
 from collections.abc import Callable
+from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
 from typing import Annotated, Any, Final, Literal, Self
@@ -24,10 +26,12 @@ from twinledger.files.text import plain_text
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.json_form import unique_keys
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.public import addresses
-from twinledger.mirror.web.operator_files import CurrentFile, require_private
+from twinledger.mirror.web.operator_files import require_private
+from twinledger.mirror.web.settings import Settings
 from twinledger.twins.records import TwinRecord
 
 FILE_NAME: Final = "public.json"
@@ -97,6 +101,14 @@ class Publication(Section):
     parts: tuple[Parts, ...] = Field(default=(), max_length=PARTS_MAX)
 
 
+class _WithoutLogins(Settings):
+    """The mirror's rule holds here too, that others are served only with TLS."""
+
+    @property
+    def demands_login(self) -> bool:
+        return False
+
+
 class PublicSettings(Section):
     """The whole file.
 
@@ -111,6 +123,8 @@ class PublicSettings(Section):
         tls_key: That certificate's private key.
         publications: At most one for each model.
         withdrawn: Twins that have no page, although their model is published.
+        has_old_labels: Whether a model was withdrawn. Its labels then get a notice, also when
+            nothing else is published.
     """
 
     version: Literal[1]
@@ -125,6 +139,7 @@ class PublicSettings(Section):
     withdrawn: frozenset[Annotated[str, _checked(names.twin_id)]] = Field(
         default=frozenset(), max_length=WITHDRAWN_MAX
     )
+    has_old_labels: Annotated[bool, Field(strict=True)] = False
 
     @model_validator(mode="after")
     def _is_consistent(self) -> Self:
@@ -159,6 +174,24 @@ class PublicSettings(Section):
         """The path of `base_url`, which a proxy may or may not take off; often empty."""
         return urlsplit(self.base_url).path
 
+    @property
+    def opens_port(self) -> bool:
+        """Whether the server listens at all."""
+        return bool(self.publications) or self.has_old_labels
+
+    def for_server(self) -> Settings:
+        """Returns the settings of the port. Raises CONFIG_INVALID beyond loopback without TLS."""
+        try:
+            return _WithoutLogins(self.listen, None, self.tls_certificate, self.tls_key)
+        except LedgerError as error:
+            if error.code is not Code.MIRROR_EXPOSED:  # whose advice is about logins too
+                raise
+            detail = (
+                f"public pages on {self.listen} need a TLS certificate (--tls-certificate and"
+                " --tls-key); behind a proxy use 127.0.0.1"
+            )
+            raise LedgerError(Code.CONFIG_INVALID, detail) from None
+
     def publication(self, model: str) -> Publication | None:
         """Returns the publication of exactly this model."""
         return next((each for each in self.publications if each.model == model), None)
@@ -180,13 +213,6 @@ class PublicSettings(Section):
     def twin_at(self, twin: str, code: str) -> TwinId | None:
         """Returns the twin that two steps of a path name, or None. It may have no page."""
         return addresses.twin_at(bytes.fromhex(self.secret), twin, code)
-
-
-class CurrentSettings(CurrentFile[PublicSettings | None]):
-    """The settings of a running server: `get` returns None while nothing may be served."""
-
-    def __init__(self, path: Path) -> None:
-        super().__init__(path, read, "no public page is served")
 
 
 def read(path: Path) -> PublicSettings | None:
@@ -214,30 +240,33 @@ def replace(path: Path, old: PublicSettings | None, new: PublicSettings) -> None
     """Writes the file if it still has `old`, on which its user has decided.
 
     Raises:
-        LedgerError: CONFIG_INVALID.
+        LedgerError: CONFIG_INVALID, also in the folder of another user.
     """
     content = new.model_dump(mode="json", exclude_none=True) | {"withdrawn": sorted(new.withdrawn)}
     with errors_naming(path), durable.locked(path.parent):
+        _require_owner(path.parent)
         if read(path) != old:
             detail = f"{path} was changed by another command meanwhile; run this one again"
             raise LedgerError(Code.CONFIG_INVALID, detail)
         durable.replace(path, json.dumps(content, indent=2).encode() + b"\n", private=True)
 
 
-@lru_cache(maxsize=1)
+def _require_owner(folder: Path) -> None:
+    """Only its writer can read the file, and a mirror that cannot read it serves no page."""
+    owner = folder.stat().st_uid
+    if owner not in (0, os.geteuid()):
+        name = str(owner)
+        with suppress(KeyError):
+            name = pwd.getpwuid(owner).pw_name
+        detail = f"the mirror could not read what you write in {folder}; act as its owner, {name}"
+        raise LedgerError(Code.CONFIG_INVALID, detail)
+
+
+@lru_cache(maxsize=1)  # only for speed: the server reads the file twice a second
 def _parsed(raw: bytes) -> PublicSettings:
-    content = json.loads(plain_text(raw), object_pairs_hook=_without_repeats)
+    # A second list of withdrawn twins would publish the first.
+    content = json.loads(plain_text(raw), object_pairs_hook=unique_keys)
     version = content.get("version") if isinstance(content, dict) else None
     if isinstance(version, int) and version > _VERSION:
         raise ValueError(f"a newer release wrote it, in version {version} of its form")
     return PublicSettings.model_validate(content)
-
-
-def _without_repeats(pairs: list[tuple[str, object]]) -> dict[str, object]:
-    """Refuses a repeated key: a second list of withdrawn twins would publish the first."""
-    fields: dict[str, object] = {}
-    for key, value in pairs:
-        if key in fields:
-            raise ValueError(f"{excerpt(key)} is there twice")
-        fields[key] = value
-    return fields

@@ -6,6 +6,7 @@ The texts of values follow the rules by which Verify compares them with the proo
 
 import math
 import re
+import struct
 import unicodedata
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -18,12 +19,23 @@ from twinledger.proofs.wording import phrases, units
 from twinledger.twins.models.describing import part_at
 from twinledger.v1.model_pb2 import ComplexSchema, Labels
 
-MISSING: Final = {Status.NOT_RECORDED: "not recorded", Status.TOO_LARGE: "too large for this page"}
-_HEADLINE_VALUES: Final = 3
+MISSING: Final = {
+    Status.NOT_RECORDED: "not recorded",
+    Status.TOO_LARGE: "too large for this page",
+    Status.OTHER_FORM: "recorded, but not on this page",
+}
+"""Verify knows these texts, and takes any other that it cannot check for a difference."""
+HEADLINE_VALUES: Final = 3
+ABOUT: Final = "\N{ALMOST EQUAL TO}"
 _HEADLINE_TEXT_MAX: Final = 32
 _LABEL_MAX: Final = 60
 _LANGUAGES_MAX: Final = 4
 _LANGUAGE: Final = re.compile(r"\s*([a-z]{2,3}(?:-[a-z0-9]{1,8}){0,2})\s*(?:;\s*q=([01][.0-9]*))?")
+_DECIMAL_COMMA: Final = re.compile(
+    "(?!de-(ch|li)|it-ch|es-(419|do|gt|hn|mx|ni|pa|pe|pr|sv|us))"
+    "(af|az|be|bg|bs|ca|cs|da|de|el|es|et|eu|fi|fr|gl|hr|hu|hy|id|is|it|ka|kk|lt|lv|mk|nb|nl|nn|no"
+    "|pl|pt|ro|ru|sk|sl|sq|sr|sv|tr|uk|uz|vi)(-.*)?"
+)
 _HIDDEN_CATEGORIES: Final = ("Cc", "Cf", "Cs", "Zl", "Zp")
 _HARMLESS: Final = "\t\n\r\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
 _NO_NOUN: Final = re.compile(
@@ -42,14 +54,18 @@ class Text(NamedTuple):
         text: The value itself, or a word for it.
         unit: The symbol of its unit; may be empty.
         stands_for: If `text` is a word, the value itself.
+        is_rounded: Whether `text` is a number that lacks some of the value's digits.
+        has_decimal_comma: Whether `text` is a number with a comma for its point.
     """
 
     text: str
     unit: str = ""
     stands_for: str | None = None
+    is_rounded: bool = False
+    has_decimal_comma: bool = False
 
     def __str__(self) -> str:
-        return f"{self.text} {self.unit}" if self.unit else self.text
+        return ABOUT * self.is_rounded + (f"{self.text} {self.unit}" if self.unit else self.text)
 
 
 class Phrase(NamedTuple):
@@ -109,12 +125,12 @@ class Words:
         simple = [
             each
             for each in self.twin.values
-            if each.status is not Status.TOO_LARGE
+            if each.status in (Status.RECORDED, Status.NOT_RECORDED)
             and not isinstance(each.value, list | dict | bytes)
             and not (isinstance(each.value, str) and len(each.value) > _HEADLINE_TEXT_MAX)
         ]
         kind = f"{self.kind}, retired" if self.twin.record.retired else self.kind
-        return [Phrase(kind), *map(self._phrase, simple[:_HEADLINE_VALUES])]
+        return [Phrase(kind), *map(self._phrase, simple[:HEADLINE_VALUES])]
 
     def label(self, key: str) -> str:
         """Returns `State of health` for ``reported/soh``, and `Box / Length` for a field."""
@@ -151,8 +167,7 @@ class Words:
             case None | "":  # "none" could be taken for "no"
                 return Text("left empty", stands_for=phrases.value(value))
             case int() | float():
-                unit = self.unit(key, keys)
-                return Text(_number(value, is_grouped=bool(unit)), units.symbol(unit))
+                return _number(value, self.unit(key, keys), comma=self._has_decimal_comma(key))
             case str():
                 text = visible(value)
                 return Text(text, stands_for=None if text == value else phrases.value(value))
@@ -175,6 +190,13 @@ class Words:
         """Returns whether a value's label is English. A technical name counts as such."""
         labels = self._labels(key.split("/")[1:])
         return not labels.display_name or self._chosen(labels)[0].partition("-")[0] == "en"
+
+    def _has_decimal_comma(self, key: str) -> bool:
+        """Returns whether a value's label is in a language of the visitor that writes 1,5."""
+        labels = self._labels(key.split("/")[1:])
+        language = self._chosen(labels)[0].partition("-")[0] if labels.display_name else ""
+        own = next((each for each in self.languages if each.partition("-")[0] == language), "")
+        return _DECIMAL_COMMA.fullmatch(own) is not None
 
     def _labels(self, segments: Sequence[str]) -> Labels:
         """Returns the labels of a content, or of a field of an object."""
@@ -211,10 +233,24 @@ class Words:
         return texts[0]
 
 
-def _number(number: float, *, is_grouped: bool) -> str:
-    """Returns a number without the noise of 32 bits. Without a unit it may be a year or a code."""
-    comma = "," if is_grouped else ""
-    if isinstance(number, int):
-        return f"{number:{comma}}"
-    whole_digits = math.floor(math.log10(abs(number))) + 1 if number else 1
-    return f"{number:{comma}.{min(15, max(7, whole_digits + 2))}g}"
+def _number(number: float, unit: str, *, comma: bool) -> Text:
+    """Returns a number without the noise of 32 bits. Without a unit it may be a year or a code.
+
+    Thousands are parted by a space, because a comma or a point there means a fraction to some.
+    """
+    text, is_rounded = f"{number:_}", False
+    if isinstance(number, float):
+        whole_digits = math.floor(math.log10(abs(number))) + 1 if number else 1
+        text = f"{number:z_.{min(15, max(7, whole_digits + 2))}g}"
+        is_rounded = number not in (float(text), _in_32_bits(float(text)))
+    text = text.replace("_", "\N{NARROW NO-BREAK SPACE}" if unit else "")
+    comma = comma and "." in text
+    text = text.replace(".", ",") if comma else text
+    return Text(text, units.symbol(unit), is_rounded=is_rounded, has_decimal_comma=comma)
+
+
+def _in_32_bits(number: float) -> float:
+    try:
+        return float(struct.unpack("<f", struct.pack("<f", number))[0])
+    except OverflowError:
+        return number

@@ -46,19 +46,32 @@ class PublicUrl:
     @classmethod
     def parse(cls, text: str) -> Self:
         """Reads `https://example.com/ledger`, or raises CONFIG_INVALID."""
-        parts = _FORM.fullmatch(text)
-        if parts is None or int(parts["port"] or 0) > _PORT_MAX:
+        url = cls.matching(text)
+        if url is None:
             detail = (
                 f"--public-url {excerpt(text)} is not like https://example.com/ledger: it has no"
                 " user or query, and the steps of its path have letters, digits and . _ ~ -"
             )
             raise LedgerError(Code.CONFIG_INVALID, detail)
-        scheme, name, port = parts["scheme"].lower(), parts["name"].lower(), parts["port"]
-        if scheme == "http" and not is_loopback_name(name):
+        if url.scheme == "http" and not is_loopback_name(url.name):
             detail = "--public-url must begin with https://, or sessions would travel in the clear"
             raise LedgerError(Code.CONFIG_INVALID, detail)
+        return url
+
+    @classmethod
+    def matching(cls, text: str) -> Self | None:
+        """Returns the address if the text has the form of one, be it http or https."""
+        parts = _FORM.fullmatch(text)
+        if parts is None or int(parts["port"] or 0) > _PORT_MAX:
+            return None
+        scheme, name, port = parts["scheme"].lower(), parts["name"].lower(), parts["port"]
         host = name if port in (None, _DEFAULT_PORTS[scheme]) else f"{name}:{port}"
         return cls(scheme, host, parts["prefix"])
+
+    @property
+    def name(self) -> str:
+        """The host without its port."""
+        return re.sub(r":\d+$", "", self.host)
 
     def __str__(self) -> str:
         return f"{self.scheme}://{self.host}{self.prefix}"

@@ -9,6 +9,7 @@ from tests.support.mirror import products
 from tests.support.mirror.mirrored import Mirrored
 from tests.support.servers.postgres import DATABASES, empty_database
 from twinledger.client import operations as op
+from twinledger.mirror.public import choosing
 from twinledger.mirror.public.content import PublicContent, Status, public_content
 from twinledger.mirror.public.settings import Publication
 from twinledger.mirror.public.words import Words, languages_of
@@ -117,3 +118,14 @@ def test_a_headline_never_takes_a_missing_value_for_no(mirrored: Mirrored):
 )
 def test_languages_are_ordered_by_their_weights(header: str, languages: tuple[str, ...]):
     assert languages_of(header) == languages
+
+
+def test_a_publication_is_chosen_and_counts_the_twins_that_were_sold(mirrored: Mirrored):
+    mirrored.run(*(op.create_twin(f"bike-{n}", model="Bike", set={"km": n}) for n in range(3)))
+    mirrored.run(op.create_twin("foreign", model="Bike"), by=[MAKER])
+    mirrored.run(op.transfer_twin("bike-0", "maker"), by=[UTILITY, MAKER])
+    with mirrored.database.reading() as connection:
+        view = View.open(connection, UTILITY.identity, 0)
+        reach = choosing.reach(view, SETTINGS, choosing.choose(view, "Bike", ["km"], [], []))
+    assert (reach.twins, reach.sold) == (2, 1)
+    assert reach.values == (choosing.PublishedValue("reported/km", "", 2, 0, 0),)

@@ -1,5 +1,6 @@
 """The file that says what is published."""
 
+import os
 from pathlib import Path
 
 import pytest
@@ -43,6 +44,16 @@ def test_only_an_own_twin_of_that_model_that_is_not_withdrawn_has_a_page(
     assert STORED.publication_of(twin) == expected
 
 
+def test_nobody_writes_a_file_that_the_owner_of_the_folder_could_not_read(path: Path, monkeypatch):
+    if os.geteuid() == 0:
+        os.chown(path.parent, 12_345, -1)
+    else:
+        monkeypatch.setattr(os, "geteuid", lambda: 0)
+    with pytest.raises(LedgerError, match="act as its owner"):
+        settings.replace(path, STORED, STORED.changed(withdrawn=[]))
+    assert settings.read(path) == STORED
+
+
 def test_a_command_that_was_overtaken_replaces_neither_a_secret_nor_a_withdrawal(path: Path):
     for stale in (None, STORED.changed(withdrawn=[])):
         with pytest.raises(LedgerError, match="changed by another command"):
@@ -54,7 +65,7 @@ def test_a_command_that_was_overtaken_replaces_neither_a_secret_nor_a_withdrawal
     ("old", "new", "message"),
     [
         ('"withdrawn"', '"withdrawm"', "withdrawm: there is no such setting"),
-        ('"listen"', '"withdrawn": [], "listen"', "withdrawn.* is there twice"),
+        ('"listen"', '"withdrawn": [], "listen"', "the key .withdrawn. twice"),
         ('"version": 1', '"version": 2', "a newer release wrote it"),
         ("reported/soh", "content/reported/price", "publications.0.values.0: .* is neither"),
         ("reported/soh", "reported/*", "publications.0.values.0"),
@@ -65,12 +76,11 @@ def test_a_command_that_was_overtaken_replaces_neither_a_secret_nor_a_withdrawal
         ('"company"', "company", "line 4"),
     ],
 )
-def test_a_fault_is_named_and_nothing_is_served(path: Path, old: str, new: str, message: str):
+def test_a_fault_is_named_without_the_secret(path: Path, old: str, new: str, message: str):
     path.write_text(path.read_text().replace(old, new))
     with pytest.raises(LedgerError, match=message) as caught:
         settings.read(path)
     assert STORED.secret not in caught.value.message
-    assert settings.CurrentSettings(path).get() is None
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])

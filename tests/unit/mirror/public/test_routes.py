@@ -5,6 +5,7 @@ import base64
 import gzip
 import json
 import random
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -122,6 +123,60 @@ def test_a_page_has_its_values_as_text_and_restrains_the_browser(site: Site):
     assert page.headers["x-robots-tag"] == "noindex, nofollow"
 
 
+def test_a_sample_is_not_credited_to_whoever_last_wrote_to_its_series(site: Site):
+    site.write(op.record("pack", {"temp": [(products.SAMPLED_US - SECOND_US, 5.0)]}))
+    page = re.sub("<[^>]*>", "", site.get(site.path("pack")).body.decode())
+    assert re.search(
+        "21.5\u00a0°CObserved 1 January 2025 .*\nSeries last changed .* by utility", page
+    )
+
+
+@pytest.mark.parametrize(
+    ("number", "languages", "text"),
+    [
+        (4107.25, "en", "4\u202f107.25 %"),
+        (4107.25, "de-DE,en;q=0.5", "4\u202f107,25 %"),
+        (41.125, "de-CH", "41.125 %"),
+        (41.125, "fr", "41.125 %"),  # the label is English
+        (79.99999996, "en", "≈80 %"),
+        (83.30000305175781, "en", "83.3 %"),
+        (-0.0, "en", "0 %"),
+    ],
+)
+def test_a_number_is_written_as_its_label_is_read(site: Site, number, languages, text):
+    site.write(op.update_twin("pack", set={"soh": number}))
+    document = site.get(site.path("pack") + ".json", accept_language=languages).json()
+    assert document["values"][0]["text"] == text
+
+
+def test_a_value_that_is_stored_in_another_form_is_not_called_unrecorded(site: Site):
+    keys = ("reported/box", "reported/site/town", "reported/bo", "telemetry/box")
+    site.publish(publications=[Publication(model="Box", values=keys)])
+    site.write(op.create_twin("box", model="Box", set={"box/w": 1, "site": {"town": "Ulm"}}))
+    values = site.get(site.path("box") + ".json").json()["values"]
+    assert [each["status"] for each in values] == ["other_form"] * 2 + ["not_recorded"] * 2
+
+
+def test_equal_settings_keep_the_tickets(site: Site):
+    address = site.proof_address("pack")
+    site.publish()
+    assert site.proof_address("pack") == address
+
+
+def test_the_script_is_fetched_only_for_verify_and_then_kept(site: Site):
+    assert b"<script src" not in site.get(site.path("pack")).body
+    tag = site.get("/verify.js").headers["etag"]
+    assert site.get("/verify.js", if_none_match=f'"other", {tag}').status == 304
+
+
+def test_a_page_full_of_markup_is_under_200_kb_without_compression(site: Site):
+    values = {f"v{number}": "\0" + "&" * 2_000 for number in range(20)}
+    keys = tuple(f"reported/{name}" for name in values)
+    site.publish(publications=[Publication(model="Big", values=keys)])
+    site.write(op.create_twin("big", model="Big", set=values))
+    assert 50_000 < len(site.get(site.path("big")).body) < 100_000
+
+
 def test_the_same_address_gives_json_to_any_site(site: Site):
     site.write(op.update_twin("pack", delete=["recall"]))
     answer = site.get(site.path("pack"), accept="application/json")
@@ -155,7 +210,9 @@ def test_the_same_address_gives_json_to_any_site(site: Site):
 def test_page_json_and_proof_have_no_unpublished_name_or_value(site: Site):
     page, document, proof = (site.get(site.path("pack") + it) for it in ("", ".json", ".proof"))
     assert all(b"pack-m1" in each.body for each in (page, document, proof))
-    markup = page.body.partition(b"</style>")[2].replace(b' hidden=""', b"")
+    markup = (
+        page.body.partition(b"</style>")[2].partition(b"<script")[0].replace(b' hidden=""', b"")
+    )
     assert b"hidden" not in (markup + document.body + proof.body).lower()
 
 
@@ -284,4 +341,5 @@ def test_a_visit_with_verify_stays_under_200_kb_and_says_what_is_left_out(site: 
         addresses = (site.path(twin_id), site.proof_address(twin_id), "/verify.js")
         bodies = [site.get(each, accept_encoding="br, gzip").body for each in addresses]
         assert announcement in gzip.decompress(bodies[0])
+        assert len(gzip.decompress(bodies[0])) < 200_000
         assert sum(map(len, bodies)) + BUNDLE_BYTES < 200_000, [*map(len, bodies)]

@@ -7,23 +7,30 @@
  * - `data-field` names another fact than the value: see `ofTwin` and `ofLeaf`.
  * - `data-at` is a JSON list of keys and indexes, which leads into a list or a map.
  * - `data-word-for` has the text to compare if the element shows a model's word instead.
+ * - `data-decimal` is the comma of a number that has one for its point.
  */
 
 import { type CanonicalValue, Timestamp } from "../core/canonical.js";
 import { twinName } from "../core/escapes.js";
 import { memberOf } from "../core/names.js";
 import type { CheckedParts, Leaf, TwinRecord } from "../verify/result.js";
-import { day, legible, legibleQuote, shortened } from "../wording/formats.js";
+import { legibleQuote, shortened } from "../wording/formats.js";
 import { name, value } from "../wording/phrases.js";
 
-/** Less of a text could have another meaning than the whole. */
-const BEGINNING_MIN = 40;
 const DIGITS_MIN = 6;
 const QUOTED_MAX = 80;
-const INVISIBLE = /[\p{C}\p{Zl}\p{Zp}]/gu;
+/** All that the page writes in place of a value (`MISSING` in words.py). */
+const MISSING = ["not recorded", "too large for this page", "recorded, but not on this page"];
 
 export interface Comparison {
-  readonly elements: readonly { readonly element: HTMLElement; readonly agrees: boolean }[];
+  readonly elements: readonly {
+    readonly element: HTMLElement;
+    readonly agrees: boolean;
+    /** The proven value, if the element has a word or a rounded number for it. */
+    readonly exact: string | undefined;
+  }[];
+  /** The rows without a value, of which a proof says nothing. */
+  readonly unchecked: readonly string[];
   /** One sentence for each difference. */
   readonly differences: readonly string[];
 }
@@ -34,38 +41,56 @@ export function compare(page: ParentNode, claim: CheckedParts): Comparison {
   const missing = new Map(
     claim.twins.flatMap(({ twin, leaves }) => leaves.map((leaf) => [leaf, twin.id] as const)),
   );
+  const unmarked = new Set(claim.twins.map(({ twin }) => twin).filter((twin) => twin.retired));
   const marked = page.querySelectorAll<HTMLElement>("[data-key], [data-field]");
   const elements = Array.from(marked, (element) => {
-    const { key, field, at, wordFor } = element.dataset;
+    const { key, field, at, wordFor, decimal } = element.dataset;
     const id = element.closest<HTMLElement>("[data-twin]")?.dataset.twin ?? "";
     const part = claim.twins.find(({ twin }) => twin.id === id);
     const leaf = part?.leaves.find((each) => each.key === key);
     if (leaf && !field) missing.delete(leaf);
-    const whole = key ? leaf && ofLeaf(leaf, field) : part && ofTwin(part.twin, claim, field);
+    const whole = key ? leaf && ofLeaf(leaf, field) : part && ofTwin(part.twin, field);
     const [text, proven] = [wordFor ?? element.textContent, entryOf(whole, at)];
-    const agrees = proven !== undefined && displays(text, proven);
+    const figures = plainNumber(text, decimal);
+    const agrees = proven !== undefined && displays(text, figures, proven);
+    if (part && field === "retired") unmarked.delete(part.twin);
     if (!agrees) {
       const subject = `${name(id)}'s ${[key, field].flatMap((it) => (it ? name(it) : [])).join(" ")}`;
       const proof = proven === undefined ? "nothing" : value(proven);
-      const quote = legibleQuote(shortened(text, QUOTED_MAX));
+      const quote = quoted(text);
       differences.push(`As ${subject} the page shows ${quote}, but the proof shows ${proof}.`);
     }
-    return { element, agrees };
+    const isRounded = typeof proven === "number" && Number(figures) !== proven;
+    return { element, agrees, exact: wordFor ?? (isRounded ? value(proven) : undefined) };
   });
   for (const [leaf, id] of missing) {
     differences.push(`The page leaves out ${name(id)}'s ${name(leaf.key)}, which the proof shows.`);
   }
-  return { elements, differences };
+  for (const { id } of unmarked) {
+    differences.push(`The page leaves out that ${name(id)} is retired, which the proof shows.`);
+  }
+  const unchecked: string[] = [];
+  for (const cell of page.querySelectorAll("dt + dd")) {
+    if (cell.querySelector("[data-key]")) continue;
+    const id = cell.closest<HTMLElement>("[data-twin]")?.dataset.twin ?? "";
+    const row = `${name(id)}'s ${quoted(cell.previousElementSibling?.textContent ?? "")}`;
+    const text = cell.textContent;
+    if (MISSING.includes(text)) unchecked.push(`${row} (${text})`);
+    else differences.push(`As ${row} the page shows ${quoted(text)}, but the proof shows nothing.`);
+  }
+  return { elements, unchecked, differences };
 }
 
-function ofTwin(twin: TwinRecord, claim: CheckedParts, field = ""): CanonicalValue | undefined {
+function quoted(text: string): string {
+  return legibleQuote(shortened(text, QUOTED_MAX));
+}
+
+function ofTwin(twin: TwinRecord, field = ""): CanonicalValue | undefined {
   return new Map<string, CanonicalValue>([
     ["id", twin.id],
     ["owner", twin.owner],
-    ["model", twin.model],
     ["retired", twin.retired],
     ["successor", twin.successorId],
-    ["as-of", new Timestamp(claim.header.timeUs)],
   ]).get(field);
 }
 
@@ -74,7 +99,6 @@ function ofLeaf(leaf: Leaf, field = "value"): CanonicalValue | undefined {
   const observedUs = leaf.kind === "series" ? leaf.latestUs : observedAtUs;
   return new Map<string, CanonicalValue | undefined>([
     ["value", "target" in leaf ? leaf.target : "value" in leaf ? leaf.value : undefined],
-    ["by", authors.join(", ")],
     ["company", [...new Set(authors.map(memberOf))].join(", ")],
     ["recorded", new Timestamp(blockTimeUs)],
     ["observed", observedUs === null ? undefined : new Timestamp(observedUs)],
@@ -91,39 +115,33 @@ function entryOf(whole: CanonicalValue | undefined, at = "[]"): CanonicalValue |
 }
 
 /** Returns whether a text is one of the forms in which a page may write a value. */
-export function displays(text: string, proven: CanonicalValue): boolean {
+function displays(text: string, figures: string, proven: CanonicalValue): boolean {
   const trimmed = text.trim();
   if (trimmed === value(proven)) return true;
-  if (proven === null) return trimmed === "none";
-  if (proven instanceof Timestamp) return trimmed === day(proven.us);
   switch (typeof proven) {
     case "boolean":
       return trimmed === (proven ? "yes" : "no");
     case "string":
       return displaysText(text, proven);
     case "bigint":
-      return ungrouped(trimmed) === String(proven);
+      return figures === String(proven);
     case "number":
-      return displaysFloat(ungrouped(trimmed), proven);
+      return displaysFloat(figures, proven);
     default:
       return false;
   }
 }
 
 function displaysText(text: string, proven: string): boolean {
-  const plain = (it: string) => it.replaceAll("\ufffd", "").replace(/\s+/g, " ").trim();
-  const displayed = plain(text);
-  const beginning = displayed.endsWith("…") ? displayed.slice(0, -1) : "";
-  return [proven, twinName(proven), legible(proven), proven.replace(INVISIBLE, "")]
-    .map(plain)
-    .some(
-      (it) => it === displayed || (beginning.length >= BEGINNING_MIN && it.startsWith(beginning)),
-    );
+  const plain = (it: string) => it.replace(/\s+/g, " ").trim();
+  return [proven, twinName(proven)].map(plain).includes(plain(text));
 }
 
-/** Removes separators only between thousands: `8,3` is not 83. */
-function ungrouped(text: string): string {
-  return /^-?[1-9]\d{0,2}([,\s]\d{3})+(\.\d+)?$/.test(text) ? text.replace(/[,\s]/g, "") : text;
+/** Returns a number as programs write it. Spaces go only between thousands: `8 3` is not 83. */
+function plainNumber(text: string, decimal = "."): string {
+  const [whole = "", ...rest] = text.trim().split(decimal);
+  const isGrouped = /^-?[1-9]\d{0,2}(\s\d{3})+$/.test(whole);
+  return [isGrouped ? whole.replace(/\s/g, "") : whole, ...rest].join(".");
 }
 
 function displaysFloat(text: string, proven: number): boolean {

@@ -3,7 +3,7 @@
  * chain id that the page displays, and compares the two. The proof is small, so it needs no worker.
  *
  * `#verify` has the proof's address, the page's twin and its block; `comparison.ts` says how the
- * values are marked.
+ * values are marked. The page loads this script when the button is first pressed.
  */
 
 import { LedgerError } from "../core/errors.js";
@@ -15,7 +15,7 @@ import { describeFailure, signaturesOf } from "../wording/describe.js";
 import { legible } from "../wording/formats.js";
 import { originSentence, present } from "../wording/leaves.js";
 import { limits } from "../wording/limits.js";
-import { name, when } from "../wording/phrases.js";
+import { name, plural, some, when } from "../wording/phrases.js";
 import { type Comparison, compare } from "./comparison.js";
 import { bullets, byId, html, sentence } from "./dom.js";
 import { signedBy } from "./report.js";
@@ -23,20 +23,25 @@ import { signedBy } from "./report.js";
 const FETCH_MS_MAX = 30_000;
 const DIFFERENCES_MAX = 10;
 const FROM_THIS_SITE = [
-  "The chain id, which identifies the ledger. Compare it with the one on the product's label.",
-  "The names, units and descriptions of the values.",
+  "The chain id, which identifies the ledger. Compare it with a label's, or one from its members.",
+  "The kind of product, and the names, units and descriptions of the values.",
   "The choice of values and of the date. The ledger may hold other values, and newer ones.",
   "The script that made this check. To rely on nothing here, save the proof and check it with" +
     " a verifier from another source.",
 ];
+const REPLACED =
+  "It does not show earlier values. A value may have been corrected, and a newer sample withdrawn.";
 
 const section = byId("verify", HTMLElement);
 const button = byId("verify-button", HTMLButtonElement);
 const result = byId("verify-result", HTMLElement);
 
-button.hidden = false;
-button.addEventListener("click", async () => {
-  if (result.dataset.state === "working") return;
+button.addEventListener("click", () => {
+  if (result.dataset.state !== "working") void verify();
+});
+void verify();
+
+async function verify(): Promise<void> {
   for (const each of document.querySelectorAll(".recorded-as")) each.remove();
   for (const each of document.querySelectorAll("[data-proven]"))
     each.removeAttribute("data-proven");
@@ -53,7 +58,7 @@ button.addEventListener("click", async () => {
       display("unknown", "Not checked", line(`The check could not be made (${cause}). ${advice}`));
     }
   }
-});
+}
 
 async function fetchProof(): Promise<Uint8Array> {
   const signal = AbortSignal.timeout(FETCH_MS_MAX);
@@ -85,32 +90,38 @@ function report(file: VerifiedFile, claim: CheckedParts, comparison: Comparison)
     return;
   }
   if (differences.length > 0) refuse(differences.slice(0, DIFFERENCES_MAX));
-  else confirm(file, claim);
-  for (const { element, agrees } of comparison.elements) {
+  else confirm(file, claim, comparison.unchecked);
+  for (const { element, agrees, exact } of comparison.elements) {
     // On a page that fails, nothing may look approved.
     if (agrees && differences.length > 0) continue;
     element.dataset.proven = agrees ? "yes" : "no";
-    const { wordFor } = element.dataset;
-    if (agrees && wordFor !== undefined) {
-      element.after(html("small", { class: "recorded-as" }, ` (recorded as ${legible(wordFor)})`));
+    if (agrees && exact !== undefined) {
+      const withUnit = element.nextSibling?.textContent?.startsWith("\u00a0");
+      const note = html("small", { class: "recorded-as" }, ` (recorded as ${legible(exact)})`);
+      (withUnit ? element.nextSibling : element)?.after(note);
     }
   }
 }
 
-function confirm(file: VerifiedFile, claim: CheckedParts): void {
+function confirm(file: VerifiedFile, claim: CheckedParts, unchecked: readonly string[]): void {
   // Not `describe`: with the words for every other kind of claim, the script would be too large.
   const signatures = signaturesOf(file.proven).map(({ company, words }) => `${company}: ${words}`);
-  const held = claim.twins.flatMap(({ twin, leaves }) =>
-    leaves.map((leaf) => `The ledger held ${present(twin.id, leaf)}. ${originSentence(leaf)}`),
-  );
+  const held = claim.twins.flatMap(({ twin, leaves }) => [
+    ...(twin.retired ? [`The twin ${name(twin.id)} was retired.`] : []),
+    ...leaves.map((leaf) => `The ledger held ${present(twin.id, leaf)}. ${originSentence(leaf)}`),
+  ]);
+  const leaves = claim.twins.flatMap((twin) => twin.leaves);
+  const count = plural(leaves.filter(({ kind }) => kind !== "relationship").length, "value");
+  const gaps = `NOT checked: ${some(unchecked)}. The ledger may hold a value there, private or not.`;
   display(
     "proven",
     "PROVEN",
-    line(`The values on this page are those that the ledger held on ${when(claim.header)}.`),
+    line(`This page has ${count} as the ledger held them on ${when(claim.header)}.`),
+    ...(unchecked.length > 0 ? [line(gaps)] : []),
     line(signedBy(file.proven)),
     line("Your browser checked this. It took the following from this site, unproven:"),
     bullets(FROM_THIS_SITE),
-    folded("What this does not prove", [...limits(file)]),
+    folded("What this does not prove", [...limits(file), REPLACED]),
     folded("Who signed", signatures),
     folded("What the proof itself says", held),
   );
