@@ -106,7 +106,7 @@ async def _publish(nodes: ledger.Consortium, setting: Setting, count: int) -> tu
         port: int = free.getsockname()[1]
     keys = tuple(f"reported/{name}" for name in _VALUES)
     product = settings.Publication(
-        model="Product", values=keys, parts=(settings.Parts(name="has"),)
+        model="Product", values=keys, parts=(settings.PartRelationship(name="has"),)
     )
     new = settings.PublicSettings.new(
         nodes.client.chain_id, nodes.leader.member, f"127.0.0.1:{port}"

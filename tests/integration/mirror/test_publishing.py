@@ -23,7 +23,7 @@ from twinledger.client import operations as op
 from twinledger.devnet.creation import free_ports
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.mirror.public import settings
-from twinledger.mirror.public.settings import Parts, PublicSettings
+from twinledger.mirror.public.settings import PartRelationship, PublicSettings
 
 BATTERY, NEWER = "dtmi:utility:Battery;1", "dtmi:utility:Battery;2"
 ODD = "=A1 <b>&"
@@ -108,7 +108,7 @@ def test_it_says_what_becomes_public_and_changes_nothing_without_a_yes(owner: Ow
     done = owner.type(*words, text="y\n")
     (publication,) = owner.stored.publications
     assert publication.values == ("reported/soh", "telemetry/heat")
-    assert publication.parts == (Parts(name="contains"),)
+    assert publication.parts == (PartRelationship(name="contains"),)
     assert f"Back up {owner.file}" in done
     assert "not listed until you publish Cell" in done
     assert f"Twins of {NEWER} have no page" in done

@@ -4,7 +4,12 @@ import json
 
 from twinledger.client import operations as op
 from twinledger.dtdl.parser import parse
-from twinledger.mirror.public.settings import DEFAULT_LISTEN, Parts, Publication, PublicSettings
+from twinledger.mirror.public.settings import (
+    DEFAULT_LISTEN,
+    PartRelationship,
+    Publication,
+    PublicSettings,
+)
 
 PACK, MODULE = "dtmi:utility:Pack;1", "dtmi:utility:Module;1"
 MARKUP = '<img src=x onerror="alert(1)"> & </dd><script>alert(2)</script>'
@@ -68,7 +73,7 @@ PUBLICATIONS = (
             *(f"reported/{name}" for name in ("soh", "recall", "size", "chemistry", "remark")),
             "telemetry/temp",
         ),
-        parts=(Parts(name="contains"), Parts(name="fittedIn", incoming=True)),
+        parts=(PartRelationship(name="contains"), PartRelationship(name="fittedIn", incoming=True)),
     ),
     Publication(model=MODULE, values=("reported/soh",)),
     Publication(model="Fuse", values=("reported/rating",)),

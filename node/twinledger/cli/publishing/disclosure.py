@@ -11,7 +11,7 @@ from twinledger.ledger.escapes import path_name
 from twinledger.ledger.untrusted import legible_quote
 from twinledger.mirror.public.choosing import PublishedValue, Reach
 from twinledger.mirror.public.content import VALUES_OF_PART_MAX
-from twinledger.mirror.public.settings import Parts, Publication, PublicSettings
+from twinledger.mirror.public.settings import PartRelationship, Publication, PublicSettings
 from twinledger.mirror.public.words import HEADLINE_VALUES
 from twinledger.proofs.wording.phrases import plural
 
@@ -93,7 +93,7 @@ def gap_warnings(reach: Reach) -> list[str]:
     return warnings
 
 
-def parts_text(parts: Parts) -> str:
+def parts_text(parts: PartRelationship) -> str:
     """Returns a relationship's name with its direction."""
     return f"{parts.name} (incoming)" if parts.incoming else parts.name
 

@@ -16,7 +16,12 @@ from twinledger.ledger.escapes import escape_path, escape_relationship, path_nam
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.database import schema
 from twinledger.mirror.public.content import RECORD_BYTES_MAX, in_other_form, is_below
-from twinledger.mirror.public.settings import VALUE_PREFIXES, Parts, Publication, PublicSettings
+from twinledger.mirror.public.settings import (
+    VALUE_PREFIXES,
+    PartRelationship,
+    Publication,
+    PublicSettings,
+)
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.typed_names import some_names, suggestion
@@ -90,7 +95,9 @@ def choose(
     existing = _existing_keys(view, model)
     keys = dict.fromkeys(_value_key(view, model, each, existing) for each in values)
     parts = dict.fromkeys(
-        Parts(name=_relationship(view, model, each, incoming=is_incoming), incoming=is_incoming)
+        PartRelationship(
+            name=_relationship(view, model, each, incoming=is_incoming), incoming=is_incoming
+        )
         for is_incoming, typed in ((False, outgoing), (True, incoming))
         for each in typed
     )
@@ -262,7 +269,7 @@ def _relationship_names(view: View, model: str, *, incoming: bool) -> set[str]:
     return _distinct(view, _of_own_twins(view, model, own_end, links.name))
 
 
-def _part_models(view: View, model: str, parts: Parts) -> set[str]:
+def _part_models(view: View, model: str, parts: PartRelationship) -> set[str]:
     links, part = schema.relationships.c, schema.twins.alias("part").c
     own_end, other_end = (links.source_id, links.target_id)[:: -1 if parts.incoming else 1]
     models = _of_own_twins(view, model, own_end, part.model).where(

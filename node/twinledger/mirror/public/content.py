@@ -19,7 +19,7 @@ from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.json_form import value_to_json
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema
-from twinledger.mirror.public.settings import Parts, Publication, PublicSettings
+from twinledger.mirror.public.settings import PartRelationship, Publication, PublicSettings
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.view import View
 from twinledger.twins import state_kinds
@@ -104,7 +104,7 @@ class PublicPart:
     """
 
     twin: PublicTwin
-    relationship: Parts
+    relationship: PartRelationship
     leaf: TwinLeaf | None = field(repr=False)
 
 
@@ -210,7 +210,7 @@ class _Reader:
         model, declared = models[record.model], models.parts(record.model)
         return PublicTwin(record, tuple(values), more, model, declared)
 
-    def _related(self, twin_id: TwinId, relationship: Parts) -> list[TwinId]:
+    def _related(self, twin_id: TwinId, relationship: PartRelationship) -> list[TwinId]:
         """Returns the related twins that may have a page. `publication_of` has the last word."""
         links, twins = schema.relationships.c, schema.twins.c
         near, far = links.source_id, links.target_id

@@ -72,7 +72,7 @@ def _listen_address(text: str) -> str:
     return text
 
 
-class Parts(Section):
+class PartRelationship(Section):
     """A relationship under which a page lists parts.
 
     Attributes:
@@ -98,7 +98,7 @@ class Publication(Section):
     values: tuple[Annotated[str, _checked(_value_key)], ...] = Field(
         default=(), max_length=VALUES_MAX
     )
-    parts: tuple[Parts, ...] = Field(default=(), max_length=PARTS_MAX)
+    parts: tuple[PartRelationship, ...] = Field(default=(), max_length=PARTS_MAX)
 
 
 class _WithoutLogins(Settings):

@@ -7,10 +7,12 @@ import pytest
 
 from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.public import settings
-from twinledger.mirror.public.settings import Parts, Publication, PublicSettings
+from twinledger.mirror.public.settings import PartRelationship, Publication, PublicSettings
 from twinledger.twins.records import TwinRecord
 
-PACK = Publication(model="Pack", values=("reported/soh",), parts=(Parts(name="contains"),))
+PACK = Publication(
+    model="Pack", values=("reported/soh",), parts=(PartRelationship(name="contains"),)
+)
 STORED = PublicSettings.new(bytes(32), "utility").changed(publications=[PACK], withdrawn=["p-1"])
 
 

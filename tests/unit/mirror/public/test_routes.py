@@ -23,7 +23,7 @@ from twinledger.mirror.following.progress import Progress
 from twinledger.mirror.past.archive import ArchiveChain
 from twinledger.mirror.public import routes
 from twinledger.mirror.public.editions import EDITION_US, TICKET_US, Editions
-from twinledger.mirror.public.settings import Parts, Publication
+from twinledger.mirror.public.settings import PartRelationship, Publication
 from twinledger.mirror.public.supervising import Freshness
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.building.reads import parts_claim
@@ -331,7 +331,9 @@ def test_a_visit_with_verify_stays_under_200_kb_and_says_what_is_left_out(site: 
         return {f"v{number}": text for number, text in enumerate(noise)}
 
     keys = tuple(f"reported/v{number}" for number in range(100))
-    site.publish(publications=[Publication(model="Big", values=keys, parts=[Parts(name="has")])])
+    site.publish(
+        publications=[Publication(model="Big", values=keys, parts=[PartRelationship(name="has")])]
+    )
     site.write(op.create_twin("full", model="Big", set=texts(100) | {"v0": "x" * 3_000}))
     site.write(op.create_twin("whole", model="Big"))
     for number in range(24):
