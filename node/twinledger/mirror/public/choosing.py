@@ -132,7 +132,7 @@ def reach(view: View, settings: PublicSettings, publication: Publication) -> Rea
 
     def value(key: str) -> PublishedValue:
         path, table = key.partition("/")[2], schema.properties
-        is_it = (table.c.section == "reported") & (table.c.path == path)
+        is_it: ColumnElement[bool] = (table.c.section == "reported") & (table.c.path == path)
         if key.startswith(_SERIES):
             table, is_it = schema.series, schema.series.c.name == path
         return PublishedValue(
