@@ -50,7 +50,7 @@ def test_it_says_what_it_discloses_then_asks_and_overwrites_nothing(command):
     ("options", "answer", "status", "ending"),
     [
         (["--dry-run"], None, 0, "Nothing was saved."),
-        ([], "n\n", 1, "Nothing was saved."),
+        ([], "n\n", 1, "nothing was saved"),
         ([], "", 2, "nothing was saved; add --yes"),
         (["--json"], "y\n", 2, "add --yes or --dry-run"),
         (["--values", "sho", "--yes"], None, 1, "did you mean soh?"),

@@ -1,6 +1,5 @@
 """`twin share`, `twin unshare` and `twin erase`."""
 
-import sys
 from typing import Final
 
 import click
@@ -14,7 +13,7 @@ from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.output import print_sentence
+from twinledger.cli.shell.output import confirm, print_sentence
 from twinledger.client import Code, Content, Ledger, LedgerError, Twin
 from twinledger.client.content.private_paths import is_within
 from twinledger.ledger.catalogue.steps import Step
@@ -165,13 +164,7 @@ def _confirm(twin_id: str, contents: list[Content]) -> None:
     for each in contents:
         holders = ", ".join(each.present_holders)
         print_sentence(f"  {content_name(each.path)}, held by {holders}", err=True)
-    click.echo("Erase them? [y/N] ", err=True, nl=False)
-    answer = sys.stdin.readline()
-    if not answer:
-        click.echo(err=True)
-        raise click.UsageError("nothing was erased; pass --yes to erase without being asked")
-    if answer.strip().lower() not in {"y", "yes"}:
-        raise click.ClickException("nothing was erased")
+    confirm("Erase them?", "erased")
 
 
 def _await_step(name: str) -> str:

@@ -5,10 +5,15 @@ from typing import Any
 
 import click
 
-from twinledger.cli.exchange.progress import progress_bar
 from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.output import print_json, time_text, wants_json, warnings_json
+from twinledger.cli.shell.output import (
+    print_json,
+    progress_bar,
+    time_text,
+    wants_json,
+    warnings_json,
+)
 from twinledger.client import Export
 from twinledger.exchange.archive.manifest import PROVENANCE
 from twinledger.exchange.writers.destination import FORMAT_NAMES

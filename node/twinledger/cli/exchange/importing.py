@@ -6,11 +6,10 @@ from typing import Any, Final
 
 import click
 
-from twinledger.cli.exchange.progress import progress_bar
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
-from twinledger.cli.shell.output import print_json, wants_json, warnings_json
+from twinledger.cli.shell.output import print_json, progress_bar, wants_json, warnings_json
 from twinledger.cli.shell.table_options import table_options
 from twinledger.client import ImportPlan, ImportResult, LedgerError
 from twinledger.client.importing.plan import OnConflict
@@ -136,6 +135,7 @@ def _run(plan: ImportPlan, connection: Connection, *, yes: bool) -> ImportResult
 
 
 def _confirm() -> None:
+    """Unlike `output.confirm`, asks on standard output, and again after a typing error."""
     try:
         is_wanted = click.confirm("This cannot be undone. Record?")
     except click.Abort:

@@ -4,10 +4,10 @@ import time
 from collections.abc import Callable
 from typing import Final, TypeVar
 
-from twinledger.cli.exchange.progress import progress_bar
 from twinledger.cli.mirror.asking import mirror_reader
 from twinledger.cli.mirror.options import Files
 from twinledger.cli.shell.connection import Connection
+from twinledger.cli.shell.output import progress_bar
 from twinledger.mirror.following.status_file import read_running
 from twinledger.mirror.past.advice import StillReplaying
 from twinledger.mirror.past.progress import OnProgress

@@ -1,12 +1,9 @@
 """Says what a publication discloses, and asks before it takes effect."""
 
-import sys
 from collections.abc import Sequence
 from typing import Final
 
-import click
-
-from twinledger.cli.shell.output import print_sentence
+from twinledger.cli.shell import output
 from twinledger.ledger.escapes import path_name
 from twinledger.ledger.untrusted import legible_quote
 from twinledger.mirror.public.choosing import PublishedValue, Reach
@@ -101,16 +98,9 @@ def parts_text(parts: PartRelationship) -> str:
 def confirm(lines: Sequence[str], question: str, *, yes: bool) -> None:
     """Prints the lines on standard error and asks; raises unless the answer is yes."""
     for line in lines:
-        print_sentence(line, err=True)
-    if yes:
-        return
-    click.echo(f"{question} [y/N] ", err=True, nl=False)
-    answer = sys.stdin.readline()
-    if not answer:
-        click.echo(err=True)
-        raise click.UsageError("nobody answered, so nothing was changed; add --yes")
-    if answer.strip().lower() not in {"y", "yes"}:
-        raise click.ClickException("nothing was changed")
+        output.print_sentence(line, err=True)
+    if not yes:
+        output.confirm(question, "changed")
 
 
 def _value_text(value: PublishedValue) -> str:

@@ -2,7 +2,6 @@
 
 import os
 import re
-import sys
 from collections.abc import Sequence
 from functools import partial
 from itertools import count
@@ -18,7 +17,7 @@ from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.lazy_group import missing_extra
 from twinledger.cli.shell.options import FILE
-from twinledger.cli.shell.output import print_json, wants_json
+from twinledger.cli.shell.output import confirm, print_json, wants_json
 from twinledger.cli.shell.proving import save_proof
 from twinledger.files.user_files import write_new_file
 from twinledger.ledger.catalogue.steps import Step
@@ -121,7 +120,7 @@ def evidence(
     if not wants_json():
         _print_disclosure(case)
     if not (yes or dry_run):
-        _confirm()
+        confirm("Whoever gets the file can read all this. Save it?", "saved")
     path = None if dry_run else _save(case, out)
     if wants_json():
         saved = {"file": path and str(path), "bytes": len(case.proof.raw)}
@@ -163,19 +162,6 @@ def _print_disclosure(case: Case) -> None:
     for heading, sentences in sections.items():
         if sentences:
             click.echo("\n  ".join([heading, *sentences]) + "\n")
-
-
-def _confirm() -> None:
-    try:
-        is_wanted = click.confirm("Whoever gets the file can read all this. Save it?")
-    except click.Abort:
-        if sys.stdin.isatty():
-            raise
-        click.echo()
-        raise click.UsageError("nobody answered, so nothing was saved; add --yes") from None
-    if not is_wanted:
-        click.echo("Nothing was saved.")
-        click.get_current_context().exit(1)
 
 
 def _save(case: Case, out: Path | None) -> Path:
