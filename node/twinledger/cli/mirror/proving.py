@@ -66,13 +66,15 @@ def _from_mirror(
 
     click.echo("The nodes no longer keep that block, so the mirror proves it.", err=True)
     # Only a node knows the changes of the witnesses since any head.
-    head = trusted and connection.run(lambda ledger: ledger.prove(proofs.head(), trusted=trusted))
+    head = None
+    if trusted is not None:
+        head = connection.run(lambda ledger: ledger.prove(proofs.head(), trusted=trusted))
 
     def work(view: View, progress: OnProgress) -> Proof:
-        answers = PermittedProver(view, progress, head, trusted)
+        prover = PermittedProver(view, progress, head, trusted)
 
         def ask(question: Question) -> Proof:
-            proof = answers.prove(question)
+            proof = prover.prove(question)
             return _opened(proof, connection) if question.opens else proof
 
         return request(ask)

@@ -7,6 +7,7 @@ from typing import Final
 from nicegui import ui
 
 from twinledger.client.local_time import iso_time, local_microseconds
+from twinledger.files import html_verifier
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.cases.assembling import assemble
@@ -149,7 +150,7 @@ def _download(visit: Visit, case: Case, back: Callable[[], None]) -> None:
         elements.button(f"Download, {size}", save, "button primary")
         elements.button("Back", back)
     with Tag("p", text="The recipient drops the file on "):
-        elements.link("the verifier", "/verifier.html", target="_blank")
+        elements.link("the verifier", f"/{html_verifier.FILE_NAME}", target="_blank")
         elements.text(", a page that works offline, with this chain id:")
     Tag("pre", text=chain_id, tabindex=0)
     elements.note("They should get the page and the id from somebody other than you.")
