@@ -70,8 +70,12 @@ def test_a_program_gets_the_disclosure_with_the_files_name(command):
 
 
 def test_without_a_mirror_it_says_where_to_turn(command):
-    output = User().fail("CONFIG_INVALID", *command[:5])
+    output = User().fail(
+        "CONFIG_INVALID", *command[:5], "--values", "soh", "--to", "2026-03-01T00:00Z"
+    )
     assert "--dir or --database, or press Download evidence" in output
+    query = "to=2026-03-01T00:00:00Z&values=soh&max_kb=100&format=proof"
+    assert f"`/api/v1/twins/pack-7/evidence?{query}`" in output
 
 
 def test_a_time_before_the_first_block_leads_to_evidence_by_stated_dates(command):
@@ -83,7 +87,8 @@ def test_a_time_before_the_first_block_leads_to_evidence_by_stated_dates(command
 def test_without_the_mirrors_libraries_it_names_the_other_ways(command, monkeypatch):
     monkeypatch.delitem(sys.modules, "twinledger.mirror.cases.assembling", raising=False)
     monkeypatch.setitem(sys.modules, "sqlalchemy", None)
-    assert "or get /twins/ID/evidence" in User().fail("MISSING_EXTRA", *command, "--yes")
+    output = User().fail("MISSING_EXTRA", *command, "--values", "soh", "--yes")
+    assert "`/api/v1/twins/pack-7/evidence?values=soh&max_kb=100&format=proof`" in output
 
 
 def test_the_proof_of_an_idle_time_leads_to_evidence_that_covers_it(command, monkeypatch):

@@ -2,6 +2,8 @@
 
 import asyncio
 import json
+import re
+import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -9,6 +11,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
+from urllib.request import urlopen
 
 import pytest
 
@@ -16,6 +19,7 @@ from scripts.benchmark.chain import ADMIN, BLOCK_US, TIME_US, Chain, admin_of
 from tests.support.cli.commands import answer, invoke, run
 from tests.support.mirror.mirror_run import MirrorRun, submit
 from tests.support.mirror.rig import SECRET, restricted
+from tests.support.mirror.story import execute
 from tests.support.nodes.devnets import running_devnet
 from tests.support.nodes.joining import eventually, folder_for, member_with_keys, with_the_chain_of
 from twinledger.cli.mirror import jobs
@@ -67,7 +71,7 @@ def sold(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sold]:
         submit(
             layout,
             op.admit_identity(buyer.name, buyer.public_key, Role.DEVICE),
-            op.create_twin("pack-7", set={"co2": 4107, "recipe": SECRET}),
+            op.create_twin("pack-7", set={"co2": 4107, "recipe": SECRET, "Flow [l/s]": 3}),
             op.create_twin("cell-1"),
             op.relate("pack-7", "contains", "cell-1"),
             *restricted("pack-7", "buyer", "reported/co2"),
@@ -124,6 +128,69 @@ def test_without_a_mirror_the_refusal_says_how_to_name_one(sold: Sold, tmp_path:
     assert "--dir or --database" in refusal["next_step"]
 
 
+def test_the_advised_address_gives_the_claim_that_the_command_would(sold: Sold, tmp_path: Path):
+    chain_id = sold.layout.profile.chain_id
+    with MirrorRun(sold.layout, sold.layout.path / "mirror") as mirror:
+        for words in (("--property", "co2"), ("--property", "Flow [l/s]"), ()):
+            (address,) = re.findall("`(.*)`", invoke(*sold.words(*words, "--dir", tmp_path)).stderr)
+            with urlopen(mirror.url + address) as response:
+                downloaded = verify(response.read(), chain_id)
+            sold.prove(*words)
+            assert downloaded.disclosed == verify(sold.out.read_bytes(), chain_id).disclosed
+
+
+def test_no_address_is_advised_for_a_claim_that_has_none(sold: Sold, tmp_path: Path):
+    for words in (
+        *(("--history",), ("--trace",), ("--absent",), ("--file", "manual.pdf")),
+        ("--silent-between", sold.height - 1, sold.height),
+        ("--property", "relationship/contains/cell-1"),
+        ("--trusted-head", sold.out.with_name("head")),
+    ):
+        advice = sold.refusal(*words, "--dir", tmp_path)["next_step"]
+        assert "have this command run where that mirror is" in advice, words
+
+
+@pytest.mark.full
+def test_evidence_without_a_mirror_advises_the_address_of_the_same_file(sold: Sold, tmp_path: Path):
+    words = ("twin", "evidence", "pack-7", "--values", "co2,Flow [l/s]", "--from", "now-1d")
+    words += ("--relationship", "contains", "--yes", "--out", str(tmp_path / "case.proof"))
+    replace(sold.layout.profile, key=sold.layout.key_file("utility/admin")).save(tmp_path / "p")
+    refusal = json.loads(run(*words, "--profile", tmp_path / "p", "--dir", tmp_path).stderr)
+    assert "log in to it as utility/admin" in refusal["next_step"]
+    preview, download = re.findall("`(.*?)`", refusal["next_step"])
+    with MirrorRun(sold.layout, sold.layout.path / "mirror") as mirror:
+        since = re.findall("from=([^&]+)", preview)[0]
+        saved = answer(*words, "--from", since, *mirror.where)
+        assert json.loads(mirror.get(preview)[1])["discloses"] == saved["discloses"]
+        with urlopen(mirror.url + download) as response:
+            downloaded = verify(response.read(), sold.layout.profile.chain_id)
+    assert downloaded.as_json()["facts"] == saved["facts"]
+
+
+def test_a_stopped_mirror_that_is_behind_must_be_started(sold: Sold, tmp_path: Path):
+    shutil.copy(sold.layout.path / "mirror/mirror.sqlite", tmp_path)
+    for number in range(KEPT_HEIGHTS + 3):
+        newest = submit(sold.layout, op.create_twin(f"later-{number}")).height
+    refusal = sold.refusal("--at", newest - KEPT_HEIGHTS - 2, "--dir", tmp_path)
+    assert refusal["code"] == "HEIGHT_NOT_REACHED"
+    assert refusal["message"].startswith("This mirror cannot prove that yet: block")
+    assert refusal["next_step"].startswith("Start the mirror")
+
+
+def test_the_status_of_an_older_database_says_that_a_migration_is_due(sold: Sold, tmp_path: Path):
+    file = shutil.copy(sold.layout.path / "mirror/mirror.sqlite", tmp_path)
+    execute(f"sqlite:///{file}", "UPDATE mirror SET schema_version = 9")
+    (warning,) = answer("mirror", "status", "--devnet", sold.layout.path, "--dir", tmp_path)[
+        "warnings"
+    ]
+    assert warning.endswith("from version 9. The mirror migrates it when it starts.")
+
+
+def test_a_mistyped_database_is_not_blamed_on_the_trial_ledger(sold: Sold, tmp_path: Path):
+    message = sold.refusal("--database", tmp_path / "typo.sqlite")["message"]
+    assert message.endswith("name your member's mirror with --dir or --database.")
+
+
 def test_a_time_long_after_its_block_is_announced(sold: Sold, monkeypatch: pytest.MonkeyPatch):
     sold.prove()
     time_us = verify(sold.out.read_bytes(), sold.layout.profile.chain_id).claim.header.time_us
@@ -144,7 +211,9 @@ def test_the_command_waits_with_progress_while_a_running_mirror_replays_that_hei
         return prove(answers, question)
 
     monkeypatch.setattr(PermittedProver, "prove", after_replay)
-    assert "at block 500 of 2,000" in sold.refusal()["message"]  # the mirror is stopped
+    stopped = sold.refusal()
+    assert "at block 500 of 2,000" in stopped["message"]
+    assert stopped["next_step"].startswith("Start the mirror")
     for name, value in {"read_running": str, "_POLL_SECONDS": 0, "_LINE_SECONDS": 0}.items():
         monkeypatch.setattr(jobs, name, value)
     done = invoke(*sold.words())
@@ -153,7 +222,7 @@ def test_the_command_waits_with_progress_while_a_running_mirror_replays_that_hei
 
 
 @pytest.mark.full
-def test_only_an_old_height_needs_the_libraries_of_the_mirror(sold: Sold):
+def test_only_an_old_height_needs_the_libraries_of_the_mirror(sold: Sold, tmp_path: Path):
     script = "import sys; sys.modules.update(sqlalchemy=None, pydantic=None, plyvel=None)"
     start = "from twinledger.cli.root import root; root()"
 
@@ -163,6 +232,11 @@ def test_only_an_old_height_needs_the_libraries_of_the_mirror(sold: Sold):
 
     assert stderr("--at", "now") == ""
     assert "to add the mirror extra" in stderr()
+    replace(sold.layout.profile, key=sold.layout.key_file("utility/admin")).save(tmp_path / "p")
+    words = ["twin", "evidence", "pack-7", "--profile", str(tmp_path / "p")]
+    command = [sys.executable, "-c", f"{script}; {start}", *words]
+    done = subprocess.run(command, capture_output=True, text=True, check=False, cwd=tmp_path)
+    assert "`/api/v1/twins/pack-7/evidence?max_kb=100&format=proof`" in done.stderr
 
 
 class MemberMirror(MirrorRun):

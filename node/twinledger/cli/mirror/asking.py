@@ -4,9 +4,10 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import Concatenate, Final, ParamSpec, TypeVar
 
-from twinledger.cli.mirror.options import Files, require_mirror
+from twinledger.cli.mirror.options import DEFAULT_DATABASE, Files, require_mirror
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.output import print_warnings, wants_json
@@ -55,19 +56,20 @@ def mirror_reader(connection: Connection, files: Files) -> Iterator[MirrorReader
     if identity is None:
         raise LedgerError(Code.CONFIG_INVALID, "the profile names no key")
     with closing(Database.open(files.database)) as database:
-        _require_mirror(database, connection)
+        _require_mirror(database, files, connection)
         print_warnings(_await_mirror(database, files, connection))
         yield MirrorReader(database, identity.name)
 
 
-def _require_mirror(database: Database, connection: Connection) -> None:
+def _require_mirror(database: Database, files: Files, connection: Connection) -> None:
     try:
         require_mirror(database, connection.target.trusted.chain_id)
     except LedgerError as error:
         if error.code is not Code.CONFIG_INVALID:
             raise
         advice = "name your member's mirror with --dir or --database"
-        if devnet := connection.target.devnet:
+        devnet = connection.target.devnet
+        if devnet and Path(files.database) == (devnet.path / DEFAULT_DATABASE).absolute():
             advice = f"`{next_command(Step.START_DEVNET, devnet=devnet.path)}` starts one"
         raise LedgerError(error.code, f"{error.detail}; {advice}") from None
 

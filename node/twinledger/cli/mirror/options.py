@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 DATABASE_VARIABLE: Final = "TWINLEDGER_MIRROR_DATABASE"
 DEFAULT_FOLDER: Final = "mirror"
 _SQLITE_FILE: Final = "mirror.sqlite"
+DEFAULT_DATABASE: Final = Path(DEFAULT_FOLDER, _SQLITE_FILE)
 _VARIABLES: Final = {
     f"--{name}": f"TWINLEDGER_MIRROR__{name.upper().replace('-', '_')}"
     for name in (

@@ -4,7 +4,10 @@ The mirror's code is imported only then, so that all else works with the extra `
 """
 
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
+from typing import Final
+from urllib.parse import quote
 
 import click
 
@@ -14,50 +17,81 @@ from twinledger.cli.shell.lazy_group import missing_extra
 from twinledger.client import Code, LedgerError, Proof, Question, TrustedHead, proofs
 from twinledger.client.content.opening import proven_content, with_opened
 
-Request = Callable[[Callable[[Question], Proof]], Proof]
-"""Makes a proof with the function that it is given. That may take several questions."""
+Ask = Callable[[Question], Proof]
+Answer = Callable[[Question, Ask], Proof]
+"""Answers a question with the function that it is given. That may take further questions."""
+
+_SERVED_KEYS: Final = ("reported/", "desired/", "telemetry/")
 
 
 class _NoMirror(LedgerError):  # noqa: N818 - named like the errors of the SDK
     """The nodes have pruned a block, and no mirror is at hand."""
 
+    def __init__(self, detail: str, address: str | None) -> None:
+        super().__init__(Code.PRUNED, detail)
+        self._address = address
+
     @property
     def next_step(self) -> str:
         """The advice."""
-        return (
-            "A member's mirror proves any block. Name yours with --dir or --database, or download"
-            " the file from its /api/v1/twins/{twin}?at={height}&format=proof (docs/proofs.md)."
-        )
+        advice = "A member's mirror proves any block. Name yours with --dir or --database"
+        if self._address is None:
+            return f"{advice}, or have this command run where that mirror is (docs/proofs.md)."
+        return f"{advice}, or download the file from it at `{self._address}` (docs/proofs.md)."
+
+
+def _address_of(question: Question) -> str | None:
+    """Returns the address at which a mirror proves the same and no more; None if there is none."""
+    fields = question.fields
+    if question.opens or fields.get("height") is None:
+        return None
+    twin, at = f"/api/v1/twins/{fields['twin_id']}", f"at={fields['height']}"
+    if question.kind == "twin":
+        return f"{twin}?{at}&format=proof"
+    key = fields.get("key", "")
+    # A browser would resolve dots, and so ask for something else.
+    if key.startswith(_SERVED_KEYS) and {".", ".."}.isdisjoint(key.split("/")):
+        return f"{twin}/values/{quote(key)}?{at}&claim=property&format=proof"
+    return None
 
 
 def prove_at_any_age(
-    request: Request, trusted: TrustedHead | None, connection: Connection, files: Files
+    question: Question,
+    answer: Answer,
+    trusted: TrustedHead | None,
+    connection: Connection,
+    files: Files,
 ) -> Proof:
     """Returns the nodes' proof, or else the mirror's.
 
     Raises:
         LedgerError: as `Ledger.prove` does; PRUNED names who else can prove it.
     """
+    request = partial(answer, question)
     try:
         return request(lambda each: connection.run(lambda it: it.prove(each, trusted=trusted)))
     except LedgerError as error:
         if error.code is not Code.PRUNED:
             raise
-        if not _is_present(files):
-            raise _NoMirror(error.code, f"{error.detail}; no mirror is in {files.folder}") from None
+        if not has_mirror(files):
+            address = None if trusted else _address_of(question)  # its files begin at the genesis
+            raise _NoMirror(f"{error.detail}; no mirror is in {files.folder}", address) from None
     try:
         return _from_mirror(request, trusted, connection, files)
     except ModuleNotFoundError as error:
         raise missing_extra("mirror", error) from error
 
 
-def _is_present(files: Files) -> bool:
+def has_mirror(files: Files) -> bool:
     """Returns whether the user has named a database, or the mirror's folder has one."""
     return bool(click.get_current_context().params.get("database")) or Path(files.database).exists()
 
 
 def _from_mirror(
-    request: Request, trusted: TrustedHead | None, connection: Connection, files: Files
+    request: Callable[[Ask], Proof],
+    trusted: TrustedHead | None,
+    connection: Connection,
+    files: Files,
 ) -> Proof:
     from twinledger.cli.mirror.jobs import run_job
     from twinledger.mirror.past.progress import OnProgress

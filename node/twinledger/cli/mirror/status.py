@@ -16,7 +16,7 @@ from twinledger.cli.shell.output import (
     wants_json,
 )
 from twinledger.ledger.catalogue import CATALOGUE
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.position import read_position
 from twinledger.mirror.following.progress import OutputReport, TriggerReport, WebhookReport
@@ -82,8 +82,7 @@ def _add_database(report: Status, database: Database, chain_id: bytes) -> None:
         require_mirror(database, chain_id)
         with database.reading(any_version=True) as snapshot:
             position = read_position(snapshot)
-        with suppress_codes(Code.DATABASE_OLDER), database.reading() as snapshot:
-            report.past = tuple(spans(snapshot))
+        _add_past(report, database)
     except LedgerError as error:
         if report.pid is None and not CATALOGUE[error.code].waiting_helps:
             raise
@@ -98,6 +97,16 @@ def _add_database(report: Status, database: Database, chain_id: bytes) -> None:
     if position.newest is not None:
         report.history_from, report.history_height = position.history_from, position.newest.height
         report.block_time_us = position.newest.time_us
+
+
+def _add_past(report: Status, database: Database) -> None:
+    try:
+        with database.reading() as snapshot:
+            report.past = tuple(spans(snapshot))
+    except LedgerError as error:
+        if error.code is not Code.DATABASE_OLDER:
+            raise
+        report.warnings.append(f"{error.detail}. The mirror migrates it when it starts.")
 
 
 def _add_ledger(report: Status, connection: Connection) -> None:

@@ -6,10 +6,12 @@ from collections.abc import Sequence
 from functools import partial
 from itertools import count
 from pathlib import Path
+from urllib.parse import quote, urlencode
 
 import click
 
 from twinledger.cli.mirror.options import Files, mirror_options
+from twinledger.cli.mirror.proving import has_mirror
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import time_of
 from twinledger.cli.shell.completion import twin_argument
@@ -20,6 +22,7 @@ from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import confirm, print_json, wants_json
 from twinledger.cli.shell.proving import save_proof
 from twinledger.files.user_files import write_new_file
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import to_json
@@ -33,6 +36,27 @@ from twinledger.mirror.cases.request import (
 from twinledger.mirror.typed_names import split_names
 
 _STEM_LENGTH_MAX = 100
+
+
+class _NoMirror(LedgerError):  # noqa: N818 - named like the errors of the SDK
+    """A mirror's database cannot be read here, but a mirror makes the same file on request."""
+
+    def __init__(self, cause: LedgerError, request: CaseRequest, connection: Connection) -> None:
+        super().__init__(cause.code, cause.detail)
+        self._address, self._identity = _address_of(request), connection.target.identity
+
+    @property
+    def next_step(self) -> str:
+        """The advice. Another identity may read more, and its file would disclose that."""
+        remedy = "Name your member's mirror with --dir or --database"
+        if self.code is Code.MISSING_EXTRA:
+            remedy = "Add that extra if you can read the mirror's database"
+        login = f" as {self._identity.name}" if self._identity else ""
+        return (
+            f"{remedy}, or press Download evidence on the twin's page in its explorer. Or log in to"
+            f" it{login}: `{self._address}` says what the file would disclose, and"
+            f" `{self._address}&format=proof` downloads it."
+        )
 
 
 @exampled_command(
@@ -132,6 +156,9 @@ def evidence(
 
 
 def _assemble(request: CaseRequest, connection: Connection, files: Files) -> Case:
+    if not (has_mirror(files) or connection.target.devnet):
+        absent = LedgerError(Code.CONFIG_INVALID, f"no mirror is in {files.folder}")
+        raise _NoMirror(absent, request, connection)
     try:  # the other commands of the group work without the mirror's libraries
         from twinledger.cli.mirror.jobs import run_job
         from twinledger.mirror.cases.assembling import assemble
@@ -139,18 +166,31 @@ def _assemble(request: CaseRequest, connection: Connection, files: Files) -> Cas
         missing = missing_extra("mirror", error)
         if not isinstance(missing, LedgerError):
             raise
-        advice = (
-            "it also needs the mirror's database. Without that, press Download evidence on the"
-            " twin's page in the mirror's explorer, or get /twins/ID/evidence from its REST API"
-        )
-        raise LedgerError(missing.code, f"{missing.detail}; {advice}") from error
+        raise _NoMirror(missing, request, connection) from error
+    return run_job(connection, files, partial(assemble, request=request))
+
+
+def _address_of(request: CaseRequest) -> str:
+    """Returns the address at which a mirror answers this very request."""
+    parameters = {
+        "from": _time_parameter(request.from_us),
+        "to": _time_parameter(request.to_us),
+        "values": ",".join(request.values),
+        "with_parts": "true" if request.with_parts else "",
+        "relationship": ",".join(request.relationships),
+        "max_kb": str(request.kilobytes),
+    }
+    given = {name: text for name, text in parameters.items() if text}
+    return (
+        f"/api/v1/twins/{request.twin_id}/evidence?{urlencode(given, safe=',/:', quote_via=quote)}"
+    )
+
+
+def _time_parameter(time_us: int | None) -> str:
     try:
-        return run_job(connection, files, partial(assemble, request=request))
-    except LedgerError as error:
-        if error.code is not Code.CONFIG_INVALID or connection.target.devnet:
-            raise
-        advice = "or press Download evidence on the twin's page in that mirror's explorer"
-        raise LedgerError(error.code, f"{error.detail}, {advice}") from None
+        return "" if time_us is None else Timestamp(time_us).isoformat()
+    except (LedgerError, ValueError, OverflowError):  # it is in no calendar
+        return str(time_us)
 
 
 def _print_disclosure(case: Case) -> None:

@@ -2,7 +2,6 @@
 
 import time
 from collections.abc import Callable
-from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -122,7 +121,7 @@ def prove(
     else:
         question = proofs.twin(twin_id, at=height)
     trusted = None if head is None else TrustedHead.load(head)
-    proof = prove_at_any_age(partial(_answer, question), trusted, connection, files)
+    proof = prove_at_any_age(question, _answer, trusted, connection, files)
     deliver_proof(proof, head, out, connection, _warn_of_older_block(path, proof, at))
 
 

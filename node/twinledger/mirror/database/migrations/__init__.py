@@ -27,7 +27,7 @@ def _to_version_10(connection: Connection, progress: Progress) -> None:
 
 
 _TO_VERSION_10: Final = Migration(
-    "series get ids, the tables know protocol 2, and records keep their versions", _to_version_10
+    "the tables get what they lack of this version, such as the versions of records", _to_version_10
 )
 FORMAT: Final = Format[Connection](oldest=5, migrations=(_TO_VERSION_10,) * 5)
 """Add a migration with every change of `schema` or `views`."""
