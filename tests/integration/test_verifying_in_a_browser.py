@@ -25,6 +25,9 @@ from tests.support.proofs.cases import everything
 from tests.support.proofs.disputes import dispute, dispute_files, fair_case
 from tests.support.proofs.files import FORMATS, Ledger, ProofFile, files_of, published_files
 from tests.support.proofs.html_verifier import SMALL_LAPTOP, URL, HtmlVerifier
+from tests.support.proofs.repairs import repair_files, repairs
+from twinledger.ledger.names import TwinId
+from twinledger.proofs.building.histories import history_claim
 from tests.support.proofs.machine import machine_files
 from tests.support.proofs.stories import opened_files, story
 from twinledger.client import operations
@@ -260,11 +263,32 @@ def test_a_warning_that_was_dated_back_is_marked_and_every_case_is_drawn(shared,
     cases = {each.name: each for each in dispute_files()} | machine_files()
     assert {agreed(shared, each, tmp_path) for each in cases.values()} == {"PROVEN"}
     shared.check(cases["dated back"])
-    assert shared.texts(".alarm .remark") == [
-        " It reached the ledger LATER than an entry with a later date."
-    ]
+    assert "recorded LATER than a change of pack-7's soh" in shared.texts(".alarm .remark")[0]
     assert "which was recorded LATER" in shared.texts(".sample .remark")[0]
-    assert shared.texts(".value .label") == ["New value: note · company: utility"]
+    assert "New value: note · company: utility" in shared.texts(".value .label")
+    shared.check(repair_files()["swap"])
+    labels = [each.partition(":")[0] for each in shared.texts("#timeline .label")]
+    assert labels == ["Linked", "Link removed", "Linked"]
+
+
+def test_a_history_marks_an_alarm_that_is_dated_just_before_a_failed_state(shared):
+    ledger = repairs()
+    claim = history_claim(ledger.builder(), TwinId("pack-7"), None, lambda *_: True)
+    assert shared.check(ledger.file("", claim)) == "PROVEN"
+    assert shared.texts(".alarm .remark")[:2] == [
+        " It was recorded first, before every later-dated entry of the timeline.",
+        " It was recorded LATER than a change of pack-7's state, which is dated less than a minute"
+        " after it.",
+    ]
+    assert shared.page.title() == "PROVEN - pack-7 - twinledger verifier"
+
+
+def test_only_a_rejection_is_announced_as_one(shared):
+    announced = []
+    for name in ("block", "case of a part"):
+        assert shared.check(machine_files()[name]) == "PROVEN"
+        announced.append(shared.page.is_visible("#rejection"))
+    assert announced == [True, False]
 
 
 def test_a_history_has_its_alarm_and_its_incident_with_both_times(shared):
@@ -330,6 +354,8 @@ def test_the_page_is_accessible_fits_a_phone_and_prints_only_the_result(offline,
     assert axe(tab) == []
     tab.set_viewport_size(PHONE)
     assert not scrolls_sideways(tab)
+    tops = [tab.locator(it).bounding_box()["y"] for it in ("#headline", "#timeline", "#sentences")]
+    assert tops == sorted(tops)
     tab.emulate_media(media="print")
     assert tab.locator("button:visible, input:visible").count() == 0
     assert tab.is_visible("#identity")

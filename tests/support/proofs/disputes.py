@@ -66,10 +66,10 @@ class Dispute(Ledger):
         receipts = [BlockReceipts(builder.block(at), own) for at, own in sorted(blocks.items())]
         return CaseClaim(twin_id, tuple(shown), tuple(receipts))
 
-    def totals(self, series, hours=48, *, hourly=False) -> list[bytes]:
+    def totals(self, series, hours=48, *, hourly=False, twin_id="pack-7") -> list[bytes]:
         """Returns the keys of a series' totals from 1 March on, and of all their corrections."""
-        keys = covering_keys("pack-7", series, MARCH_US, MARCH_US + hours * HOUR_US, hourly=hourly)
-        corrections = self.state.scan(f"correction/pack-7/{series}/".encode())
+        keys = covering_keys(twin_id, series, MARCH_US, MARCH_US + hours * HOUR_US, hourly=hourly)
+        corrections = self.state.scan(f"correction/{twin_id}/{series}/".encode())
         return [each.encode() for each in keys] + [key for key, _ in corrections]
 
     @property

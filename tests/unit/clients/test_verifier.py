@@ -24,6 +24,7 @@ from tests.support.proofs.files import (
 )
 from tests.support.proofs.forgeries import forged
 from tests.support.proofs.machine import machine_files, unsound_cases
+from tests.support.proofs.repairs import repair_files
 from tests.support.proofs.stories import opened_files, random_floats, story, traffic
 from tests.support.twins import build
 from tests.support.twins.bad_operations import BAD
@@ -68,7 +69,7 @@ def test_every_kind_of_file_with_awkward_values_reads_alike(verifiers: Verifiers
 
 
 def test_cases_read_alike(verifiers: Verifiers):
-    files = list(dispute_files())
+    files = [*dispute_files(), *repair_files().values()]
     assert verifiers.agreed(files) == {"PROVEN": len(files)}
 
 

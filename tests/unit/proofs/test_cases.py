@@ -37,14 +37,12 @@ def test_the_summary_says_that_a_warning_came_before_the_failure_and_who_says_so
     headline, signed, alarm, fire, *_ = proven(fair_case()).summary
 
     assert "They include 1 alarm: hot." in headline
-    assert signed == "2 of the 2 companies signed this ledger state."
-    assert alarm == (
+    assert signed.endswith("They vouch for the recording, not for what an entry's author says.")
+    assert alarm.startswith(
         "Dated 2 March 2026 at 01:00:00 UTC: the rule utility/rule@1 of the company utility raised"
-        " the event hot on pack-7 (recorded on 27 November 2026 at 00:00:00 UTC)."
+        " the event hot on pack-7."
     )
-    assert fire.endswith(
-        "That is 10 hours and 12 minutes after the alarm hot, which was recorded first."
-    )
+    assert "That is 10 hours and 12 minutes after the alarm hot, which was recorded first." in fire
 
 
 def test_a_warning_that_was_dated_back_is_told_from_one_that_came_in_time():
@@ -53,7 +51,7 @@ def test_a_warning_that_was_dated_back_is_told_from_one_that_came_in_time():
 
     _, _, alarm, fire, *_ = proven(claim).summary
 
-    assert alarm.endswith("It reached the ledger LATER than an entry with a later date.")
+    assert "It was recorded LATER than a change of pack-7's soh, which is dated 272 days" in alarm
     assert "after the alarm smoke, which was recorded LATER." in fire
 
 
@@ -211,11 +209,12 @@ def test_a_series_gets_no_unit_from_a_model_that_is_shown_only_before_its_sample
     ledger = dispute()
     values = [f"model/{PACK}".encode(), *ledger.totals("heat")]
 
-    def unit(block):
-        claim = ledger.case({ledger.heights[block]: SOH, ledger.size - 1: {}}, values)
+    def unit(*blocks):
+        states = {ledger.heights[each]: SOH for each in blocks}
+        claim = ledger.case(states | {ledger.size - 1: {}}, values)
         return facts(claim)["series"][0]["unit"]
 
-    assert (unit("made"), unit("burnt")) == ("", "degreeCelsius")
+    assert (unit("made"), unit("made", "burnt")) == ("", "degreeCelsius")
 
 
 def test_a_file_names_the_series_of_which_it_holds_single_samples():

@@ -13,6 +13,7 @@ from twinledger.proofs import approvals, traces
 from twinledger.proofs.building.reads import block_claim
 from twinledger.proofs.checking.result import Proven
 from twinledger.proofs.verify import verify
+from twinledger.proofs.wording.overviews import _WARNINGS, _warnings
 
 
 def proven(file: ProofFile) -> Proven:
@@ -54,16 +55,16 @@ def test_the_overview_of_a_history_counts_its_changes_and_has_an_alarm_of_each_n
             " CORRECTED or withdrawn."
         ),
         (
+            "2 alarms were NOT recorded in the order of the dates: hot was recorded LATER than"
+            " change 21, which is dated 267 days and 22 hours after it."
+        ),
+        (
             "Newest of 7 such alarms since 30 November 2026: on 30 November 2026 at 00:00:00 UTC"
             " utility/admin raised the event noise on pack-7."
         ),
         (
             "Alarm: on 29 November 2026 at 00:00:00 UTC the rule utility/rule@1 raised the event"
             " hot on pack-7, stating that this was observed on 3 March 2026 at 02:00:00 UTC."
-        ),
-        (
-            "Alarm: on 28 November 2026 at 00:00:00 UTC utility/admin raised the event smoke on"
-            " pack-7, stating that this was observed on 1 March 2026 at 00:00:00 UTC."
         ),
         (
             "The values written last: the latest sample of wear = 1.0, the latest sample of heat ="
@@ -137,3 +138,11 @@ def test_every_overview_fits_half_a_page_and_loses_no_warning():
         for word in ("REJECTED", "FAILED", "DECLINED", "CORRECTED", "NOT"):
             if word in "".join(result.summary):
                 assert word in "".join(result.overview), file.name
+
+
+def test_every_kind_of_warning_is_recognized_in_a_real_sentence():
+    """The patterns read other modules' English, so a rewording would drop a warning silently."""
+    files = (*files_of(story(2)), *machine_files().values())
+    sentences = {each for file in files for each in proven(file).summary}
+    recognized = {kind for each in sentences for kind in _warnings(each)}
+    assert [each.label for each in _WARNINGS if each not in recognized] == []

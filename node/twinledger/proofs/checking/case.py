@@ -27,7 +27,7 @@ from twinledger.proofs.checking.reads import (
     checked_part,
 )
 from twinledger.proofs.checking.result import CheckedClaim
-from twinledger.proofs.checking.timeline import Happening, timeline
+from twinledger.proofs.checking.timeline import Happening, timeline_and_links
 from twinledger.proofs.checking.totals import totals_in
 from twinledger.proofs.checking.transactions import check_effects
 from twinledger.proofs.checking.trust import check_included, errors_as
@@ -49,7 +49,7 @@ from twinledger.twins.models.describing import Part, all_parts, part_at, preferr
 from twinledger.twins.models.records import MODELS
 from twinledger.twins.series.corrections import CORRECTIONS, split_hour_record_key
 from twinledger.twins.series.totals import TOTALS, TotalsKey
-from twinledger.v1.model_pb2 import Model
+from twinledger.v1.model_pb2 import Labels, Model
 
 STATES_MAX: Final = 100
 MODELS_MAX: Final = 100
@@ -71,8 +71,6 @@ def check_case(claim: CaseClaim, head: Checkpoint) -> CheckedClaim:
             check_value(state_headers[-1], each)
         models, series = _records(claim.states[-1])
     meanings = _Meanings(models)
-    for totals in series:
-        totals.update(meanings.of_series(states, totals))
     with errors_as(Code.PROOF_TRANSACTION):
         check_ascending([each.height for each in block_headers])
         happenings = [
@@ -80,13 +78,17 @@ def check_case(claim: CaseClaim, head: Checkpoint) -> CheckedClaim:
             for header, block in zip(block_headers, claim.blocks, strict=True)
             for each in _happenings(header, block)
         ]
+    for totals in series:
+        totals.update(meanings.of_series(states, happenings, totals))
+    with errors_as(Code.PROOF_TRANSACTION):
         facts: Facts = {
             "case": claim.id,
             "states": states,
             "values": _courses(states, meanings),
             "series": series,
             "models": list(models),
-            "timeline": timeline(happenings, states, series),
+            "model_labels": {key: _label(each.labels) for key, each in models.items()},
+            **timeline_and_links(claim.id, happenings, states, series),
         }
         facts["discloses"] = list(disclosure(claim, facts, [it.applied for it in happenings]))
     newest = max((*state_headers, *block_headers), key=lambda each: each.height)
@@ -142,6 +144,10 @@ def _records(state: BlockState) -> tuple[dict[str, Model], list[Facts]]:
     return {each.model.id: each.model for each in models_in(models)}, series
 
 
+def _label(labels: Labels) -> str:
+    return preferred_text(labels.display_name) if labels.display_name else ""
+
+
 class _Meanings:
     """The display names and units that the file's models give. Without a model they are empty."""
 
@@ -158,15 +164,22 @@ class _Meanings:
         part, keys = part_at(self._parts[model_id], path)
         if part is None:
             return {"label": "", "unit": ""}
-        texts = () if keys else part.content.labels.display_name
-        return {"label": preferred_text(texts) if texts else "", "unit": part.unit(keys)}
+        return {"label": "" if keys else _label(part.content.labels), "unit": part.unit(keys)}
 
-    def of_series(self, states: Sequence[Facts], totals: Facts) -> Facts:
-        """The same for a series, if its twin is shown with one model, and after the last sample."""
-        twins = [it for state in states for it in state["twins"] if it["id"] == totals["twin"]]
-        is_known = len({it["model"] for it in twins}) == 1
-        is_known = is_known and twins[-1]["version"] >= totals["last_version"]
-        return self.of(twins[-1]["model"] if is_known else "", totals["series"])
+    def of_series(
+        self, states: Sequence[Facts], happenings: Sequence[Happening], totals: Facts
+    ) -> Facts:
+        """The same for a series, if its twin has one model from its first sample to its last."""
+        twins = (it for state in states for it in state["twins"] if it["id"] == totals["twin"])
+        shown = {it["version"]: it["model"] for it in twins}
+        for _, _, (_, event, operation, _, _) in happenings:
+            field = operation.WhichOneof("kind") or ""
+            if event.subject == totals["twin"] and field in ("create_twin", "migrate_twin"):
+                shown[event.version] = getattr(operation, field).model
+        is_known = len(set(shown.values())) == 1
+        is_known = is_known and min(shown) <= totals["first_version"]
+        is_known = is_known and max(shown) >= totals["last_version"]
+        return self.of(shown[max(shown)] if is_known else "", totals["series"])
 
     def _is_whole(self, model_id: str) -> bool:
         needed = [model_id]
@@ -180,6 +193,7 @@ class _Meanings:
 def _courses(states: Sequence[Facts], meanings: _Meanings) -> list[Facts]:
     """Returns each property with its values in order, each with the last state that shows it."""
     courses: dict[tuple[str, str, str], Facts] = {}
+    last_versions = {twin["id"]: twin["version"] for state in states for twin in state["twins"]}
     for state in states:
         for twin in state["twins"]:
             for leaf in twin["properties"]:
@@ -190,6 +204,7 @@ def _courses(states: Sequence[Facts], meanings: _Meanings) -> list[Facts]:
                 if points and points[-1]["origin"] == leaf["origin"]:
                     points.pop()
                 course["label"] = meaning["label"]
+                course["at_end"] = twin["version"] == last_versions[twin["id"]]
                 points.append(_point(leaf, meaning["unit"], state))
     for course in courses.values():
         pairs = pairwise(course["points"])
@@ -215,12 +230,13 @@ def _happenings(header: BlockHeader, block: BlockReceipts) -> Iterator[Happening
         check_leaf(header.receipts_root, proof.receipt, decode_path(proof.path), proof.sides)
     check_ascending(position_of(it.sides, len(it.path) // _HASH_BYTES) for it in block.receipts)
     for proof in block.receipts:
-        yield from (Happening(header, each) for each in _applied(proof))
+        receipt = Receipt.decode(proof.receipt)
+        for each in _applied(receipt, proof):
+            yield Happening(header, receipt.transaction_id, each)
 
 
-def _applied(proof: ReceiptProof) -> Iterator[Applied]:
+def _applied(receipt: Receipt, proof: ReceiptProof) -> Iterator[Applied]:
     """Yields the disclosed operations of a receipt whose inclusion was checked."""
-    receipt = Receipt.decode(proof.receipt)
     if not receipt.committed or receipt.effects:
         raise LedgerError(Code.PROOF_TRANSACTION, "it is no leaf of a committed transaction")
     if proof.transaction is None and not proof.effects:

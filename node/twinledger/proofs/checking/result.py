@@ -82,6 +82,8 @@ class Proven:
         main, *others = summarize(self.disclosed, self.claim.header, self.claim.facts)
         companies = plural(len(self.witness_set.seats), "company", "companies")
         signed = f"{len(self.signers)} of the {companies} signed this ledger state."
+        if self.disclosed.kind == "case":
+            signed += " They vouch for the recording, not for what an entry's author says."
         if self.recovery is not None:
             others.insert(
                 0,

@@ -1,7 +1,6 @@
-"""The timeline of a case: its checked operations and corrections, in the order of their dates.
+"""The timeline of a case: its operations, values, links and corrections, in the order of dates.
 
-An entry's date is its author's word, and its block is the ledger's. A warning can be dated back, so
-an alarm or a sample says when it reached the ledger after one of its twin with a later date.
+An entry's date is its author's word, and its block is the ledger's: `ordering` compares the two.
 """
 
 from __future__ import annotations
@@ -16,10 +15,11 @@ from twinledger.ledger import values
 from twinledger.ledger.canonical import MAX_DEPTH, CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.json_form import value_to_json
+from twinledger.ledger.json_form import value_from_json, value_to_json
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.receipt import EventKind
-from twinledger.proofs.wording import case as wording
+from twinledger.proofs.checking.ordering import compare_dates
+from twinledger.proofs.wording import entries as wording
 from twinledger.twins.effects import Applied
 from twinledger.v1 import operation_pb2, telemetry_pb2
 
@@ -37,45 +37,112 @@ _KINDS: Final = {
     EventKind.UNRELATED: "relationship",
     EventKind.SAMPLES_CORRECTED: "correction",
 }
-_COMPARED: Final = ("alarm", "sample")
+_STATUSES: Final = ("string_value", "bool_value")
+"""The values that no chart can show, such as "failed"."""
 
 Facts = dict[str, Any]
+_Write = tuple[str, str, str, tuple[str, ...]]
+"""A twin, the top of a property's path or a link, a transaction's id, and the authors."""
 
 
 class Happening(NamedTuple):
-    """A disclosed operation that took effect, and its block."""
+    """A disclosed operation that took effect, with its block and its transaction."""
 
     header: BlockHeader
+    transaction_id: bytes
     applied: Applied
 
 
-def timeline(
-    happenings: Sequence[Happening], states: Sequence[Facts], series: Sequence[Facts]
-) -> list[Facts]:
-    """Returns the entries about the twins that the states show, and those of the corrections."""
+def timeline_and_links(
+    subject: str, happenings: Sequence[Happening], states: Sequence[Facts], series: Sequence[Facts]
+) -> Facts:
+    """Returns the `timeline` of the twins that the states show, and the `links` of the subject."""
     shown = {twin["id"] for state in states for twin in state["twins"]}
     totals = {(each["twin"], each["series"]): each for each in series}
-    entries = [
-        entry
-        for each in happenings
-        if each.applied.event.version and each.applied.event.subject in shown
-        for entry in _entries(each)
-    ]
+    relevant = [each for each in happenings if _concerns(each.applied, shown)]
+    entries = [entry for each in relevant for entry in _entries(each)]
     for entry in entries:
         if entry["kind"] == "sample":
             of_series = totals.get((entry["twin"], entry["name"]))
             is_counted = entry["height"] <= states[-1]["height"]
             entry["corrected"] = _is_corrected(entry, of_series if is_counted else None)
+    # A state shows how its block ended, so its leaves come after that block's operations.
+    entries += _leaf_entries(states, {write for each in relevant for write in _writes(each)})
     entries += [
         _correction(each, record) for each in series for record in each["correction_records"]
     ]
-    entries.sort(key=lambda each: (each["time_us"], each["height"]))
-    _compare(entries)
-    return [{**each, "remarks": list(wording.remarks(each))} for each in entries]
+    entries.sort(key=itemgetter("height"))
+    links = _links(subject, entries, states)
+    entries.sort(key=itemgetter("time_us"))
+    compare_dates(entries)
+    timeline = [{**each, "remarks": list(wording.remarks(each))} for each in entries]
+    return {"timeline": timeline, "links": links}
+
+
+def _concerns(applied: Applied, twin_ids: set[str]) -> bool:
+    operation, event = applied.operation, applied.event
+    ends = (event.subject, operation.relate.target_id, operation.unrelate.target_id)
+    return bool(event.version) and not twin_ids.isdisjoint(ends)
+
+
+def _writes(happening: Happening) -> Iterator[_Write]:
+    operation = happening.applied.operation
+    writers = (operation.create_twin, operation.update_twin, operation.migrate_twin)
+    keys = [change.path.partition("/")[0] for each in writers for change in each.changes]
+    if operation.HasField("relate"):
+        keys.append(f"{operation.relate.name}/{operation.relate.target_id}")
+    twin_id, authors = happening.applied.event.subject, tuple(happening.applied.authors)
+    return ((twin_id, key, happening.transaction_id.hex(), authors) for key in keys)
+
+
+def _leaf_entries(states: Sequence[Facts], writes: set[_Write]) -> Iterator[Facts]:
+    """Yields each value and link once, unless the operation that wrote it is an entry."""
+    leaves = {
+        (twin["id"], naming, leaf["origin"]["transaction_id"]): leaf
+        for state in states
+        for twin in state["twins"]
+        for leaf in (*twin["properties"], *twin["relationships"])
+        for naming in [tuple(map(leaf.get, ("section", "path", "name", "target")))]
+    }
+    for (twin_id, _, transaction_id), leaf in leaves.items():
+        origin = leaf["origin"]
+        if "target" in leaf:
+            key = f"{leaf['name']}/{leaf['target']}"
+            own = {"kind": "relationship", **_link(leaf["name"], leaf["target"], is_removal=False)}
+        else:
+            key = leaf["path"].partition("/")[0]
+            is_status = isinstance(value_from_json(leaf["value"]), str | bool)
+            own = {"kind": "value", "name": leaf["path"], "is_status": is_status}
+        if (twin_id, key, transaction_id, tuple(origin["authors"])) not in writes:
+            text = wording.leaf_text(twin_id, leaf)
+            yield {**own, "twin": twin_id, **_of_origin(origin), "text": text}
+
+
+def _of_origin(origin: Facts) -> Facts:
+    observed_us = origin["observed_at_us"]
+    return {
+        "time_us": origin["block_time_us"] if observed_us is None else observed_us,
+        **{key: origin[key] for key in ("height", "block_time_us", "authors")},
+    }
+
+
+def _link(name: str, target: str, *, is_removal: bool) -> Facts:
+    return {"name": name, "target": target, "is_removal": is_removal}
+
+
+def _particulars(field: str | None, message: Any) -> Facts:
+    """Returns what an entry says beyond who and when. An update is named after its first status."""
+    if field in ("relate", "unrelate"):
+        return _link(message.name, message.target_id, is_removal=field == "unrelate")
+    if field == "update_twin" and message.changes:
+        statuses = [it for it in message.changes if it.set.WhichOneof("kind") in _STATUSES]
+        path = (statuses or message.changes)[0].path
+        return {"kind": "value", "name": path, "is_status": bool(statuses)}
+    return {"name": message.name if field == "raise_event" else ""}
 
 
 def _entries(happening: Happening) -> Iterator[Facts]:
-    header, (_, event, signed, authors, effect) = happening
+    header, _, (_, event, signed, authors, effect) = happening
     operation = operation_pb2.Operation()
     operation.CopyFrom(signed)
     field = operation.WhichOneof("kind")
@@ -88,7 +155,7 @@ def _entries(happening: Happening) -> Iterator[Facts]:
     entry = {
         "kind": _KINDS.get(event.kind, "change"),
         "twin": event.subject,
-        "name": operation.raise_event.name,
+        **_particulars(field, message),
         "time_us": time_us,
         "height": header.height,
         "block_time_us": header.time_us,
@@ -136,16 +203,43 @@ def _correction(totals: Facts, record: Facts) -> Facts:
     }
 
 
-def _compare(entries: Sequence[Facts]) -> None:
-    """Adds `late` to alarms and samples, and `after_alarm` to the first sample after an alarm."""
-    compared = [each for each in entries if each["kind"] in _COMPARED]
-    least_heights: dict[str, int] = {}
-    for entry in reversed(compared):
-        least = min(least_heights.get(entry["twin"], entry["height"]), entry["height"])
-        least_heights[entry["twin"]], entry["late"] = least, entry["height"] > least
-    alarms: dict[str, Facts] = {}
-    for entry in compared:
-        if entry["kind"] == "alarm":
-            alarms[entry["twin"]] = entry
-        elif alarm := alarms.pop(entry["twin"], None):
-            entry["after_alarm"] = {key: alarm[key] for key in ("name", "time_us", "height")}
+def _links(subject: str, entries: Sequence[Facts], states: Sequence[Facts]) -> list[Facts]:
+    """Returns the links of the case's twin by date, given entries in the order of recording."""
+    changes: dict[tuple[str, str, str], list[Facts]] = {}
+    for entry in entries:
+        if "target" in entry and subject in (entry["twin"], entry["target"]):
+            changes.setdefault((entry["twin"], entry["name"], entry["target"]), []).append(entry)
+    last_states = {
+        (twin["id"], link["name"], link["target"]): state
+        for state in states
+        for twin in state["twins"]
+        for link in twin["relationships"]
+    }
+    last_height = max(
+        it["height"] for it in states for twin in it["twins"] if twin["id"] == subject
+    )
+    links = []
+    for (source, name, target), own in sorted(changes.items()):
+        removed = own.pop() if own[-1]["is_removal"] else None
+        added = own.pop() if own and not own[-1]["is_removal"] else None
+        state = last_states.get((source, name, target))
+        if state and added and state["height"] < added["height"]:
+            state = None
+        end = "standing" if state and state["height"] >= last_height else "unknown"
+        links.append(
+            {
+                "source": source,
+                "name": name,
+                "target": target,
+                "added": added and _authorship(added),
+                "removed": removed and _authorship(removed),
+                "shown_us": state and state["time_us"],
+                "end": "removed" if removed else end,
+                "earlier_entries": len(own),
+            }
+        )
+    return sorted(links, key=lambda each: (each["added"] or each["removed"])["time_us"])
+
+
+def _authorship(entry: Facts) -> Facts:
+    return {key: entry[key] for key in ("authors", "time_us", "height")}

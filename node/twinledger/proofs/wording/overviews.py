@@ -19,6 +19,7 @@ from twinledger.ledger.transaction import operation_messages, transaction_id
 from twinledger.ledger.untrusted import legible
 from twinledger.proofs import signed_transactions
 from twinledger.proofs.claims import Claim, HistoryClaim, PartsClaim
+from twinledger.proofs.wording.entries import duration
 from twinledger.proofs.wording.operations import describe
 from twinledger.proofs.wording.phrases import day, listing, moment, name, names, plural, some, value
 from twinledger.twins.effects import EffectRecord
@@ -85,6 +86,7 @@ class _Change(NamedTuple):
     """An update whose content is in the file."""
 
     version: int
+    height: int
     time_us: int
     who: str
     operation: Operation
@@ -92,6 +94,15 @@ class _Change(NamedTuple):
     @property
     def kind(self) -> str | None:
         return self.operation.WhichOneof("kind")
+
+    @property
+    def date_us(self) -> int:
+        """The latest date that its author states, or else the time of recording."""
+        if times_us := [it for batch in self.operation.record.batches for it in batch.times_us]:
+            return max(times_us)
+        message: Any = getattr(self.operation, self.kind) if self.kind else None
+        is_dated = hasattr(message, "observed_at_us") and message.HasField("observed_at_us")
+        return int(message.observed_at_us) if is_dated else self.time_us
 
 
 def overview(summary: Sequence[str], claim: Claim, facts: dict[str, Any]) -> tuple[str, ...]:
@@ -219,6 +230,7 @@ def _history(claim: HistoryClaim, twin: dict[str, Any]) -> Iterator[tuple[int, s
         yield 0, f"It was replaced by {name(twin['successor'])}, whose history is not in this file."
     alarms = [each for each in changes if each.kind == "raise_event"]
     yield 0, f"This file shows {_alarms(alarms, changes)}, and {_corrections(changes)}."
+    yield from ((0, each) for each in _dated_back(changes))
     # One of each name, so that an alarm which repeats does not hide the others.
     by_name: dict[str, list[_Change]] = {}
     for alarm in reversed(alarms):
@@ -246,11 +258,11 @@ def _changes(claim: HistoryClaim) -> Iterator[_Change]:
         if update.transaction in signed:
             who, operations = signed[update.transaction]
             operation = operations.get(update.operation, Operation())
-            yield _Change(version, update.time.us, who, operation)
+            yield _Change(version, update.height, update.time.us, who, operation)
         elif effect := effects.get(update.transaction):
             who = names(effect.authors)
             who = f"{who} (by an approval)" if effect.approval else f"the rule {who}"
-            yield _Change(version, update.time.us, who, effect.operation())
+            yield _Change(version, update.height, update.time.us, who, effect.operation())
 
 
 def _kinds(changes: Sequence[_Change], hidden: int) -> str:
@@ -291,6 +303,25 @@ def _alarms(alarms: Sequence[_Change], changes: Sequence[_Change]) -> str:
     closed = sum(it.version <= through.get(it.operation.raise_event.name, 0) for it in alarms)
     kinds = plural(len({each.operation.raise_event.name for each in alarms}), "name")
     return f"{plural(len(alarms), 'alarm')} (raised events) of {kinds}, {closed:,} of them closed"
+
+
+def _dated_back(changes: Sequence[_Change]) -> Iterator[str]:
+    """Yields a sentence on the alarms that are dated before a change which was recorded first."""
+    late: list[tuple[_Change, _Change]] = []
+    latest: _Change | None = None
+    for change in changes:
+        if latest is None or change.date_us > latest.date_us:
+            latest = change
+        elif change.kind == "raise_event" and change.date_us < latest.date_us:
+            late.append((change, latest))
+    if late:
+        alarm, other = max(reversed(late), key=lambda pair: pair[1].height < pair[0].height)
+        order = "LATER than" if other.height < alarm.height else "only TOGETHER with"
+        yield (
+            f"{plural(len(late), 'alarm was', 'alarms were')} NOT recorded in the order of the"
+            f" dates: {name(alarm.operation.raise_event.name)} was recorded {order} change"
+            f" {other.version}, which is dated {duration(other.date_us - alarm.date_us)} after it."
+        )
 
 
 def _corrections(changes: Sequence[_Change]) -> str:

@@ -1,13 +1,15 @@
 /** Derives the timeline and the series of a verified case. */
 
+import { isRuleVersion } from "../core/names.js";
 import type * as checked from "../verify/case-result.js";
+import { between } from "../wording/case.js";
 import { describeEntry } from "../wording/entries.js";
 import { unitText } from "../wording/models.js";
-import { grouping, names, partPhrase, propertyPhrase, value } from "../wording/phrases.js";
-import { type Course, companiesOf, type Entry, type Series } from "./report.js";
-import { datesOf, isNumber, ofPeriods, ofPoints, RARE } from "./series.js";
+import { grouping, partPhrase, propertyPhrase, value } from "../wording/phrases.js";
+import { companiesOf, type Entry, type OverTime, type Series } from "./report.js";
+import { datesOf, ofPeriods, ofPoints, RARE } from "./series.js";
 
-export function ofCase(claim: checked.CheckedCase): Course {
+export function ofCase(claim: checked.CheckedCase): OverTime {
   const samples = grouping(
     claim.timeline.filter((entry) => entry.kind === "sample"),
     (entry) => `${entry.twinId} ${entry.name}`,
@@ -25,46 +27,54 @@ export function ofCase(claim: checked.CheckedCase): Course {
       .sort(longestFirst),
   ];
   return {
-    timeline: [...claim.timeline.map(entryOf), ...changesOfState(claim)],
+    timeline: entriesOf(claim),
     series: [...seriesOf((id) => id === claim.id), ...seriesOf((id) => id !== claim.id)],
     omissions: [],
   };
 }
 
-function entryOf(entry: checked.TimelineEntry): Entry {
-  const { kind, timeUs, blockTimeUs } = entry;
-  const { text, remarks } = describeEntry(entry);
-  return {
-    kind: kind === "creation" || kind === "relationship" || kind === "change" ? "other" : kind,
-    statedUs: timeUs === blockTimeUs && kind !== "sample" ? null : timeUs,
-    recordedUs: blockTimeUs,
-    height: entry.height,
-    name: entry.name,
-    companies: companiesOf(entry.authors),
-    text,
-    remarks,
-  };
-}
-
-/** Returns the twin's new values that no chart can show, such as a status that became "failed". */
-function changesOfState({ id, states, values }: checked.CheckedCase): Entry[] {
+function entriesOf({ id, states, timeline }: checked.CheckedCase): Entry[] {
   const firstHeight = states[0]?.header.height ?? 0n;
-  return values
-    .filter(({ twinId }) => twinId === id)
-    .flatMap(({ path, section, points }) =>
-      points
-        .filter((point) => point.origin.height > firstHeight && !isNumber(point.value))
-        .map(({ origin, value: content }) => ({
-          kind: "value",
-          statedUs: origin.observedAtUs,
-          recordedUs: origin.blockTimeUs,
-          height: origin.height,
-          name: path,
-          companies: companiesOf(origin.authors),
-          text: `${names(origin.authors)} set ${propertyPhrase(id, path, section === "desired")} to ${value(content)}`,
-          remarks: [],
-        })),
-    );
+  const keyOf = (it: checked.Dated) => [it.kind, it.twinId, it.name, it.timeUs, it.height].join();
+  const named = new Set(
+    timeline.flatMap(({ kind, laterThan }) =>
+      kind === "alarm" && laterThan ? keyOf(laterThan) : [],
+    ),
+  );
+  // A value matters if it bears on an alarm, or if it is a new status, which no chart can show.
+  const matters = (entry: checked.TimelineEntry) =>
+    named.has(keyOf(entry)) ||
+    (entry.twinId === id &&
+      (entry.afterAlarms.length > 0 || (entry.isStatus && entry.height > firstHeight)));
+  const kindOf = (entry: checked.TimelineEntry): Entry["kind"] => {
+    switch (entry.kind) {
+      case "value":
+        return matters(entry) ? "value" : "other";
+      case "relationship":
+        if (entry.link?.isRemoval) return "removal";
+        // A rule links its work order beside its alarm, which says enough.
+        return entry.authors.some(isRuleVersion) ? "other" : "link";
+      case "creation":
+      case "change":
+        return "other";
+      default:
+        return entry.kind;
+    }
+  };
+  return timeline.map((entry) => {
+    const { timeUs, blockTimeUs } = entry;
+    const { text, remarks } = describeEntry(entry);
+    return {
+      kind: kindOf(entry),
+      statedUs: timeUs === blockTimeUs && entry.kind !== "sample" ? null : timeUs,
+      recordedUs: blockTimeUs,
+      height: entry.height,
+      name: entry.name,
+      companies: companiesOf(entry.authors),
+      text,
+      remarks,
+    };
+  });
 }
 
 function ofTotals(totals: checked.CaseSeries, listed: readonly checked.SampleEntry[]): Series[] {
@@ -78,14 +88,11 @@ function ofTotals(totals: checked.CaseSeries, listed: readonly checked.SampleEnt
 function ofValues({ twinId, path, section, label, points, complete }: checked.Course): Series[] {
   const subject = propertyPhrase(twinId, path, section === "desired");
   const byUnit = grouping(points, ({ unit }) => unit);
-  const between =
-    complete && byUnit.size === 1
-      ? "None between is left out, unless it was replaced within its block."
-      : "Others may lie between.";
+  const gaps = between(complete && byUnit.size === 1);
   return [...byUnit].flatMap(([unit, some]) => {
     const dates = datesOf(some.map(({ origin }) => origin.observedAtUs !== null));
     const title = titled(subject, { label, unit });
-    return some.length > 1 ? ofPoints(title, some, `${dates} ${between}`) : [];
+    return some.length > 1 ? ofPoints(title, some, `${dates} ${gaps}`) : [];
   });
 }
 

@@ -4,7 +4,7 @@ import type { CheckedClaim, ProvenTotals } from "../verify/result.js";
 import { partPhrase, plural } from "../wording/phrases.js";
 import { ofCase } from "./case.js";
 import { ofHistory } from "./history.js";
-import { byDate, type Course, type Entry } from "./report.js";
+import { byDate, type Entry, type OverTime } from "./report.js";
 import { ofPeriods } from "./series.js";
 
 /** Of each kind, so that a flood of one cannot displace the others. */
@@ -14,6 +14,8 @@ const NOUNS: Record<Entry["kind"], string> = {
   alarm: "alarm",
   sample: "reading",
   value: "new value",
+  link: "new link",
+  removal: "removed link",
   closing: "closing",
   transfer: "transfer",
   retirement: "retirement",
@@ -21,19 +23,19 @@ const NOUNS: Record<Entry["kind"], string> = {
   other: "other change",
 };
 
-export function courseOf(claim: CheckedClaim): Course {
+export function courseOf(claim: CheckedClaim): OverTime {
   if (claim.kind === "case") return bounded(ofCase(claim));
   if (claim.kind === "history") return bounded(ofHistory(claim));
   if (claim.kind === "state" && claim.totals) return bounded(ofTotals(claim.totals));
   return { timeline: [], series: [], omissions: [] };
 }
 
-function ofTotals(totals: ProvenTotals): Course {
+function ofTotals(totals: ProvenTotals): OverTime {
   const title = partPhrase(totals.twinId, totals.series);
   return { timeline: [], series: ofPeriods(title, totals.periods), omissions: [] };
 }
 
-function bounded({ timeline, series, omissions }: Course): Course {
+function bounded({ timeline, series, omissions }: OverTime): OverTime {
   const counts = new Map<Entry["kind"], number>();
   const latest = timeline
     .toSorted(byDate)

@@ -6,18 +6,22 @@ import { attempt } from "../core/errors.js";
 import { fromWire } from "../core/values.js";
 import { type Operation, type PropertyChange, Section } from "../v1/operation_pb.js";
 import type { Batch, CorrectSamples } from "../v1/telemetry_pb.js";
-import { compareDates } from "../verify/claims/timeline.js";
+import type { Dated } from "../verify/case-result.js";
+import { ordered } from "../verify/claims/ordering.js";
+import { particulars } from "../verify/claims/timeline.js";
 import type { CheckedHistory, Update } from "../verify/result.js";
 import { authorPhrase, orderRemarks, undated } from "../wording/entries.js";
 import { done } from "../wording/operations.js";
 import { partPhrase, plural, propertyPhrase, value } from "../wording/phrases.js";
-import { byDate, type Course, companiesOf, dateOf, type Entry } from "./report.js";
+import { companiesOf, dateOf, type Entry, type OverTime } from "./report.js";
 import { datesOf, isNumber, ofPoints, type Point, RARE } from "./series.js";
 
 const NOT_IN_THE_FILE = "whose content is not in this file: perhaps alarms or corrections.";
 const KINDS: Partial<Record<Operation["kind"]["case"] & string, Entry["kind"]>> = {
   raiseEvent: "alarm",
   closeAlarm: "closing",
+  relate: "link",
+  unrelate: "removal",
   transferTwin: "transfer",
   retireTwin: "retirement",
   correctSamples: "correction",
@@ -31,7 +35,7 @@ interface Sample extends Written {
   readonly isCorrected: boolean;
 }
 
-export function ofHistory({ twin, updates }: CheckedHistory): Course {
+export function ofHistory({ twin, updates }: CheckedHistory): OverTime {
   const samples = [...samplesOf(updates)];
   const rare = new Map(samples.filter(([, each]) => each.length <= RARE));
   const properties = [...propertiesOf(twin.id, updates)];
@@ -46,9 +50,13 @@ export function ofHistory({ twin, updates }: CheckedHistory): Course {
   const readings = "Each dot is one reading, as corrected, at the date that its author states.";
   const isStated = ({ update }: Written) => statedUs(update) !== null;
   return {
-    timeline: withOrder([
+    timeline: withOrder(twin.id, [
       ...updates.flatMap((each) => entryOf(each, changesOfState.has(each) ? "value" : "other")),
-      ...[...rare].flatMap(([series, some]) => some.map((it) => sampleEntry(twin.id, series, it))),
+      ...samples.flatMap(([series, some]) =>
+        rare.has(series)
+          ? some.map((each) => sampleEntry(twin.id, series, each))
+          : latestOfEachBlock(some).map((each) => unlistedSample(series, each)),
+      ),
     ]),
     series: [
       ...samples
@@ -62,17 +70,36 @@ export function ofHistory({ twin, updates }: CheckedHistory): Course {
   };
 }
 
+/** Something whose date is compared with the others. A chart's samples have no entry. */
+interface Compared extends Omit<Dated, "twinId"> {
+  readonly entry?: Entry;
+}
+
 /** Adds the remarks of a case's timeline on what followed an alarm, and on what was dated back. */
-function withOrder(entries: readonly Entry[]): Entry[] {
-  const dated = entries.toSorted(byDate).map((entry) => {
-    const { kind, name, height } = entry;
-    return { entry, kind, name, height, timeUs: dateOf(entry), twinId: "", late: false };
+function withOrder(twinId: string, compared: readonly Compared[]): Entry[] {
+  const timeline = ordered(
+    compared
+      .map((each) => ({ ...each, twinId }))
+      .sort((one, other) => natural(one.timeUs, other.timeUs) || natural(one.height, other.height)),
+  );
+  return timeline.flatMap(({ entry, ...order }) => {
+    if (!entry) return [];
+    const kind = entry.kind === "other" && order.afterAlarms.length ? "value" : entry.kind;
+    return { ...entry, kind, remarks: [...orderRemarks(order), ...entry.remarks] };
   });
-  compareDates(dated);
-  return dated.map(({ entry, ...order }) => ({
-    ...entry,
-    remarks: [...orderRemarks(order), ...entry.remarks],
-  }));
+}
+
+function latestOfEachBlock(samples: readonly Sample[]): Sample[] {
+  const latest = new Map<bigint, Sample>();
+  for (const each of samples) {
+    const { height } = each.update;
+    if (each.timeUs >= (latest.get(height) ?? each).timeUs) latest.set(height, each);
+  }
+  return [...latest.values()];
+}
+
+function unlistedSample(series: string, { timeUs, update }: Sample): Compared {
+  return { kind: "sample", name: series, timeUs, height: update.height };
 }
 
 function statedUs({ operation }: Update): bigint | null {
@@ -86,25 +113,28 @@ function origin({ transaction, effect, blockTimeUs, height }: Update) {
   return { who, companies: companiesOf(authors), recordedUs: blockTimeUs, height };
 }
 
-function entryOf(update: Update, otherwise: Entry["kind"]): Entry[] {
-  const { operation } = update;
+function entryOf(update: Update, otherwise: Entry["kind"]): Compared[] {
+  const { operation, height } = update;
   if (!operation?.kind.case || operation.kind.case === "record") return [];
   const { who, ...rest } = origin(update);
-  return [
-    {
-      ...rest,
-      kind: KINDS[operation.kind.case] ?? otherwise,
-      statedUs: statedUs(update),
-      name: operation.kind.case === "raiseEvent" ? operation.kind.value.name : "",
-      text: `${who} ${done(undated(operation))}`,
-      remarks: [],
-    },
-  ];
+  const own = particulars(operation);
+  const entry = {
+    ...rest,
+    kind: KINDS[operation.kind.case] ?? otherwise,
+    statedUs: statedUs(update),
+    name: own.name,
+    text: `${who} ${done(undated(operation))}`,
+    remarks: [],
+  };
+  let kind: string = KINDS[operation.kind.case] ?? (update.version === 1n ? "creation" : "change");
+  if (own.link) kind = "relationship";
+  if (own.isStatus !== undefined) kind = "value";
+  return [{ ...own, kind, timeUs: dateOf(entry), height, entry }];
 }
 
-function sampleEntry(twinId: string, series: string, sample: Sample): Entry {
+function sampleEntry(twinId: string, series: string, sample: Sample): Compared {
   const { who, ...rest } = origin(sample.update);
-  return {
+  const entry: Entry = {
     ...rest,
     kind: "sample",
     statedUs: sample.timeUs,
@@ -112,6 +142,7 @@ function sampleEntry(twinId: string, series: string, sample: Sample): Entry {
     text: `${who} recorded ${value(sample.value)} as ${partPhrase(twinId, series)}`,
     remarks: sample.isCorrected ? ["That is its value after a CORRECTION."] : [],
   };
+  return { ...unlistedSample(series, sample), entry };
 }
 
 /** Returns the samples of each series, as corrected. */

@@ -39,6 +39,7 @@ function enter(state: "form" | "working" | Verdict["kind"]): void {
   running?.abort();
   document.body.dataset.state = state;
   document.title = TITLE;
+  document.documentElement.style.removeProperty("--title");
   for (const each of [result, heading, signedBy, fileName, problem]) each.replaceChildren();
   for (const each of [proofField, chainField]) each.removeAttribute("aria-invalid");
 }
@@ -105,8 +106,13 @@ function display(verdict: Verdict, request: Request): void {
   enter(verdict.kind);
   result.append(...content);
   heading.textContent = TITLES[verdict.kind];
-  document.title = `${TITLES[verdict.kind]} - ${TITLE}`;
-  if (verdict.kind === "proven") signedBy.textContent = verdict.signedBy;
+  const report = verdict.kind === "proven" ? verdict : undefined;
+  const subject = shortened(report?.subject ?? "", FILE_NAME_MAX);
+  document.title = [TITLES[verdict.kind], subject, TITLE].filter(Boolean).join(" - ");
+  // The style sheet prints it on each sheet. A legible text in JSON is a CSS string too.
+  document.documentElement.style.setProperty("--title", JSON.stringify(document.title));
+  signedBy.textContent = report?.signedBy ?? "";
+  byId("rejection", HTMLElement).hidden = !report?.hasRejection;
   fileName.textContent = legibleQuote(shortened(request.proof.name, FILE_NAME_MAX));
   scrollTo(0, 0);
   heading.focus();

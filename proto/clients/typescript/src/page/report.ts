@@ -25,11 +25,15 @@ export interface Request {
 
 export type Verdict = Report | Refusal | Unchecked;
 
-export interface Report extends Omit<Description, "text">, Course {
+export interface Report extends Omit<Description, "text">, OverTime {
   readonly kind: "proven";
   readonly chainId: string;
   /** The sentence that names the companies which signed. */
   readonly signedBy: string;
+  /** The twin that it is about, worded; empty if it is about none or several. */
+  readonly subject: string;
+  /** Whether it shows a request that the ledger rejected. */
+  readonly hasRejection: boolean;
   /** The SHA-256 of each file that the verdict rests on, by its role. */
   readonly hashes: readonly (readonly [role: string, sha256: string])[];
 }
@@ -49,7 +53,7 @@ export interface Unchecked {
 }
 
 /** What a proof shows over time. Both lists are empty for most kinds of proof. */
-export interface Course {
+export interface OverTime {
   /** In the order of their dates. */
   readonly timeline: readonly Entry[];
   /** The most telling first. */
@@ -63,6 +67,8 @@ export interface Entry {
     | "alarm"
     | "sample"
     | "value"
+    | "link"
+    | "removal"
     | "closing"
     | "transfer"
     | "retirement"
@@ -109,6 +115,11 @@ export function companiesOf(authors: readonly string[]): string[] {
 
 export function byDate(one: Entry, other: Entry): number {
   return natural(dateOf(one), dateOf(other)) || natural(one.height, other.height);
+}
+
+export function subjectOf({ claim }: Proven): string {
+  if ("twin" in claim) return name(claim.twin.id);
+  return "id" in claim ? name(claim.id) : "";
 }
 
 /** Returns the sentence that names the companies which signed. */

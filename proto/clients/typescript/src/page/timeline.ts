@@ -12,6 +12,8 @@ const LABELS: Record<Entry["kind"], string> = {
   alarm: "Alarm",
   sample: "Reading",
   value: "New value",
+  link: "Linked",
+  removal: "Link removed",
   closing: "Alarms closed",
   transfer: "New owner",
   retirement: "Retired",
@@ -19,8 +21,9 @@ const LABELS: Record<Entry["kind"], string> = {
   other: "Change",
 };
 const FLAGGED: readonly Entry["kind"][] = ["alarm", "sample", "value", "transfer", "retirement"];
-/** With more entries than these, ordinary changes are listed only on request. */
 const SHORT = 6;
+/** With more entries than these, ordinary changes are listed only on request. */
+const ALL_LISTED_MAX = 3;
 
 /** Returns whether the timeline, as it is listed at first, leaves room for a chart below it. */
 export function isShort(entries: readonly Entry[]): boolean {
@@ -34,12 +37,12 @@ export function numbered(entries: readonly Entry[]): Flags {
 }
 
 export function timeline(entries: readonly Entry[], flags: Flags): HTMLElement[] {
-  const titles = ["No.", "Its author's date", "What, and who says so", "Recorded by the ledger"];
+  const titles = ["No.", "Date, as stated", "What, and who says so", "Recorded by the ledger"];
   const head = html("tr", {}, ...titles.map((title) => html("th", { scope: "col" }, title)));
   const rows = entries.map((entry) => row(entry, flags.get(entry)));
   const table = html("table", {}, html("thead", {}, head), html("tbody", {}, ...rows));
   const ordinary = rows.filter((_, index) => entries[index]?.kind === "other");
-  if (rows.length <= SHORT || [0, rows.length].includes(ordinary.length)) return [table];
+  if (rows.length <= ALL_LISTED_MAX || [0, rows.length].includes(ordinary.length)) return [table];
   const box = html("input", { type: "checkbox" });
   const note = html(
     "p",
@@ -65,7 +68,7 @@ function row(entry: Entry, number: number | undefined): HTMLElement {
     "tr",
     { class: kind },
     html("td", {}, number !== undefined && html("span", { class: "badge" }, String(number))),
-    html("td", { class: "date" }, narrowOnly("Its author's date: "), ...stated),
+    html("td", { class: "date" }, narrowOnly("Date, as stated: "), ...stated),
     html(
       "td",
       {},

@@ -7,6 +7,10 @@ import type { Refusal, Report, Verdict } from "./report.js";
 import { isShort, numbered, timeline } from "./timeline.js";
 
 const LINES_AT_ONCE = 500;
+const WORDS = [
+  "A twin is the ledger's record of one thing, such as a machine or a part.",
+  "A block is a batch of entries that were recorded together. A lower number was recorded first.",
+];
 
 export function draw(verdict: Verdict): HTMLElement[] {
   switch (verdict.kind) {
@@ -22,12 +26,20 @@ export function draw(verdict: Verdict): HTMLElement[] {
 }
 
 function proven(report: Report): HTMLElement[] {
-  const overview = sheet("overview", "What the file proves", ...report.overview.map(paragraph));
+  // In two pieces, because on a phone the timeline stands between them.
+  const [headline, ...others] = report.overview.map(paragraph);
+  const overview = html(
+    "section",
+    { id: "overview", class: "sheet" },
+    html("div", { id: "headline" }, html("h2", {}, "What the file proves"), headline),
+    html("div", { id: "sentences" }, ...others),
+  );
   // The command's option is a field here.
   const limits = report.notProven.map((each) => each.replace("with --file", "under More files"));
   const rest = [
     signers(report),
     sheet("limits", "What this does not prove", bullets(limits)),
+    sheet("words", "Twin and block", bullets(WORDS)),
     identity(report),
   ];
   const course = overTime(report);

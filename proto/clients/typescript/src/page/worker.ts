@@ -7,8 +7,9 @@ import { MAX_BYTES } from "../verify/bundle.js";
 import { verifyFile } from "../verify/files.js";
 import { describe, describeFailure } from "../wording/describe.js";
 import { legible } from "../wording/formats.js";
+import { isRejection } from "../wording/overviews.js";
 import { courseOf } from "./course.js";
-import { type Request, signedBy, type Verdict } from "./report.js";
+import { type Request, signedBy, subjectOf, type Verdict } from "./report.js";
 
 /** A browser holds the whole file in memory. The command reads it in pieces. */
 const ATTACHED_BYTES_MAX = 1 << 30;
@@ -60,6 +61,8 @@ async function judge(request: Request): Promise<Verdict> {
       ...description,
       ...course,
       signedBy: signedBy(proven),
+      subject: subjectOf(proven),
+      hasRejection: description.summary.some(isRejection),
       chainId: toHex(proven.chainId),
       hashes,
     };

@@ -12,9 +12,11 @@ import type {
   Correction,
   Effect,
   Origin,
+  PropertyLeaf,
   ProvenTotals,
   Receipt,
   ReceiptEvent,
+  RelationshipLeaf,
   TwinLeaves,
 } from "./result.js";
 
@@ -32,8 +34,12 @@ export interface CheckedCase {
   readonly series: readonly CaseSeries[];
   /** The ids of the models whose definitions are in the file. */
   readonly models: readonly string[];
+  /** Their display names by id; empty if a model has none. */
+  readonly modelLabels: ReadonlyMap<string, string>;
   /** By date, then by height. */
   readonly timeline: readonly TimelineEntry[];
+  /** The links from and to the twin `id`, by date. */
+  readonly links: readonly Link[];
   /** In the ledger's order. Unlike the timeline, these may concern any twin. */
   readonly operations: readonly Applied[];
   readonly receipts: readonly Receipt[];
@@ -62,6 +68,8 @@ export interface Course {
   readonly points: readonly Point[];
   /** Whether no value between the first and the last is left out that a block ended with. */
   readonly complete: boolean;
+  /** Whether the file shows that its twin's last state still has the last of these values. */
+  readonly atEnd: boolean;
 }
 
 /** A value that the ledger held from `origin.blockTimeUs` until at least `untilUs`. */
@@ -81,6 +89,7 @@ export interface CaseSeries extends ProvenTotals, Meaning {}
 /** A disclosed operation that took effect. */
 export interface Applied {
   readonly header: BlockHeader;
+  readonly transactionId: Uint8Array;
   readonly event: ReceiptEvent;
   readonly operation: Operation;
   readonly authors: readonly string[];
@@ -88,19 +97,53 @@ export interface Applied {
   readonly effect: Effect | null;
 }
 
-export type TimelineEntry = OperationEntry | SampleEntry | CorrectionEntry;
-
-interface Entry {
-  readonly twinId: string;
-  /** The name of an alarm or of a series; otherwise empty. */
+/** A link as the file last shows it. At least one of `added` and `removed` is set. */
+export interface Link {
+  readonly sourceId: string;
   readonly name: string;
-  /** Its author's word, if there is one; otherwise `blockTimeUs`. */
+  readonly targetId: string;
+  readonly added: LinkChange | null;
+  readonly removed: LinkChange | null;
+  /** The time of the last state that has it. */
+  readonly shownUs: bigint | null;
+  /** It is standing if the file has it in the last state of the case's twin, or later. */
+  readonly end: "standing" | "removed" | "unknown";
+  /** The number of its entries in the timeline that were recorded before these. */
+  readonly earlierEntries: number;
+}
+
+export type LinkChange = Pick<Entry, "authors" | "timeUs" | "height">;
+
+export type TimelineEntry = (OperationEntry | SampleEntry | LeafEntry | CorrectionEntry) & Ordering;
+
+/** The parts of an entry that are compared with other entries. */
+export interface Dated {
+  readonly kind: string;
+  readonly twinId: string;
+  /** The name of an alarm, a series, a property or a link; otherwise empty. */
+  readonly name: string;
+  /** Its author's word, if there is one; otherwise its block's time. */
   readonly timeUs: bigint;
   readonly height: bigint;
+  /** Whether it gives a property a text or a truth value, such as "failed". */
+  readonly isStatus?: boolean;
+}
+
+/** How an entry's date fits the order of recording. */
+export interface Ordering {
+  /** The latest-dated entry that was recorded first; for an alarm, else one in the same block. */
+  readonly laterThan: Dated | null;
+  /** Whether it is an alarm, and later-dated entries exist which were all recorded after it. */
+  readonly recordedFirst: boolean;
+  /** The first and the last alarm of its twin since the previous entry of its series or property. */
+  readonly afterAlarms: readonly Dated[];
+}
+
+interface Entry extends Dated {
   readonly blockTimeUs: bigint;
   readonly authors: readonly string[];
-  /** Whether this alarm or sample reached the ledger after one of its twin with a later date. */
-  readonly late: boolean;
+  /** Set if it adds or removes a link. */
+  readonly link?: { readonly targetId: string; readonly isRemoval: boolean };
 }
 
 export interface OperationEntry extends Entry {
@@ -112,6 +155,7 @@ export interface OperationEntry extends Entry {
     | "retirement"
     | "relationship"
     | "correction"
+    | "value"
     | "change";
   readonly applied: Applied;
 }
@@ -122,8 +166,12 @@ export interface SampleEntry extends Entry {
   readonly value: CanonicalValue;
   /** Whether its period has corrections; null if the file does not show that. */
   readonly corrected: boolean | null;
-  /** The alarm of its twin after which it is the first sample in the timeline. */
-  readonly afterAlarm: OperationEntry | null;
+}
+
+/** A value or a link that a state shows, and whose operation is not in the file. */
+export interface LeafEntry extends Entry {
+  readonly kind: "value" | "relationship";
+  readonly leaf: PropertyLeaf | RelationshipLeaf;
 }
 
 /** A correction that comes with a series' totals. */

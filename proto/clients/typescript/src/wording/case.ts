@@ -1,5 +1,6 @@
 /** The plain sentences of a case. The summary stays within about half a page. */
 
+import { natural } from "../core/bytes.js";
 import type {
   CaseSeries,
   CheckedCase,
@@ -9,37 +10,38 @@ import type {
 } from "../verify/case-result.js";
 import type { BlockHeader, TwinRecord } from "../verify/result.js";
 import { describeDisclosure } from "./disclosure.js";
-import { briefSentence, describeEntry, isPrompt } from "./entries.js";
-import { day, moment } from "./formats.js";
+import { describeEntry, isPrompt, timelineSummary } from "./entries.js";
+import { moment, rounded } from "./formats.js";
 import { byKind, present } from "./leaves.js";
+import { linkSentence, linksAtAGlance, quantity, relatedSentences, twinPhrase } from "./links.js";
 import { unitText } from "./models.js";
-import {
-  grouping,
-  linkPhrase,
-  name,
-  names,
-  plural,
-  propertyPhrase,
-  some,
-  value,
-  when,
-} from "./phrases.js";
+import { name, names, partPhrase, plural, propertyPhrase, some, value, when } from "./phrases.js";
 import { corrected, figuresPhrase } from "./totals.js";
 
-const ENTRIES_MAX = 5;
-const ALARM_NAMES_MAX = 3;
 /** Beyond the headline and the timeline, a summary has the sentences that fit into this. */
 const SUMMARY_CHARACTERS_MAX = 2_200;
+/** A mean from one size to another is rounded to such fractions. */
+const MEAN_SCALES = [
+  { least: 1, limit: 1e12, scale: 100 },
+  { least: 0.01, limit: 1, scale: 10_000 },
+];
 
-/** Yields the summary: the twin, what happened, its values and series, and the other twins. */
+/** Yields the summary: the twin, what happened, what changed, the other twins, and the rest. */
 export function* caseSummary(claim: CheckedCase): Generator<string> {
   const isOwn = ({ twinId }: { twinId: string }) => twinId === claim.id;
-  const sentences = [headline(claim), ...weightiest(claim.timeline.filter(isOwn))];
+  const [entries, courses] = [claim.timeline.filter(isOwn), claim.values.filter(isOwn)];
+  const sentences = [
+    headline(claim, entries),
+    ...timelineSummary(entries),
+    ...linksAtAGlance(claim),
+  ];
+  const changed = courses.filter(hasChanged);
   const further = [
     ...owners(claim),
-    ...claim.values.filter(isOwn).map(courseSentence),
-    ...claim.series.filter(isOwn).map((each) => seriesSentence(each, claim)),
-    ...others(claim),
+    ...[...changed.filter(isStatus), ...changed.filter((it) => !isStatus(it))].map(courseSentence),
+    ...claim.series.filter(isOwn).map(seriesInBrief),
+    ...relatedSentences(claim),
+    ...courses.filter((each) => !hasChanged(each)).map(courseSentence),
   ];
   yield* sentences;
   let room = SUMMARY_CHARACTERS_MAX - sentences.join("").length;
@@ -62,12 +64,13 @@ export function* caseSummary(claim: CheckedCase): Generator<string> {
 /** Yields everything that the file shows, and then what it discloses. */
 export function* caseStatements(claim: CheckedCase): Generator<string> {
   yield* claim.timeline.map((entry) => `${describeEntry(entry).sentence} Block ${entry.height}.`);
+  yield* claim.links.map(linkSentence);
   yield* claim.values.flatMap((course) => course.points.map((point) => `${held(course, point)}.`));
   yield* claim.series.map((each) => seriesSentence(each, claim));
   for (const { header, twins } of claim.states) {
     for (const { twin, leaves } of twins) {
-      const life = `belonged to ${name(twin.owner)}${retirement(twin)}`;
-      yield `On ${when(header)} ${twinPhrase(twin)} was at version ${twin.version} and ${life}.`;
+      const model = twin.model && ` (model ${value(twin.model)})`;
+      yield `On ${when(header)} the twin ${name(twin.id)}${model} was at version ${twin.version} and ${life(twin)}.`;
       for (const leaf of byKind(leaves)) {
         if (leaf.kind !== "property") yield `The ledger then held ${present(twin.id, leaf)}.`;
       }
@@ -90,30 +93,6 @@ export function* caseLimits({ timeline, values, series, states }: CheckedCase): 
   }
 }
 
-/** Yields the entries that weigh most, by date, so that none is hidden by a repeating alarm. */
-function* weightiest(timeline: readonly TimelineEntry[]): Generator<string> {
-  const newestFirst = timeline.toReversed();
-  const alarms = newestFirst.filter(({ kind }) => kind === "alarm");
-  const byName = [...grouping(alarms, (alarm) => alarm.name).values()];
-  const ranked = new Set([
-    ...byName.slice(0, ALARM_NAMES_MAX).flatMap((same) => same.slice(0, 1)),
-    ...newestFirst.filter((entry) =>
-      entry.kind === "sample"
-        ? entry.afterAlarm
-        : ["closing", "transfer", "retirement"].includes(entry.kind),
-    ),
-    ...alarms,
-    ...newestFirst.filter(({ kind }) => kind === "sample"),
-  ]);
-  const chosen = new Set([...ranked].slice(0, ENTRIES_MAX));
-  yield* timeline.filter((entry) => chosen.has(entry)).map(briefSentence);
-  if (ranked.size > ENTRIES_MAX) {
-    const more = plural(timeline.length - ENTRIES_MAX, "more entry", "more entries");
-    const omitted = alarms.filter((alarm) => !chosen.has(alarm));
-    yield `Its timeline has ${more}, with ${plural(omitted.length, "alarm")}.`;
-  }
-}
-
 // The states.
 
 /** Returns each state that shows the case's twin, with that twin. */
@@ -123,25 +102,26 @@ function ofSubject({ id, states }: CheckedCase): { header: BlockHeader; twin: Tw
   );
 }
 
-function headline(claim: CheckedCase): string {
+function headline(claim: CheckedCase, entries: readonly TimelineEntry[]): string {
   const { header, twin } = last(ofSubject(claim));
-  const raised = claim.timeline
-    .filter(({ kind, twinId }) => kind === "alarm" && twinId === twin.id)
-    .map((alarm) => name(alarm.name));
+  const raised = entries.filter(({ kind }) => kind === "alarm");
   const alarms = raised.length
-    ? `${plural(raised.length, "alarm")}: ${some([...new Set(raised)])}`
+    ? `${plural(raised.length, "alarm")}: ${some([...new Set(raised.map((it) => name(it.name)))])}`
     : "no alarm, which does not prove that there was none";
-  const owner = `On ${when(header)} it belonged to ${name(twin.owner)}${retirement(twin)}`;
-  return `This file shows chosen records of ${twinPhrase(twin)}. They include ${alarms}. ${owner}.`;
+  const late = raised.filter((alarm) => alarm.laterThan).length;
+  return [
+    `This file shows extracts from the ledger's record, or twin, of ${twinPhrase(claim, twin)}.`,
+    `They include ${alarms}.`,
+    late && `${plural(late, "alarm was", "alarms were")} NOT recorded in the order of the dates.`,
+    `On ${moment(header.timeUs)} it ${life(twin)}.`,
+  ]
+    .filter(Boolean)
+    .join(" ");
 }
 
-function twinPhrase({ id, model }: TwinRecord): string {
-  return `the twin ${name(id)}${model && ` (model ${value(model)})`}`;
-}
-
-function retirement({ retired, successorId }: TwinRecord): string {
+function life({ owner, retired, successorId }: TwinRecord): string {
   const successor = successorId ? ` in favour of ${name(successorId)}` : "";
-  return retired ? `, and was RETIRED${successor}` : "";
+  return `belonged to ${name(owner)}${retired ? `, and was RETIRED${successor}` : ""}`;
 }
 
 function* owners(claim: CheckedCase): Generator<string> {
@@ -151,60 +131,69 @@ function* owners(claim: CheckedCase): Generator<string> {
   if (former.length) yield `Earlier it belonged to ${some(former)}.`;
 }
 
-/** Yields a sentence about each other twin, as the last state with it shows it. */
-function* others({ id: subject, states, values }: CheckedCase): Generator<string> {
-  const [records, links] = [new Map<string, TwinRecord>(), new Map<string, string>()];
-  for (const { header, twins } of states) {
-    for (const { twin, leaves } of twins) {
-      records.set(twin.id, twin);
-      for (const link of leaves.filter((leaf) => leaf.kind === "relationship")) {
-        if (twin.id !== subject && link.target !== subject) continue;
-        const sentence = `On ${when(header)} there was a ${linkPhrase(twin.id, link.name, link.target)}.`;
-        links.set(twin.id === subject ? link.target : twin.id, sentence);
-      }
-    }
-  }
-  const ids = [...new Set([...records.keys(), ...links.keys()])].filter((id) => id !== subject);
-  const courses = grouping(values, ({ twinId }) => twinId);
-  for (const id of ids.sort()) {
-    const link = links.get(id) ?? `This file shows no link to ${name(id)}.`;
-    const twin = records.get(id);
-    const own = courses.get(id)?.map((course) => {
-      const point = last(course.points);
-      return `${short(course)} ${quantity(point)} until at least ${day(point.untilUs)}`;
-    });
-    const having = own ? `, with ${some(own, 3)}` : "";
-    yield twin ? `${link} That is ${twinPhrase(twin)} of ${name(twin.owner)}${having}.` : link;
-  }
-}
-
 // Values and series.
 
-function short({ section, path }: Course): string {
-  return (section === "desired" ? "desired " : "") + name(path);
+function hasChanged({ points, atEnd }: Course): boolean {
+  return points.length > 1 || !atEnd;
 }
 
-function quantity(point: Point): string {
-  return value(point.value) + (point.unit && ` ${unitText(point.unit)}`);
+function isStatus({ points }: Course): boolean {
+  return ["string", "boolean"].includes(typeof last(points).value);
 }
 
 function held({ twinId, path, section, label }: Course, point: Point): string {
   const { blockTimeUs, authors } = point.origin;
   const target = propertyPhrase(twinId, path, section === "desired");
-  const span = `from ${moment(blockTimeUs)} until at least ${moment(point.untilUs)}`;
+  const [from, until] = [moment(blockTimeUs), moment(point.untilUs)];
+  const span = from === until ? `on ${from}` : `from ${from} until at least ${until}`;
   const dated = isPrompt(point.timeUs, blockTimeUs) ? "" : ` and dated ${moment(point.timeUs)}`;
   return `The ledger held ${quantity(point)} as ${target}${label && ` (${value(label)})`} ${span}, last written by ${names(authors)}${dated}`;
 }
 
+/** Leads with the last value by date, which need not be the one that was recorded last. */
 function courseSentence(course: Course): string {
-  const sentence = `${held(course, last(course.points))}.`;
-  const [first] = course.points;
-  if (!first || course.points.length === 1) return sentence;
-  const count = plural(course.points.length - 1, "earlier value");
-  const between = course.complete
-    ? "None between is left out, unless it was replaced within its block"
-    : "Others may lie between";
-  return `${sentence} The file has ${count}, beginning with ${quantity(first)} dated ${moment(first.timeUs)}. ${between}.`;
+  const byDate = course.points.toSorted((one, other) => natural(one.timeUs, other.timeUs));
+  const [first, latest, newest] = [byDate[0], last(byDate), last(course.points)];
+  const dated = (point: Point) => `${quantity(point)} dated ${moment(point.timeUs)}`;
+  const sentences = [`${held(course, latest)}.`];
+  if (newest !== latest) {
+    sentences.push(`That is the last by date, but ${dated(newest)} was recorded LATER.`);
+  }
+  if (!course.atEnd) {
+    sentences.push("The file does NOT show it at the end: it may have been changed or removed.");
+  }
+  if (first && first !== latest) {
+    const count = plural(byDate.length - 1, "earlier value");
+    sentences.push(
+      `The file has ${count}, beginning with ${dated(first)}. ${between(course.complete)}`,
+    );
+  }
+  return sentences.join(" ");
+}
+
+/** Returns the sentence on whether values are missing between those that the file has. */
+export function between(isComplete: boolean): string {
+  return isComplete
+    ? "None between is left out, unless it was replaced at once."
+    : "Others may lie between.";
+}
+
+function seriesInBrief(series: CaseSeries): string {
+  const { count, numbers, min, max, sum, fromUs, toUs } = series.whole;
+  const samples = `${plural(count, "sample")} of ${partPhrase(series.twinId, series.series)}`;
+  let figures = "";
+  if (numbers > 1n) {
+    const part = numbers === count ? "" : `of the ${numbers} with numbers, `;
+    const unit = series.unit && ` (in ${unitText(series.unit)})`;
+    figures = `: ${part}lowest ${value(min)}, highest ${value(max)}, mean about ${mean(sum / Number(numbers))}${unit}`;
+  }
+  return `The ledger had exactly ${samples} dated between ${moment(fromUs)} and ${moment(toUs)}${figures}. ${corrected(series)}`;
+}
+
+function mean(number: number): string {
+  const size = Math.abs(number);
+  const scale = MEAN_SCALES.find(({ least, limit }) => least <= size && size < limit)?.scale;
+  return rounded(scale ? Math.floor(number * scale + 0.5) / scale : number);
 }
 
 function seriesSentence(series: CaseSeries, { states }: CheckedCase): string {

@@ -111,7 +111,10 @@ function* summarySentences(file: VerifiedFile): Generator<string> {
   const [main = "", ...others] = summarize(file);
   yield main;
   const companies = plural(witnessSet.seats.length, "company", "companies");
-  yield `${certificate.cosignatures.length} of the ${companies} signed this ledger state.`;
+  const signed = `${certificate.cosignatures.length} of the ${companies} signed this ledger state.`;
+  yield file.proven.claim.kind === "case"
+    ? `${signed} They vouch for the recording, not for what an entry's author says.`
+    : signed;
   if (recovery) {
     const lost = `entries that had followed block ${recovery.fork.height} until then may be lost`;
     yield `The companies once restarted this ledger after losing too many servers; ${lost}.`;

@@ -1,13 +1,38 @@
 /** Says what a case's file discloses. It reads the checked file, so nothing in it goes unnamed. */
 
+import { isMessage } from "@bufbuild/protobuf";
+import {
+  isReflectList,
+  isReflectMessage,
+  type ReflectMessage,
+  reflect,
+} from "@bufbuild/protobuf/reflect";
 import { partition } from "../core/names.js";
-import { type Operation, OperationSchema, Section } from "../v1/operation_pb.js";
+import {
+  type Operation,
+  OperationSchema,
+  PropertyChangeSchema,
+  Section,
+} from "../v1/operation_pb.js";
+import { BatchSchema } from "../v1/telemetry_pb.js";
+import { ValueSchema } from "../v1/value_pb.js";
 import type { Applied, CheckedCase } from "../verify/case-result.js";
 import type { ProvenTotals } from "../verify/result.js";
-import { moment } from "./formats.js";
-import { name, partPhrase, plural, some } from "./phrases.js";
+import { grouped, moment } from "./formats.js";
+import { listing, name, partPhrase, plural, some } from "./phrases.js";
 
 const NAMED_MAX = 20;
+/** The fields that an operation's own phrase names, or that say nothing about a twin. */
+const HARMLESS = [
+  "twin_id",
+  "source_id",
+  "name",
+  "expected_version",
+  "observed_at_us",
+  "unless_late",
+];
+/** The operations whose changes and samples have sentences of their own. */
+const COVERED = ["create_twin", "update_twin", "migrate_twin", "record"];
 
 /** The keys of leaves, by the ids of their twins. */
 type Keys = Map<string, Set<string>>;
@@ -33,8 +58,22 @@ function* sentences(claim: CheckedCase): Generator<string> {
   yield* entries(name(claim.id), [...keysOf(claim.id)]);
   const ofOthers = [...keys].flatMap(([id, own]) => (id === claim.id ? [] : [...own]));
   yield* entries("the other twins", ofOthers);
+  const records = claim.states.flatMap((state) => state.twins);
+  const ofLinks = records
+    .flatMap(({ leaves }) => leaves)
+    .flatMap((leaf) => (leaf.kind === "relationship" ? [...leaf.properties.keys()] : []));
+  if (ofLinks.length) {
+    yield `Of those links, the FURTHER values of ${counted(ofLinks, "property", "properties")}.`;
+  }
   yield* claim.series.map(totalsSentence);
   if (claim.operations.length) yield* operationSentences(claim.operations, keys);
+  const known = new Set([...twins, ...records.map(({ twin }) => twin.model)]);
+  const contents = distinct(claim.operations.flatMap((it) => [...contentsOf(it.operation, known)]));
+  if (contents.length) {
+    const more =
+      contents.length > NAMED_MAX ? [`${grouped(contents.length - NAMED_MAX)} more`] : [];
+    yield `FURTHER contents of those operations: ${[...contents.slice(0, NAMED_MAX), ...more].join("; ")}.`;
+  }
   const others = claim.receipts
     .flatMap(({ events }) => events.flatMap(({ subject }) => subject.split(" ")))
     .filter((word) => word && !twins.has(word));
@@ -57,7 +96,7 @@ function shortKey(key: string): string {
 function totalsSentence({ twinId, series, periods, whole, corrections }: ProvenTotals): string {
   const range = `in ${plural(periods.length, "period")} from ${moment(whole.fromUs)} to ${moment(whole.toUs)}`;
   const detailed = corrections.length
-    ? `, and ${plural(corrections.length, "correction")} with authors and reasons`
+    ? `, and ${plural(corrections.length, "correction")} with authors, reasons, and the samples' dates and old and new values`
     : "";
   return `The count, least, greatest and sum of ${partPhrase(twinId, series)} ${range}${detailed}.`;
 }
@@ -66,8 +105,16 @@ function* operationSentences(operations: readonly Applied[], keys: Keys): Genera
   const kinds = operations.map(({ operation: { kind } }) =>
     kind.case ? OperationSchema.field[kind.case].name : "unknown",
   );
-  const words = distinct(kinds).map((kind) => kind.replaceAll("_", " "));
-  yield `${plural(operations.length, "operation")} in full, with authors and times: ${some(words, NAMED_MAX)}.`;
+  const listed = distinct(kinds).map(words);
+  yield `${plural(operations.length, "operation")} in full, with authors and times: ${some(listed, NAMED_MAX)}.`;
+  const alarms = operations.flatMap(({ operation: { kind } }) =>
+    kind.case === "raiseEvent" && kind.value.name
+      ? [partPhrase(kind.value.twinId, kind.value.name)]
+      : [],
+  );
+  if (alarms.length) {
+    yield `${plural(alarms.length, "alarm")} in those operations: ${some(distinct(alarms), NAMED_MAX)}.`;
+  }
   const series = distinct(operations.flatMap(({ operation }) => sampled(operation)));
   if (series.length) {
     const phrases = series.map((each) => partPhrase(...partition(each, " ")));
@@ -100,6 +147,72 @@ function written({ kind }: Operation): string[] {
     default:
       return [];
   }
+}
+
+/** Names every field that no other sentence covers, so that a new one is named by default. */
+function* contentsOf(
+  operation: Operation,
+  known: ReadonlySet<string>,
+  isInner = false,
+): Generator<string> {
+  const kind = operation.kind.case && OperationSchema.field[operation.kind.case];
+  if (kind?.fieldKind !== "message") {
+    yield "an operation that this version cannot read";
+    return;
+  }
+  const message = reflect(OperationSchema, operation).get(kind);
+  const fields = message.getUnknown()?.length ? ["fields that this version cannot read"] : [];
+  const texts = new Map<string, string>();
+  for (const field of setFields(message)) {
+    const content: unknown = message.get(field);
+    if (typeof content === "string") texts.set(field.name, content);
+    const items = (isReflectList(content) ? [...content] : [content]).filter((it) =>
+      isReflectMessage(it),
+    );
+    const type = field.message?.name ?? "";
+    if (type === "Operation") {
+      for (const { message: inner } of items) {
+        if (isMessage(inner, OperationSchema)) yield* contentsOf(inner, known, true);
+      }
+      continue;
+    }
+    const isCovered =
+      ["PropertyChange", "Batch"].includes(type) && COVERED.includes(kind.name) && !isInner;
+    const isKnown = typeof content === "string" && known.has(content);
+    if (HARMLESS.includes(field.name) || isCovered || isKnown) continue;
+    const parts = distinct(items.flatMap(partsOf));
+    fields.push(words(field.name) + (parts.length ? ` (${some(parts, NAMED_MAX)})` : ""));
+  }
+  if (!fields.length && !isInner) return;
+  const [own, twinId] = [texts.get("name"), texts.get("twin_id") ?? texts.get("source_id")];
+  const phrase = [
+    isInner && "a request to",
+    words(kind.name),
+    own && name(own),
+    twinId && `on ${name(twinId)}`,
+  ];
+  yield phrase.filter(Boolean).join(" ") + (fields.length ? `, with ${listing(fields)}` : "");
+}
+
+function setFields(message: ReflectMessage) {
+  return message.sortedFields.filter((field) => message.isSet(field));
+}
+
+/** Returns the keys of a table, the path of a change, or else the names of the fields. */
+function partsOf(item: ReflectMessage): string[] {
+  const { message } = item;
+  if (isMessage(message, ValueSchema)) {
+    return message.kind.case === "mapValue"
+      ? message.kind.value.entries.map((it) => name(it.key))
+      : [];
+  }
+  if (isMessage(message, PropertyChangeSchema)) return [name(message.path)];
+  if (isMessage(message, BatchSchema)) return [name(message.series)];
+  return setFields(item).map((field) => words(field.name));
+}
+
+function words(fieldName: string): string {
+  return fieldName.replace(/_us$/, "").replaceAll("_", " ");
 }
 
 /** Returns `TWIN SERIES` for the samples that an operation holds. */

@@ -1,18 +1,32 @@
-/** The words for the entries of a case's timeline. */
+/** The words for the entries of a case's timeline, and the choice of those that a summary has. */
 
 import { clone } from "@bufbuild/protobuf";
-import { partition } from "../core/names.js";
+import { natural } from "../core/bytes.js";
+import { isRuleVersion, partition } from "../core/names.js";
 import { type Operation, OperationSchema } from "../v1/operation_pb.js";
-import type { Applied, TimelineEntry } from "../verify/case-result.js";
-import type { Dated } from "../verify/claims/timeline.js";
-import { moment } from "./formats.js";
+import type { Applied, Dated, LeafEntry, Ordering, TimelineEntry } from "../verify/case-result.js";
+import { day, moment } from "./formats.js";
 import { done } from "./operations.js";
-import { listing, name, names, partPhrase, plural, some, value } from "./phrases.js";
+import {
+  grouping,
+  linkPhrase,
+  listing,
+  name,
+  names,
+  partPhrase,
+  plural,
+  propertyPhrase,
+  some,
+  value,
+} from "./phrases.js";
 import { correctionPhrase } from "./totals.js";
 
+const ENTRIES_MAX = 5;
+const ALARM_NAMES_MAX = 3;
 const TEXT_CHARACTERS_MAX = 240;
 const MINUTE_US = 60_000_000n;
-const PROMPT_US = 10n * MINUTE_US;
+const DAY_US = 1_440n * MINUTE_US;
+const TWO_YEARS_DAYS = 731n;
 
 /** The meaning of an entry. As in a `Description`, insert its texts as text and never as HTML. */
 export interface EntryDescription {
@@ -29,27 +43,77 @@ export function describeEntry(entry: TimelineEntry): EntryDescription {
   return withText(entry, textOf(entry));
 }
 
-/** Returns an entry's sentence for a summary, which only points to a text that is long. */
-export function briefSentence(entry: TimelineEntry): string {
-  const text = textOf(entry);
-  const pointer = `the ${entry.kind} by ${some(entry.authors.map(name), 2)} is in the details`;
-  return withText(entry, text.length > TEXT_CHARACTERS_MAX ? pointer : text).sentence;
+/** Yields the entries that weigh most, by date, so that none is hidden by a repeating alarm. */
+export function* timelineSummary(timeline: readonly TimelineEntry[]): Generator<string> {
+  const newestFirst = timeline.toReversed();
+  const alarms = newestFirst.filter(({ kind }) => kind === "alarm");
+  const byName = [...grouping(alarms, (alarm) => alarm.name).values()];
+  const hasOutcome = timeline.some(isOutcome);
+  const ranked = new Set([
+    ...byName.slice(0, ALARM_NAMES_MAX).flatMap((same) => same.slice(0, 1)),
+    ...newestFirst.filter(
+      (it) => ["closing", "transfer", "retirement"].includes(it.kind) || isOutcome(it),
+    ),
+    ...alarms,
+    ...newestFirst.filter((it) => it.kind === "sample" || (it.afterAlarms.length && !hasOutcome)),
+  ]);
+  const weightiest = new Set([...ranked].slice(0, ENTRIES_MAX));
+  const chosen = timeline.filter((entry) => weightiest.has(entry));
+  const afterwards = recordedAfterwards(chosen);
+  for (const entry of chosen) {
+    const text = textOf(entry);
+    const pointer = `the ${entry.kind} by ${some(entry.authors.map(name), 2)} is in the details`;
+    yield withText(entry, text.length > TEXT_CHARACTERS_MAX ? pointer : text, !afterwards).sentence;
+  }
+  if (afterwards) yield afterwards;
+  if (ranked.size > ENTRIES_MAX) {
+    const more = plural(timeline.length - ENTRIES_MAX, "more entry", "more entries");
+    const omitted = alarms.filter((alarm) => !weightiest.has(alarm));
+    yield `Its timeline has ${more}, with ${plural(omitted.length, "alarm")}.`;
+  }
 }
 
-function withText(entry: TimelineEntry, text: string): EntryDescription {
+/** Returns whether an entry may well be what an alarm warned of. */
+function isOutcome({ kind, afterAlarms, isStatus }: TimelineEntry): boolean {
+  return afterAlarms.length > 0 && (kind === "sample" || !!isStatus);
+}
+
+/** Returns one sentence for several entries that were all recorded long after the last date. */
+function recordedAfterwards(entries: readonly TimelineEntry[]): string {
+  const dated = entries.filter(({ timeUs, blockTimeUs }) => !isPrompt(timeUs, blockTimeUs));
+  const [firstUs = 0n, ...others] = dated.map((each) => each.blockTimeUs).sort(natural);
+  const [lastUs, gapUs] = [others.at(-1), firstUs - (dated.at(-1)?.timeUs ?? 0n)];
+  if (lastUs === undefined || gapUs < DAY_US) return "";
+  const [first, last] = [day(firstUs), day(lastUs)];
+  const days = first === last ? `on ${first}` : `from ${first} to ${last}`;
+  return `The dated entries above were recorded only ${days}, ${duration(gapUs)} after the last of their dates. Those dates are their authors' word.`;
+}
+
+function withText(entry: TimelineEntry, text: string, withRecording = true): EntryDescription {
   const remarks = [...remarksOn(entry)];
+  const recorded = withRecording ? ` (recorded on ${moment(entry.blockTimeUs)})` : "";
   const dated = isPrompt(entry.timeUs, entry.blockTimeUs)
     ? `On ${moment(entry.timeUs)} ${text}.`
-    : `Dated ${moment(entry.timeUs)}: ${text} (recorded on ${moment(entry.blockTimeUs)}).`;
+    : `Dated ${moment(entry.timeUs)}: ${text}${recorded}.`;
   return { text, remarks, sentence: [dated, ...remarks].join(" ") };
 }
 
-/** Returns whether something reached the ledger so close to its date that it needs no second one. */
+/** Returns whether a date reads exactly as the time of recording does. */
 export function isPrompt(timeUs: bigint, blockTimeUs: bigint): boolean {
-  return timeUs - blockTimeUs <= PROMPT_US && blockTimeUs - timeUs <= PROMPT_US;
+  return moment(timeUs) === moment(blockTimeUs);
+}
+
+function leafText({ twinId, leaf, authors }: LeafEntry): string {
+  const who = authorPhrase({ authors, effect: null });
+  if (leaf.kind === "relationship") {
+    return `${who} added a ${linkPhrase(twinId, leaf.name, leaf.target)}`;
+  }
+  const target = propertyPhrase(twinId, leaf.path, leaf.section === "desired");
+  return `${who} set ${target} to ${value(leaf.value)}`;
 }
 
 function textOf(entry: TimelineEntry): string {
+  if ("leaf" in entry) return leafText(entry);
   const series = partPhrase(entry.twinId, entry.name);
   if ("correction" in entry) {
     return `in ${series}, ${names(entry.authors)} ${correctionPhrase(entry.correction)}`;
@@ -59,10 +123,10 @@ function textOf(entry: TimelineEntry): string {
   return `${who} ${done(undated(entry.applied.operation))}`;
 }
 
-/** Returns the words for who made an operation: keys, a rule, or an approval's parties. */
+/** Returns the words for who made something: keys, a rule, or an approval's parties. */
 export function authorPhrase({ authors, effect }: Pick<Applied, "authors" | "effect">): string {
-  if (!effect) return names(authors);
-  if (effect.approval) return `${names(authors)}, by approval ${effect.approval},`;
+  if (effect?.approval) return `${names(authors)}, by approval ${effect.approval},`;
+  if (!isRuleVersion(authors[0] ?? "")) return names(authors);
   const [company] = partition(authors[0] ?? "", "/");
   return `the rule ${names(authors)} of the company ${name(company)}`;
 }
@@ -75,16 +139,47 @@ export function undated(operation: Operation): Operation {
   return copy;
 }
 
-/** Yields the sentences on what `compareDates` found. */
-export function* orderRemarks(entry: Dated): Generator<string> {
-  const alarm = entry.afterAlarm;
-  if (alarm) {
-    let order = alarm.height < entry.height ? "first" : "LATER";
-    if (alarm.height === entry.height) order = "in the same block";
-    const later = duration(entry.timeUs - alarm.timeUs);
-    yield `That is ${later} after the alarm ${name(alarm.name)}, which was recorded ${order}.`;
+/** Yields the sentences on how an entry's date fits the order of recording. */
+export function* orderRemarks(entry: Dated & Ordering): Generator<string> {
+  if (entry.afterAlarms.length) yield sinceAlarms(entry, entry.afterAlarms);
+  const other = entry.laterThan;
+  if (other) {
+    const order = other.height < entry.height ? "LATER than" : "only TOGETHER with";
+    yield `It was recorded ${order} ${noun(other)}, which is dated ${duration(other.timeUs - entry.timeUs)} after it.`;
   }
-  if (entry.late) yield "It reached the ledger LATER than an entry with a later date.";
+  if (entry.recordedFirst) {
+    yield "It was recorded first, before every later-dated entry of the timeline.";
+  }
+}
+
+function sinceAlarms({ timeUs, height }: Dated, alarms: readonly Dated[]): string {
+  const gap = (alarm: Dated) => `${duration(timeUs - alarm.timeUs)} after ${noun(alarm)}`;
+  if (alarms.length > 1 && alarms.every((alarm) => alarm.height < height)) {
+    return `That is ${alarms.map(gap).join(", and ")}; both were recorded first.`;
+  }
+  const clauses = alarms.map((alarm) => {
+    let order = alarm.height < height ? "first" : "LATER";
+    if (alarm.height === height) order = "only TOGETHER with it";
+    return `${gap(alarm)}, which was recorded ${order}`;
+  });
+  return `That is ${clauses.join(", and ")}.`;
+}
+
+function noun({ kind, twinId, name: own }: Dated): string {
+  switch (kind) {
+    case "alarm":
+      return `the alarm ${name(own)}`;
+    case "sample":
+      return `a sample of ${partPhrase(twinId, own)}`;
+    case "value":
+      return `a change of ${partPhrase(twinId, own)}`;
+    case "relationship":
+      return `a change of ${name(twinId)}'s links`;
+    case "closing":
+      return `a closing of ${name(twinId)}'s alarms`;
+    default:
+      return `the ${kind} of ${name(twinId)}`;
+  }
 }
 
 function* remarksOn(entry: TimelineEntry): Generator<string> {
@@ -94,9 +189,11 @@ function* remarksOn(entry: TimelineEntry): Generator<string> {
   if (sample?.corrected === null) yield "This file does not show whether it was corrected.";
 }
 
-function duration(spanUs: bigint): string {
+/** Returns `10 hours and 15 minutes`, rounded down to two units. */
+export function duration(spanUs: bigint): string {
   const minutes = spanUs / MINUTE_US;
   const days = minutes / 1_440n;
+  if (days >= TWO_YEARS_DAYS) return `over ${plural((days * 2n) / TWO_YEARS_DAYS, "year")}`;
   const parts = { day: days, hour: (minutes / 60n) % 24n, minute: days ? 0n : minutes % 60n };
   const phrases = Object.entries(parts).flatMap(([unit, n]) => (n ? [plural(n, unit)] : []));
   return listing(phrases) || "less than a minute";

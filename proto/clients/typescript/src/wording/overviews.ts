@@ -18,6 +18,7 @@ import type {
   TwinRecord,
   Update,
 } from "../verify/result.js";
+import { duration } from "./entries.js";
 import { day, grouped, moment } from "./formats.js";
 import { byKind } from "./leaves.js";
 import { done } from "./operations.js";
@@ -42,9 +43,10 @@ interface Warning {
 }
 
 const RESTART = /^The companies once restarted/;
+const REJECTION = /ledger REJECTED a request/;
 const WARNINGS: readonly Warning[] = [
   { pattern: RESTART, label: "a restart of the ledger" },
-  { pattern: /ledger REJECTED a request/, label: "a REJECTED request" },
+  { pattern: REJECTION, label: "a REJECTED request" },
   { pattern: /^One entry did not count/, label: "an entry that did not count" },
   { pattern: /and changed nothing; the transaction stands/, label: "a rule that FAILED" },
   { pattern: /could NOT be executed then/, label: "an approval NOT executed" },
@@ -123,6 +125,11 @@ function warningsIn(sentence: string): Warning[] {
   return WARNINGS.filter(({ pattern }) => pattern.test(ownWords));
 }
 
+/** Returns whether a sentence says that the ledger rejected a request. */
+export function isRejection(sentence: string): boolean {
+  return warningsIn(sentence).some(({ pattern }) => pattern === REJECTION);
+}
+
 function closing(count: number, all: readonly Warning[], visible: readonly Warning[]): string {
   const labels = WARNINGS.flatMap((kind) => {
     const among = (list: readonly Warning[]) => list.filter((each) => each === kind).length;
@@ -190,6 +197,7 @@ function* parts(claim: CheckedParts): Generator<[number, string]> {
 /** An update whose content is in the file. */
 interface Change {
   readonly version: bigint;
+  readonly height: bigint;
   readonly timeUs: bigint;
   readonly who: string;
   readonly operation: Operation;
@@ -218,6 +226,7 @@ function* history({ twin, leaves, updates }: CheckedHistory): Generator<[number,
     return kind.case === "raiseEvent" ? [{ ...change, event: kind.value.name }] : [];
   });
   yield [0, `This file shows ${alarmCount(alarms, changes)}, and ${corrections(changes)}.`];
+  for (const sentence of datedBack(changes)) yield [0, sentence];
   // One of each name, so that an alarm which repeats does not hide the others.
   const byName = [...grouping(alarms.toReversed(), ({ event }) => event).values()];
   for (const [index, rank] of [2, 4, 7].entries()) {
@@ -233,12 +242,21 @@ function* history({ twin, leaves, updates }: CheckedHistory): Generator<[number,
   if (values) yield [5, `The values written last: ${values}.`];
 }
 
-function changeOf({ version, blockTimeUs, transaction, effect, operation }: Update): Change[] {
+function changeOf({
+  version,
+  height,
+  blockTimeUs,
+  transaction,
+  effect,
+  operation,
+}: Update): Change[] {
   const source = transaction ?? effect;
   if (!source) return [];
   let who = names(source.authors);
   if (!transaction) who = effect?.approval ? `${who} (by an approval)` : `the rule ${who}`;
-  return [{ version, timeUs: blockTimeUs, who, operation: operation ?? create(OperationSchema) }];
+  return [
+    { version, height, timeUs: blockTimeUs, who, operation: operation ?? create(OperationSchema) },
+  ];
 }
 
 /** Returns the most frequent keys with their counts, and how many of `total` they do not cover. */
@@ -287,6 +305,30 @@ function alarmCount(alarms: readonly Alarm[], changes: readonly Change[]): strin
   const closed = alarms.filter(({ event, version }) => version <= (through.get(event) ?? 0n));
   const events = plural(new Set(alarms.map(({ event }) => event)).size, "name");
   return `${plural(alarms.length, "alarm")} (raised events) of ${events}, ${grouped(closed.length)} of them closed`;
+}
+
+/** Yields a sentence on the alarms that are dated before a change which was recorded first. */
+function* datedBack(changes: readonly Change[]): Generator<string> {
+  let latest: (Change & { dateUs: bigint }) | undefined;
+  const late = changes.flatMap((change) => {
+    const [{ kind }, dateUs] = [change.operation, dateOf(change)];
+    if (!latest || dateUs > latest.dateUs) latest = { ...change, dateUs };
+    if (kind.case !== "raiseEvent" || dateUs === latest.dateUs) return [];
+    const isLater = latest.height < change.height;
+    const order = isLater ? "LATER than" : "only TOGETHER with";
+    const words = `${name(kind.value.name)} was recorded ${order} change ${latest.version}, which is dated ${duration(latest.dateUs - dateUs)} after it`;
+    return { isLater, words };
+  });
+  if (!late.length) return;
+  const { words } = late.findLast(({ isLater }) => isLater) ?? late.at(-1) ?? {};
+  yield `${plural(late.length, "alarm was", "alarms were")} NOT recorded in the order of the dates: ${words}.`;
+}
+
+/** Returns the latest date that a change's author states, or else the time of recording. */
+function dateOf({ operation: { kind }, timeUs }: Change): bigint {
+  const timesUs = kind.case === "record" ? kind.value.batches.flatMap((it) => it.timesUs) : [];
+  const statedUs = kind.value && "observedAtUs" in kind.value ? kind.value.observedAtUs : null;
+  return timesUs.sort(natural).at(-1) ?? statedUs ?? timeUs;
 }
 
 function corrections(changes: readonly Change[]): string {

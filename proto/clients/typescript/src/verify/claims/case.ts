@@ -17,7 +17,7 @@ import type { BlockHeader, Checkpoint, Origin, ProvenTotals, Receipt } from "../
 import { decodePath, positionOf, verifyInBlock } from "../trees.js";
 import { Meanings, modelsIn } from "./models.js";
 import { checkOrder, checkPart, checkValue } from "./state.js";
-import { timelineOf } from "./timeline.js";
+import { timelineAndLinks } from "./timeline.js";
 import { seriesOfKey, totalsIn } from "./totals.js";
 import { checkEffects, checkSignatures, decodeReceipt, effectIds } from "./transactions.js";
 
@@ -40,15 +40,17 @@ export function checkCase(claim: ClaimOf<"case">, head: Checkpoint): Omit<Checke
     twins: twins.map((part) => checkPart(header, part)),
   }));
   const [meanings, totals] = errorsAs("PROOF_STATE", () => checkRecords(last));
-  const series = totals.map((each) => ({
-    ...each,
-    ...meanings.of(modelOf(each, states), each.series),
-  }));
-  return errorsAs("PROOF_TRANSACTION", () => {
+  const checked = errorsAs("PROOF_TRANSACTION", () => {
     const heights = blocks.map((each) => each.header.height);
     checkOrder(heights, natural, "PROOF_TRANSACTION");
-    const checked = blocks.flatMap(checkBlock);
-    const operations = checked.flatMap((each) => each.operations);
+    return blocks.flatMap(checkBlock);
+  });
+  const operations = checked.flatMap((each) => each.operations);
+  const series = totals.map((each) => ({
+    ...each,
+    ...meanings.of(modelOf(each, states, operations), each.series),
+  }));
+  return errorsAs("PROOF_TRANSACTION", () => {
     return {
       header: headers.reduce((one, other) => (other.height > one.height ? other : one)),
       id: claim.id,
@@ -56,7 +58,8 @@ export function checkCase(claim: ClaimOf<"case">, head: Checkpoint): Omit<Checke
       values: coursesOf(states, meanings),
       series,
       models: meanings.ids,
-      timeline: timelineOf(operations, states, series),
+      modelLabels: meanings.labels,
+      ...timelineAndLinks(claim.id, operations, states, series),
       operations,
       receipts: checked.map((each) => each.receipt),
     };
@@ -113,16 +116,35 @@ function byKey<T>(items: ReadonlyMap<string, T>): T[] {
   return [...items].sort(([one], [other]) => natural(one, other)).map(([, item]) => item);
 }
 
-/** Samples have no model. Returns their twin's, if it is shown with one, and after the last sample. */
-function modelOf({ twinId, whole }: ProvenTotals, states: readonly CaseState[]): string {
-  const twins = states.flatMap((state) => state.twins.filter(({ twin }) => twin.id === twinId));
-  const newest = twins.at(-1)?.twin;
-  if (!newest || newest.version < whole.lastVersion) return "";
-  return twins.every(({ twin }) => twin.model === newest.model) ? newest.model : "";
+/** Samples have no model. Returns their twin's, if it has one from the first sample to the last. */
+function modelOf(
+  { twinId, whole }: ProvenTotals,
+  states: readonly CaseState[],
+  operations: readonly Applied[],
+): string {
+  const byVersion = new Map<bigint, string>();
+  for (const { twin } of states.flatMap((state) => state.twins)) {
+    if (twin.id === twinId) byVersion.set(twin.version, twin.model);
+  }
+  for (const { event, operation } of operations) {
+    const { kind } = operation;
+    if (event.subject === twinId && (kind.case === "createTwin" || kind.case === "migrateTwin")) {
+      byVersion.set(event.version, kind.value.model);
+    }
+  }
+  const [model = "", ...others] = new Set(byVersion.values());
+  const versions = [...byVersion.keys()];
+  const isSpanned =
+    versions.some((each) => each <= whole.firstVersion) &&
+    versions.some((each) => each >= whole.lastVersion);
+  return isSpanned && !others.length ? model : "";
 }
 
 function coursesOf(states: readonly CaseState[], meanings: Meanings): Course[] {
   const courses = new Map<string, Omit<Course, "complete"> & { points: Point[] }>();
+  const lastVersions = new Map(
+    states.flatMap(({ twins }) => twins.map(({ twin }) => [twin.id, twin.version])),
+  );
   for (const { header, untilUs, twins } of states) {
     for (const { twin, leaves } of twins) {
       for (const { section, path, value, origin } of leaves.filter(
@@ -134,7 +156,8 @@ function coursesOf(states: readonly CaseState[], meanings: Meanings): Course[] {
         if (isSameOrigin(origin, points.at(-1)?.origin)) points.pop();
         const timeUs = origin.observedAtUs ?? origin.blockTimeUs;
         points.push({ value, unit, timeUs, origin, height: header.height, untilUs });
-        courses.set(key, { twinId: twin.id, section, path, label, points });
+        const atEnd = twin.version === lastVersions.get(twin.id);
+        courses.set(key, { twinId: twin.id, section, path, label, points, atEnd });
       }
     }
   }
@@ -178,6 +201,7 @@ function* checkDisclosed(
   if (!transaction && !effects.length) {
     fail("PROOF_TRANSACTION", "it has a receipt, and discloses nothing of it");
   }
+  const source = { header, transactionId: receipt.transactionId };
   if (transaction) {
     if (!equal(receipt.transactionId, transactionId(transaction.body))) {
       fail("PROOF_TRANSACTION", "the receipt is another transaction's");
@@ -185,7 +209,7 @@ function* checkDisclosed(
     const { authors, body } = checkSignatures(transaction);
     for (const [index, operation] of body.operations.entries()) {
       const event = receipt.events[index];
-      if (event) yield { header, event, operation, authors, effect: null };
+      if (event) yield { ...source, event, operation, authors, effect: null };
     }
   }
   const byId = new Map(
@@ -194,6 +218,6 @@ function* checkDisclosed(
   for (const event of receipt.events) {
     const effect = event.effect && byId.get(toHex(event.effect));
     if (effect)
-      yield { header, event, operation: effect.operation, authors: effect.authors, effect };
+      yield { ...source, event, operation: effect.operation, authors: effect.authors, effect };
   }
 }

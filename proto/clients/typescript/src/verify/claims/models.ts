@@ -70,6 +70,10 @@ export class Meanings {
     return [...this.#models.keys()];
   }
 
+  get labels(): Map<string, string> {
+    return new Map([...this.#models].map(([id, { labels }]) => [id, displayName(labels)]));
+  }
+
   of(modelId: string, path: string): Meaning {
     const parts = this.#parts.get(modelId) ?? new Map(this.#allParts(modelId));
     this.#parts.set(modelId, parts);
@@ -115,8 +119,6 @@ export class Meanings {
 
 /** `keys` lead to a field or an entry inside the part's values. */
 function meaningOf({ content: { kind, labels }, model }: Part, keys: string[]): Meaning {
-  const texts = keys.length ? [] : (labels?.displayName ?? []);
-  const text = texts.find(({ language }) => language.split("-")[0] === "en") ?? texts[0];
   let quantity: Quantity | undefined;
   if (kind.case === "property") quantity = kind.value.quantity;
   if (kind.case === "telemetry") quantity = kind.value;
@@ -127,5 +129,10 @@ function meaningOf({ content: { kind, labels }, model }: Part, keys: string[]): 
       quantity = inner.value.fields.find(({ name }) => name === key)?.quantity;
     } else quantity = inner?.case === "map" ? inner.value : undefined;
   }
-  return { label: text?.text ?? "", unit: quantity?.unit ?? "" };
+  return { label: keys.length ? "" : displayName(labels), unit: quantity?.unit ?? "" };
+}
+
+function displayName(labels: Model["labels"]): string {
+  const texts = labels?.displayName ?? [];
+  return (texts.find(({ language }) => language.split("-")[0] === "en") ?? texts[0])?.text ?? "";
 }
