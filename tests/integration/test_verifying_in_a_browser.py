@@ -25,10 +25,8 @@ from tests.support.proofs.cases import everything
 from tests.support.proofs.disputes import dispute, dispute_files, fair_case
 from tests.support.proofs.files import FORMATS, Ledger, ProofFile, files_of, published_files
 from tests.support.proofs.html_verifier import SMALL_LAPTOP, URL, HtmlVerifier
-from tests.support.proofs.repairs import repair_files, repairs
-from twinledger.ledger.names import TwinId
-from twinledger.proofs.building.histories import history_claim
 from tests.support.proofs.machine import machine_files
+from tests.support.proofs.repairs import repair_files, repairs
 from tests.support.proofs.stories import opened_files, story
 from twinledger.client import operations
 from twinledger.ledger.canonical import Timestamp

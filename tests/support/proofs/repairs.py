@@ -53,7 +53,11 @@ def repairs() -> Dispute:
     commit("cell failed", setting(22, "cell-z", state="burst"))
     commit("before the cell", alarm("gas", 21))
     commit("together", alarm("noise", 23), setting(24, state="burnt"))
-    commit("swap", op.unrelate(PACK, "contains", "cell-z", observed_at=_hour(30)), fitting("cell-a", 30))
+    commit(
+        "swap",
+        op.unrelate(PACK, "contains", "cell-z", observed_at=_hour(30)),
+        fitting("cell-a", 30),
+    )
     commit("late value", setting(5, soh=88), op.update_twin(PACK, delete=["seal"]))
     offer = [update(PACK, set_("price", 5)), transfer(PACK, "maker")]
     commit(
@@ -64,7 +68,9 @@ def repairs() -> Dispute:
     )
     commit("models", _model(_FAHRENHEIT, "degreeFahrenheit"), _model(_CELSIUS, "degreeCelsius"))
     commit("oven", create("oven", model=_FAHRENHEIT))
-    commit("heat", record("oven", batch("heat", [_hour(1), _hour(1.1), _hour(1.2)], [1.0, 1.0, 2.0])))
+    commit(
+        "heat", record("oven", batch("heat", [_hour(1), _hour(1.1), _hour(1.2)], [1.0, 1.0, 2.0]))
+    )
     commit("migrated", op.migrate_twin("oven", _CELSIUS))
     return ledger
 
