@@ -275,8 +275,10 @@ def test_a_history_marks_an_alarm_that_is_dated_just_before_a_failed_state(share
     assert shared.check(ledger.file("", claim)) == "PROVEN"
     assert shared.texts(".alarm .remark")[:2] == [
         " It was recorded first, before every later-dated entry of the timeline.",
-        " It was recorded LATER than a change of pack-7's state, which is dated less than a minute"
-        " after it.",
+        (
+            " It was recorded LATER than a change of pack-7's state, which is dated less than a"
+            " minute after it."
+        ),
     ]
     assert shared.page.title() == "PROVEN - pack-7 - twinledger verifier"
 

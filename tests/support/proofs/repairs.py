@@ -9,6 +9,7 @@ from tests.support.proofs.files import ProofFile
 from tests.support.twins import build
 from twinledger.client import operations as op
 from twinledger.ledger.limits import HOUR_US
+from twinledger.v1.operation_pb2 import Operation
 
 PACK = "pack-7"
 _FAHRENHEIT, _CELSIUS = "dtmi:utility:Oven;1", "dtmi:utility:Oven;2"
@@ -64,14 +65,14 @@ def repairs() -> Dispute:
         "secrets",
         op.raise_event(PACK, "leak", {"litres": 3}),
         op.relate(PACK, "near", "cell-a", properties={"rent": 1}),
-        op.ask_approval(offer, reason="a sale"),
+        op.ask_approval(offer, ["member:maker"], "a sale"),
     )
     commit("models", _model(_FAHRENHEIT, "degreeFahrenheit"), _model(_CELSIUS, "degreeCelsius"))
     commit("oven", create("oven", model=_FAHRENHEIT))
     commit(
         "heat", record("oven", batch("heat", [_hour(1), _hour(1.1), _hour(1.2)], [1.0, 1.0, 2.0]))
     )
-    commit("migrated", op.migrate_twin("oven", _CELSIUS))
+    commit("migrated", Operation(migrate_twin={"twin_id": "oven", "model": _CELSIUS}))
     return ledger
 
 

@@ -58,8 +58,10 @@ def test_a_value_is_one_entry_even_beside_its_operation():
 
     assert [each["name"] for each in timeline] == ["state", "hot", "smoke", "state"]
     assert timeline[-1]["remarks"] == [
-        "That is 10 hours after the alarm hot, which was recorded first, and less than a minute"
-        " after the alarm smoke, which was recorded LATER."
+        (
+            "That is 10 hours after the alarm hot, which was recorded first, and less than a minute"
+            " after the alarm smoke, which was recorded LATER."
+        )
     ]
 
 
@@ -107,7 +109,7 @@ def test_the_disclosure_names_alarms_properties_of_links_and_what_a_request_hold
     assert contents.partition(": ")[2].split("; ") == [
         "a request to transfer twin on pack-7, with new owner",
         "a request to update twin on pack-7, with changes (price)",
-        "ask approval, with reason and lifetime",
+        "ask approval, with reason, lifetime, parties and required",
         "raise event leak on pack-7, with value (litres)",
         "relate near on pack-7, with target id and properties (rent).",
     ]

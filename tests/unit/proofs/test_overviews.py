@@ -9,11 +9,14 @@ from tests.support.proofs.cases import cases, claim_of, recovered_world
 from tests.support.proofs.files import Ledger, ProofFile, files_of
 from tests.support.proofs.machine import machine_files
 from tests.support.proofs.stories import story
+from twinledger.ledger.receipt import Event, EventKind
 from twinledger.proofs import approvals, traces
 from twinledger.proofs.building.reads import block_claim
 from twinledger.proofs.checking.result import Proven
 from twinledger.proofs.verify import verify
+from twinledger.proofs.wording.approvals import execution_sentences
 from twinledger.proofs.wording.overviews import _WARNINGS, _warnings
+from twinledger.proofs.wording.totals import totals_sentences
 
 
 def proven(file: ProofFile) -> Proven:
@@ -142,7 +145,20 @@ def test_every_overview_fits_half_a_page_and_loses_no_warning():
 
 def test_every_kind_of_warning_is_recognized_in_a_real_sentence():
     """The patterns read other modules' English, so a rewording would drop a warning silently."""
-    files = (*files_of(story(2)), *machine_files().values())
-    sentences = {each for file in files for each in proven(file).summary}
+    files = (*files_of(story(2)), *machine_files().values(), *_rare_files())
+    results = [proven(file) for file in files]
+    sentences = {each for result in results for each in result.summary}
+    totals = next(it.claim for it in results if it.claim.facts.get("totals"))
+    checked = {**totals.facts, "samples": {"name": "heat.csv", "outside": 3}}
+    sentences.update(totals_sentences(totals.header, checked))
+    sentences.update(execution_sentences([Event(EventKind.APPROVAL_DEFERRED, "1", 0)], {}))
     recognized = {kind for each in sentences for kind in _warnings(each)}
     assert [each.label for each in _WARNINGS if each not in recognized] == []
+
+
+def _rare_files():
+    (case,) = [each for each in cases() if each.name == "twin after a recovery from genesis"]
+    yield ProofFile(case.name, case.raw, recovered_world().genesis.chain_id)
+    ledger = Ledger()
+    ledger.append(b"no transaction")
+    yield ledger.file("", block_claim(ledger.builder(), 1))

@@ -102,6 +102,8 @@ class _Assembly:
             series.add_rest()
         for queue in (self._parts, self._creation):
             queue.fill(draft, draft.room)
+        if any(self._models.values()) and not self._creation.added:
+            self._states.add_first_model(draft.room // 2)
         self._fittings = self._related.fitting_queue(draft, self._parts.added)
         self._fittings.fill(draft, draft.room // 2)
         self._open_alarms.fill(draft, draft.room // 2)  # they may be all that a twin ever had

@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Row, Select, func, select
 
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.mirror.cases import readable
 from twinledger.mirror.cases.draft import Draft, Piece, Queue
 from twinledger.mirror.cases.events import Accompanying, update_queue
@@ -22,6 +22,7 @@ from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.proofs.claims import LeafProof
 from twinledger.proofs.wording.phrases import moment, name, plural
 from twinledger.twins.records import Origin
+from twinledger.twins.series.totals import TOTALS, PeriodRecord
 from twinledger.twins.state_kinds import read_leaf
 
 STATES: Final = 12
@@ -155,6 +156,22 @@ class States:
             for held in sorted(ends, key=lambda each: each.last):
                 if not held.is_shown(draft.state_heights):
                     self._add(held.last, floor, with_next_header=True)
+
+    def add_first_model(self, bytes_max: int) -> None:
+        """Adds the twin before its first sample, or else the verifier gives no series a unit."""
+        scope, draft = self._scope, self._draft
+        update = readable.updates(scope.view, scope.twin_id).c
+        versions = [
+            PeriodRecord.decode(each.value).first_version
+            for slot, each in draft.records("value")
+            if slot.key.startswith(TOTALS) and each.value
+        ]
+        query = select(update.height).where(update.version < min(versions, default=0))
+        height = scope.view.scalar(query.order_by(update.version.desc()).limit(1))
+        own = [slot.height for slot, _ in draft.records("twin") if slot.holder == scope.twin_id]
+        if height and height < min(own) and len(draft.state_heights) <= STATES:
+            with suppress_codes(Code.PRUNED):
+                draft.add(draft.twin(height, scope.twin_id), bytes_max)
 
     def add_between(self, bytes_max: int) -> None:
         """Adds removals, extremes, every value of the properties with few, and some of the rest."""

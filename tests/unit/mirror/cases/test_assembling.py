@@ -98,7 +98,7 @@ def empty(tmp_path):
 
 
 def kinds(case):
-    return [kind for kind, _ in entries(case) if kind != "change"]
+    return [kind for kind, _ in entries(case) if kind not in ("change", "value")]
 
 
 def test_a_period_has_its_first_value_each_change_and_nothing_later(archive):
@@ -177,7 +177,7 @@ def test_a_value_may_be_one_that_only_the_parts_have(archive):
 def test_nothing_hidden_enters_the_file_or_its_notes(archive):
     case = archive.case("pack", to_us=day(7.5), with_parts=True, by=GUEST)
     assert courses(case) == {"car soh": [99], "pack soh": [100, 97, 91, 83]}
-    assert entries(case) == [("alarm", pytest.approx(day(6), abs=HOUR_US))]
+    assert entries(case, "alarm") == [("alarm", pytest.approx(day(6), abs=HOUR_US))]
     everything = case.proof.raw + repr(case.notes).encode()
     hidden = (b"classified", b"spare", b"cell", b"price", b"co2", b"hot", b"fan replaced")
     assert [each for each in hidden if each in everything] == []

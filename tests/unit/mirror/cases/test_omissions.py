@@ -232,8 +232,8 @@ def test_a_swap_of_parts_and_the_removal_of_a_value_are_in_the_timeline(archive)
     archive.run(op.update_twin("car", delete=["seal"]))
     case = archive.case("car", relationships=("fitted_in",))
     assert [(it["kind"], it["twin"]) for it in facts(case)["timeline"]][1:] == [
-        *(("relationship", each) for each in ("old", "old", "new")),
-        ("change", "car"),
+        *(("relationship", each) for each in ("old", "old", "new", "spare")),
+        ("value", "car"),
     ]
     assert b"lessee" not in case.proof.raw
     (sentence,) = case.notes.left_out
