@@ -261,7 +261,7 @@ def test_a_warning_that_was_dated_back_is_marked_and_every_case_is_drawn(shared,
     cases = {each.name: each for each in dispute_files()} | machine_files()
     assert {agreed(shared, each, tmp_path) for each in cases.values()} == {"PROVEN"}
     shared.check(cases["dated back"])
-    assert "recorded LATER than a change of pack-7's soh" in shared.texts(".alarm .remark")[0]
+    assert "recorded LATER than a change of pack-7's note" in shared.texts(".alarm .remark")[0]
     assert "which was recorded LATER" in shared.texts(".sample .remark")[0]
     assert "New value: note · company: utility" in shared.texts(".value .label")
     shared.check(repair_files()["swap"])

@@ -60,6 +60,8 @@ def repairs() -> Dispute:
         fitting("cell-a", 30),
     )
     commit("late value", setting(5, soh=88), op.update_twin(PACK, delete=["seal"]))
+    for hour in range(40, 45):
+        commit(f"repair {hour}", setting(hour, state=f"repair {hour}"))
     offer = [update(PACK, set_("price", 5)), transfer(PACK, "maker")]
     commit(
         "secrets",
@@ -98,6 +100,7 @@ def repair_files() -> dict[str, ProofFile]:
         "with the operation": case(failed, signed=["in time", "failed", "just before"]),
         "before the cell": case(part, signed=["before the cell"]),
         "together": case(failed, signed=["together"]),
+        "repairs": case(failed, signed=["in time", *(f"repair {n}" for n in range(40, 45))]),
         "swap": case(swap, signed=["swap"]),
         "swap without its operations": case(swap),
         "fitting alone": case({at["swap"]: {PACK: []}}, signed=["fitted"]),

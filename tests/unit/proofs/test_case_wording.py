@@ -65,6 +65,10 @@ def test_a_value_is_one_entry_even_beside_its_operation():
     ]
 
 
+def test_the_repairs_do_not_push_the_failure_out_of_the_summary():
+    assert 'state to "failed". That is 10 hours after' in proven("repairs").summary[3]
+
+
 def test_that_everything_was_recorded_long_after_its_date_is_said_once():
     assert sentence("in time", "22 November 2026,") == (
         "The dated entries above were recorded only on 22 November 2026, 265 days and 4 hours after"

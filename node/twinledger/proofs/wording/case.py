@@ -138,7 +138,7 @@ def _owners(facts: Facts) -> Iterator[str]:
         for owner, own in groupby(_of_subject(facts), key=lambda pair: pair[1]["owner"])
     ]
     if former:
-        yield f"Earlier it belonged to {some(former)}."
+        yield f"Earlier the twin belonged to {some(former)}."
 
 
 # Values and series.

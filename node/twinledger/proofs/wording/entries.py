@@ -130,12 +130,14 @@ def timeline_summary(timeline: Sequence[Facts]) -> Iterator[str]:
     """Yields the entries that weigh most, by date, so that none is hidden by a repeating alarm."""
     newest = {it["name"]: index for index, it in enumerate(timeline) if it["kind"] == "alarm"}
     first = sorted(newest.values())[-_ALARM_NAMES_MAX:]
-    has_outcome = any(map(_is_outcome, timeline))
+    outcomes = [index for index, it in enumerate(timeline) if _is_outcome(it)]
+    # A failure comes first, and its repair afterwards.
+    first += [index for index in outcomes if index > first[-1]][:1]
     tiers: tuple[Callable[[int, Facts], Any], ...] = (
         lambda index, _: index in first,
         lambda _, it: it["kind"] in ("closing", "transfer", "retirement") or _is_outcome(it),
         lambda _, it: it["kind"] == "alarm",
-        lambda _, it: it["kind"] == "sample" or (it["after_alarms"] and not has_outcome),
+        lambda _, it: it["kind"] == "sample" or (it["after_alarms"] and not outcomes),
     )
     newest_first = [*enumerate(timeline)][::-1]
     ranked = [*dict.fromkeys(it[0] for is_in in tiers for it in newest_first if is_in(*it))]

@@ -128,7 +128,7 @@ function* owners(claim: CheckedCase): Generator<string> {
   const former = ofSubject(claim)
     .filter(({ twin }, index, all) => twin.owner !== (all[index + 1]?.twin ?? twin).owner)
     .map(({ header, twin }) => `${name(twin.owner)} on ${moment(header.timeUs)}`);
-  if (former.length) yield `Earlier it belonged to ${some(former)}.`;
+  if (former.length) yield `Earlier the twin belonged to ${some(former)}.`;
 }
 
 // Values and series.

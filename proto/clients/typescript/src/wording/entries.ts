@@ -49,8 +49,11 @@ export function* timelineSummary(timeline: readonly TimelineEntry[]): Generator<
   const alarms = newestFirst.filter(({ kind }) => kind === "alarm");
   const byName = [...grouping(alarms, (alarm) => alarm.name).values()];
   const hasOutcome = timeline.some(isOutcome);
+  const sinceLastAlarm = timeline.slice(timeline.findLastIndex(({ kind }) => kind === "alarm") + 1);
   const ranked = new Set([
     ...byName.slice(0, ALARM_NAMES_MAX).flatMap((same) => same.slice(0, 1)),
+    // A failure comes first, and its repair afterwards.
+    ...sinceLastAlarm.filter(isOutcome).slice(0, 1),
     ...newestFirst.filter(
       (it) => ["closing", "transfer", "retirement"].includes(it.kind) || isOutcome(it),
     ),
