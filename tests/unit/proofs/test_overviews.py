@@ -45,10 +45,6 @@ def test_the_overview_of_a_history_counts_its_changes_and_has_an_alarm_of_each_n
             " links, 9 alarms, 2 recordings of samples and 5 other changes."
         ),
         (
-            "Who made them: utility/admin (73); the rule utility/rule@1 (1); utility/admin and"
-            " maker/admin (by an approval) (1); maker/admin (1)."
-        ),
-        (
             "After these changes the twin was retired and belonged to maker. Its transfers, newest"
             " first: to maker on 3 December 2026."
         ),
@@ -70,11 +66,19 @@ def test_the_overview_of_a_history_counts_its_changes_and_has_an_alarm_of_each_n
             " hot on pack-7, stating that this was observed on 3 March 2026 at 02:00:00 UTC."
         ),
         (
+            "Alarm: on 28 November 2026 at 00:00:00 UTC utility/admin raised the event smoke on"
+            " pack-7, stating that this was observed on 1 March 2026 at 00:00:00 UTC."
+        ),
+        (
             "The values written last: the latest sample of wear = 1.0, the latest sample of heat ="
             " 70.0, the latest sample of load = 5.0, a = 39 and 6 more."
         ),
         "This is an overview. The statement in full has 109 sentences.",
     )
+
+
+def test_the_overview_of_a_history_names_its_authors_if_there_is_room():
+    assert "Who made them: utility/admin (40)." in overview("pruned passport")
 
 
 def test_a_history_that_leaves_its_alarms_out_does_not_pass_for_one_without_any():

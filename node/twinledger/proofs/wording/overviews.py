@@ -224,7 +224,7 @@ def _history(claim: HistoryClaim, twin: dict[str, Any]) -> Iterator[tuple[int, s
     span = f"All were on {first}" if first == last else f"They date from {first} to {last}"
     yield 3, f"{span}: {_kinds(changes, hidden)}."
     if changes:
-        yield 6, f"Who made them: {_authors(changes)}."
+        yield 7, f"Who made them: {_authors(changes)}."
     yield 1, _owners(twin, changes)
     if twin["successor"]:
         yield 0, f"It was replaced by {name(twin['successor'])}, whose history is not in this file."
@@ -235,7 +235,7 @@ def _history(claim: HistoryClaim, twin: dict[str, Any]) -> Iterator[tuple[int, s
     by_name: dict[str, list[_Change]] = {}
     for alarm in reversed(alarms):
         by_name.setdefault(alarm.operation.raise_event.name, []).append(alarm)
-    for rank, (alarm, *older) in zip((2, 4, 7), by_name.values(), strict=False):
+    for rank, (alarm, *older) in zip((2, 4, 6), by_name.values(), strict=False):
         label = "Alarm"
         if older:
             label = f"Newest of {len(older) + 1:,} such alarms since {day(older[-1].time_us)}"

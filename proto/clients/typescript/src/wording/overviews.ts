@@ -216,7 +216,7 @@ function* history({ twin, leaves, updates }: CheckedHistory): Generator<[number,
   const [first, last] = [updates[0], updates.at(-1)].map((each) => each && day(each.blockTimeUs));
   const span = first === last ? `All were on ${first}` : `They date from ${first} to ${last}`;
   yield [3, `${span}: ${kinds(changes, hidden)}.`];
-  if (changes.length) yield [6, `Who made them: ${authors(changes)}.`];
+  if (changes.length) yield [7, `Who made them: ${authors(changes)}.`];
   yield [1, owners(twin, changes)];
   if (twin.successorId) {
     yield [0, `It was replaced by ${name(twin.successorId)}, whose history is not in this file.`];
@@ -229,7 +229,7 @@ function* history({ twin, leaves, updates }: CheckedHistory): Generator<[number,
   for (const sentence of datedBack(changes)) yield [0, sentence];
   // One of each name, so that an alarm which repeats does not hide the others.
   const byName = [...grouping(alarms.toReversed(), ({ event }) => event).values()];
-  for (const [index, rank] of [2, 4, 7].entries()) {
+  for (const [index, rank] of [2, 4, 6].entries()) {
     const [newest, ...older] = byName[index] ?? [];
     if (!newest) break;
     const oldest = older.at(-1);
