@@ -40,13 +40,17 @@ def stretches(readings: Sequence[Reading], limit: float, size: int) -> Iterator[
 
     A rule sees only the last reading of a transaction. At the machine's own pace each reading has
     its own; a fast replay packs hundreds. So a stretch ends with each reading that crosses the
-    limit, and the rule sees what it would have seen live. One also ends at each incident.
+    limit, and the rule sees what it would have seen live. One also ends at each incident, and
+    just before each fall, so that the model's earlier alarm reaches the ledger before the rule's.
     """
     stretch: list[Reading] = []
     was_below = False
     for reading in readings:
-        stretch.append(reading)
         is_below = reading.value < limit
+        if is_below and not was_below and stretch:
+            yield stretch
+            stretch = []
+        stretch.append(reading)
         if is_below != was_below or reading.time in INCIDENTS or len(stretch) == size:
             yield stretch
             stretch = []
