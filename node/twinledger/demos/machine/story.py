@@ -181,10 +181,7 @@ async def make_claim(stage: Stage) -> list[Figure]:
     warnings = [
         each["name"]
         for each in facts["timeline"]
-        if each["kind"] == "alarm"
-        and each["height"] < incident["height"]
-        # The file also has the alarms of earlier incidents, which nobody closed.
-        and Timestamp(each["time_us"]).to_datetime() >= datetime.fromisoformat(start)
+        if each["kind"] == "alarm" and each["height"] < incident["height"]
     ]
     return [Figure("warnings in the evidence", len(warnings), 2, " and ".join(warnings))]
 

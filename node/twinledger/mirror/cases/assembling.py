@@ -67,7 +67,7 @@ class _Assembly:
             if is_series(key)
         ]
         self._alarms, self._closings = events.alarms(scope, draft), events.closings(scope, draft)
-        self._open_alarms = events.open_alarms(scope, draft)
+        self._open_alarms, self._older_alarms = events.open_alarms(scope, draft)
         self._ownership = events.ownership(scope, draft)
         self._creation = events.creation(scope, draft)
         self._orders = related.order_queue(draft, self._states)
@@ -106,7 +106,7 @@ class _Assembly:
             self._states.add_first_model(draft.room // 2)
         self._fittings = self._related.fitting_queue(draft, self._parts.added)
         self._fittings.fill(draft, draft.room // 2)
-        self._open_alarms.fill(draft, draft.room // 2)  # they may be all that a twin ever had
+        self._open_alarms.fill(draft, draft.room // 2)
         charts = [each for each in self._series if each.is_chart]
         self._states.add_between(draft.room // 2 if charts else draft.room)
         self._add_models(room // 10, [slot.holder for slot, _ in draft.records("leaf")])
@@ -156,6 +156,11 @@ class _Assembly:
             "earlier alarms that were still open",
             "A larger size gives more.",
         )
+        if self._older_alarms:
+            yield (
+                f"{plural(self._older_alarms, 'open alarm')} from before the period, older than"
+                " another of the same name. An earlier beginning includes them."
+            )
         yield from self._orders.omissions("work order", advice=_advice(self._orders))
         yield from self._closings.omissions("closing of alarms", "closings of alarms")
         yield from self._ownership.omissions("transfer or retirement", "transfers and retirements")

@@ -134,14 +134,24 @@ def alarms(scope: Scope, draft: Draft) -> Queue[Row[Any]]:
     return _queue(scope, draft, table, "name", scope.during(table))
 
 
-def open_alarms(scope: Scope, draft: Draft) -> Queue[Row[Any]]:
-    """Returns the earlier alarms that were still open when the period began, in the same order."""
+def open_alarms(scope: Scope, draft: Draft) -> tuple[Queue[Row[Any]], int]:
+    """Returns some earlier alarms that were still open when the period began, and how many are not.
+
+    Nobody may ever close alarms, and all of them would bury the period. So it takes the newest of
+    each name, unless that name recurs in the period.
+    """
     table = readable.alarms(scope.view, scope.twin_id)
     closing = readable.closings(scope.view, scope.twin_id)
     closed = select(closing.c.version).where(event_time(closing) < scope.from_us)
     was_open = func.coalesce(table.c.closed_version, 0).not_in(closed)
     is_earlier = (event_time(table) < scope.from_us) & (table.c.height <= scope.newest)
-    return _queue(scope, draft, table, "name", is_earlier & was_open)
+    earlier = select(table).where(is_earlier & was_open).subquery()
+    newest = select(func.max(earlier.c.version)).group_by(earlier.c.name)
+    recurring = select(table.c.name).where(scope.during(table)).correlate(None)
+    is_chosen = earlier.c.version.in_(newest.correlate(None)) & earlier.c.name.not_in(recurring)
+    queue = _queue(scope, draft, earlier, "name", is_chosen)
+    (counted,) = scope.view.rows(select(func.count()).select_from(earlier))
+    return queue, counted[0] - queue.total
 
 
 def closings(scope: Scope, draft: Draft) -> Queue[Row[Any]]:

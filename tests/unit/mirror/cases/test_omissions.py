@@ -125,6 +125,21 @@ def test_an_alarm_counts_if_it_was_open_when_the_period_began(archive):
     assert (alarm_names(case)[0], b"sealed" in case.proof.raw) == ("crack", False)
 
 
+def test_alarms_that_nobody_ever_closed_do_not_bury_the_period(archive):
+    archive.run(op.create_twin("a"))
+    for each in ("crack", "noise", "crack", "noise"):
+        archive.run(op.raise_event("a", each))
+    archive.wait_until(day(1.5))
+    archive.run(op.raise_event("a", "noise"))
+    archive.wait_until(day(3))
+    case = archive.case("a", day(1), day(2))
+    assert alarm_names(case) == ["crack", "noise"]
+    assert case.notes.left_out == (
+        "3 open alarms from before the period, older than another of the same name."
+        " An earlier beginning includes them.",
+    )
+
+
 @pytest.mark.parametrize(
     "later",
     [
