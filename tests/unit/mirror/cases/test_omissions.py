@@ -134,9 +134,10 @@ def test_alarms_that_nobody_ever_closed_do_not_bury_the_period(archive):
     archive.wait_until(day(3))
     case = archive.case("a", day(1), day(2))
     assert alarm_names(case) == ["crack", "noise"]
-    assert case.notes.left_out == (
+    (note,) = case.notes.left_out
+    assert note == (
         "3 open alarms from before the period, older than another of the same name."
-        " An earlier beginning includes them.",
+        " An earlier beginning includes them."
     )
 
 
