@@ -21,6 +21,7 @@ from twinledger.ledger.limits import HOUR_US, MINUTE_US
 from twinledger.ledger.roles import Role
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.database.versions.storing import ReplayedBlock
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.explorer import vocabulary
 from twinledger.mirror.explorer.pages import corrected
@@ -152,6 +153,9 @@ def test_a_batch_a_copy_of_the_state_and_a_recovery_all_give_the_same_tables(sto
     writer.append(without_writes(*ledger.blocks[height + 1 :]))
     assert check(database).findings == ()
     writer.replace_state(ledger.height, ledger.states[-1])
+    writer.store_replayed(
+        [ReplayedBlock(it.header, it.writes) for it in ledger.blocks[height + 1 :]]
+    )
     assert content(database) == whole
 
 
