@@ -49,12 +49,12 @@ class Dispute(Ledger):
     ) -> CaseClaim:
         """Returns a case with twins' keys by height, and the named blocks' first transactions."""
         builder, last = self.builder(), max(states)
-        shown = []
+        proven_states = []
         for height, wanted in sorted(states.items()):
             keys = {twin: [key.encode() for key in own] for twin, own in wanted.items()}
             twins = parts_claim(builder, keys, height).twins
             proofs = state_claim(builder, values if height == last else (), height).values
-            shown.append(BlockState(builder.block(height), twins, proofs))
+            proven_states.append(BlockState(builder.block(height), twins, proofs))
         blocks = dict.fromkeys(headers, ())
         for label in {*signed, *effects}:
             height = self.heights[label]
@@ -64,7 +64,7 @@ class Dispute(Ledger):
                 ReceiptProof(it.receipt, it.receipt_path, it.sides, body, it.effects),
             )
         receipts = [BlockReceipts(builder.block(at), own) for at, own in sorted(blocks.items())]
-        return CaseClaim(twin_id, tuple(shown), tuple(receipts))
+        return CaseClaim(twin_id, tuple(proven_states), tuple(receipts))
 
     def totals(self, series, hours=48, *, hourly=False, twin_id="pack-7") -> list[bytes]:
         """Returns the keys of a series' totals from 1 March on, and of all their corrections."""

@@ -182,8 +182,8 @@ class Related:
 
     def omissions(self, draft: Draft) -> Iterator[str]:
         """Yields sentences about the twins that no queue was given."""
-        shown = {slot.holder for slot, _ in draft.records("twin")}
-        if ids := self._ids(self._is_order, ~self._goes_on) - shown:
+        included = {slot.holder for slot, _ in draft.records("twin")}
+        if ids := self._ids(self._is_order, ~self._goes_on) - included:
             yield (
                 f"Work orders that were finished before the period: {_some(ids)}."
                 " An earlier beginning includes them."

@@ -212,14 +212,14 @@ class States:
         for key, course in self._courses.items():
             total = course.count
             if key == OWNER:
-                shown = sum(each.is_shown(self._draft.state_heights) for each in course.others)
-                if shown < total:
-                    yield f"The states of {total - shown:,} of {total:,} owners. {LARGER}"
+                included = sum(each.is_shown(self._draft.state_heights) for each in course.others)
+                if included < total:
+                    yield f"The states of {total - included:,} of {total:,} owners. {LARGER}"
                 continue
-            shown = len({each.record for each in own if each.key == key.encode()})
-            if shown < total:
+            included = len({each.record for each in own if each.key == key.encode()})
+            if included < total:
                 yield (
-                    f"{total - shown:,} of {plural(total, 'value')} of {named([key])}:"
+                    f"{total - included:,} of {plural(total, 'value')} of {named([key])}:"
                     f" {self._reason(course)}"
                 )
             own_name = named([key])
@@ -250,9 +250,9 @@ class States:
 
     def absences(self) -> Iterator[str]:
         """Yields a sentence if some chosen properties had no value in the period."""
-        shown = {slot.key.decode() for slot, _ in self._draft.records("leaf")}
+        included = {slot.key.decode() for slot, _ in self._draft.records("leaf")}
         empty = [key for key, it in self._courses.items() if not it.count and key != OWNER]
-        if keys := [key for key in empty if key not in shown]:
+        if keys := [key for key in empty if key not in included]:
             yield f"{named(keys)}: {name(self._scope.twin_id)} had no such value in the period."
 
 

@@ -171,15 +171,15 @@ class _Meanings:
     ) -> Facts:
         """The same for a series, if its twin has one model from its first sample to its last."""
         twins = (it for state in states for it in state["twins"] if it["id"] == totals["twin"])
-        shown = {it["version"]: it["model"] for it in twins}
+        model_ids = {it["version"]: it["model"] for it in twins}
         for _, _, (_, event, operation, _, _) in happenings:
             field = operation.WhichOneof("kind") or ""
             if event.subject == totals["twin"] and field in ("create_twin", "migrate_twin"):
-                shown[event.version] = getattr(operation, field).model
-        is_known = len(set(shown.values())) == 1
-        is_known = is_known and min(shown) <= totals["first_version"]
-        is_known = is_known and max(shown) >= totals["last_version"]
-        return self.of(shown[max(shown)] if is_known else "", totals["series"])
+                model_ids[event.version] = getattr(operation, field).model
+        is_known = len(set(model_ids.values())) == 1
+        is_known = is_known and min(model_ids) <= totals["first_version"]
+        is_known = is_known and max(model_ids) >= totals["last_version"]
+        return self.of(model_ids[max(model_ids)] if is_known else "", totals["series"])
 
     def _is_whole(self, model_id: str) -> bool:
         needed = [model_id]

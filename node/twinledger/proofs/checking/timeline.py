@@ -57,9 +57,9 @@ def timeline_and_links(
     subject: str, happenings: Sequence[Happening], states: Sequence[Facts], series: Sequence[Facts]
 ) -> Facts:
     """Returns the `timeline` of the twins that the states show, and the `links` of the subject."""
-    shown = {twin["id"] for state in states for twin in state["twins"]}
+    twin_ids = {twin["id"] for state in states for twin in state["twins"]}
     totals = {(each["twin"], each["series"]): each for each in series}
-    relevant = [each for each in happenings if _concerns(each.applied, shown)]
+    relevant = [each for each in happenings if _concerns(each.applied, twin_ids)]
     entries = [entry for each in relevant for entry in _entries(each)]
     for entry in entries:
         if entry["kind"] == "sample":
