@@ -6,6 +6,7 @@ import pytest
 
 from tests.support.proofs.disputes import PACK, dispute, dispute_files, fair_case
 from tests.support.proofs.machine import machine_files
+from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.proofs.building.reads import state_claim
@@ -223,3 +224,17 @@ def test_a_file_names_the_series_of_which_it_holds_single_samples():
 
     assert "Single samples in those operations, of pack-7's heat." in discloses
     assert "Of those operations, 1 is about OTHER twins or matters." in discloses
+
+
+def test_totals_that_the_sender_altered_or_hid_are_refused():
+    fair = fair_case()
+    *earlier, last = fair.states
+    (hot,) = [it for it in last.values if it.key == b"totals/pack-7/heat/2026-03-02"]
+    cooler = hot.value.replace(encode(71.5), encode(21.5))
+
+    def with_value(value):
+        values = tuple(replace(it, value=value) if it is hot else it for it in last.values)
+        return replace(fair, states=(*earlier, replace(last, values=values)))
+
+    assert facts(with_value(hot.value))["series"][0]["max"] == 71.5
+    assert [refusal(with_value(each)) for each in (cooler, None)] == [Code.PROOF_STATE] * 2
