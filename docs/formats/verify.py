@@ -432,7 +432,7 @@ def set_of_genesis(body):
             for m in content["members"]
         ]
         own = content.get("rules", {}).get("certificate_quorum", 0)
-        need(content["format"] == 1 and members and type(own) is int, "PROOF_MEMBERS")
+        need(content["format"] in (1, 2) and members and type(own) is int, "PROOF_MEMBERS")
         return witness_set(members, own)
 
 

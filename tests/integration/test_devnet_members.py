@@ -43,11 +43,11 @@ def test_an_existing_devnet_gets_no_other_members_or_signer(tmp_path: Path, memb
 @pytest.mark.full
 def test_every_devnet_command_follows_the_names(tmp_path: Path) -> None:
     longest, at = "A.b_c-" + "d" * 56, ("--dir", tmp_path)
-    up = ("devnet", "up", "--members", f"maker, {longest}", *at, "--detach", "--preview")
+    up = ("devnet", "up", "--members", f"maker, {longest}", *at, "--detach")
     try:
         status = answer(*up, "--mirror")
         assert [node["name"] for node in status["nodes"]] == ["maker-1", f"{longest}-1"]
-        assert (status["preview"], status["mirror"][:7]) == (True, "http://")
+        assert status["mirror"].startswith("http://")
         answer("twin", "create", "pump-7", "--devnet", tmp_path)
         answer("twin", "create", "pump-8", "--devnet", tmp_path, "--as", f"{longest}/admin")
         owners = [answer("twin", "get", f"pump-{n}", "--devnet", tmp_path)["owner"] for n in (7, 8)]

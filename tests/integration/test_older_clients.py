@@ -14,7 +14,7 @@ from tests.support.execution.new_kinds import HOUR_US, leaving_every_new_kind
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity, LedgerError, Profile, connect, connect_sync, operations
 from twinledger.client.connection.warning import redirected
-from twinledger.devnet.preview import vote_for_newest
+from twinledger.devnet.upgrading import vote_for_newest
 from twinledger.ledger.read_token import PROTOCOL_METADATA_KEY
 
 HOUR = (HOUR_US, HOUR_US + 3_600_000_000)

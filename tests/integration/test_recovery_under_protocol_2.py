@@ -13,13 +13,11 @@ from twinledger.client import connect_sync
 from twinledger.client.connection.warning import redirected
 from twinledger.devnet.process import NodeProcess
 
-NEWER = (str(Path(__file__).with_name("newer_node.py")),)
-
 
 @pytest.mark.full
 def test_a_recovered_ledger_has_its_corrections_and_goes_on_under_protocol_2(tmp_path: Path):
     backup, keys = tmp_path / "backup", tmp_path / "D" / "keys"
-    with running_devnet(tmp_path / "D", preview=True) as devnet:
+    with running_devnet(tmp_path / "D") as devnet:
         with connect_sync(
             profile=devnet.layout.profile, identity=devnet.layout.identity()
         ) as ledger:
@@ -42,7 +40,7 @@ def test_a_recovered_ledger_has_its_corrections_and_goes_on_under_protocol_2(tmp
         *recover, "apply", file, "--dir", node.folder, "--genesis", backup / "genesis.json", *data
     )
     answer(*recover, "profile", file, "--out", profile, *key)
-    node.start(NEWER)
+    node.start()
     try:
         access = ("--profile", profile, "--timeout", 120)
         answer("twin", "correct", "new", "soh", HOUR_US, 18, "--reason", "again", *access)

@@ -27,7 +27,7 @@ from tests.support.nodes.single_node import SingleNode, code_of
 from twinledger.client import Identity, Profile, connect
 from twinledger.client.operations import admit_identity
 from twinledger.consortium.identities import endorse_admin
-from twinledger.devnet.preview import vote_for_newest
+from twinledger.devnet.upgrading import vote_for_newest
 from twinledger.ledger.key_proof import prove_key
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.names import IdentityName

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.nodes.accounts import Accounts, check_node, load, same_head
-from tests.support.nodes.devnets import running_devnet, talking_to, until_stopped
+from tests.support.nodes.devnets import new_devnet, start_older_nodes, talking_to, until_stopped
 from tests.support.nodes.membership import WITHIN_S, Membership
 from twinledger.client import Ledger, connect
 from twinledger.consortium.governance.changes import ChangeProtocol
@@ -21,13 +21,13 @@ from twinledger.devnet.layout import Layout, NodeEntry
 from twinledger.storage.folder.data_folder import DataFolder
 
 CALLS = 4
-NEWER = (str(Path(__file__).with_name("newer_node.py")),)
 EX_CONFIG = 78
 
 
 @pytest.fixture
 def devnet(tmp_path: Path) -> Iterator[Devnet]:
-    with running_devnet(tmp_path / "devnet", 4) as net:
+    with new_devnet(tmp_path / "devnet", 4, protocol=1) as net:
+        start_older_nodes(net)
         yield net
 
 
@@ -60,7 +60,7 @@ async def story(devnet: Devnet, layout: Layout) -> None:
         protocol = (await ledger.consortium(allow_uncertified=True)).protocol
         assert protocol is not None
         assert protocol.at(begins) == 2
-        devnet.process(late).start(NEWER)
+        devnet.process(late).start()
         height = await same_head(layout)
         assert height >= begins
         for address in layout.client_addresses:
@@ -74,7 +74,7 @@ async def start_newer(devnet: Devnet, node: NodeEntry) -> None:
     process = devnet.process(node)
     process.ask_to_stop()
     await asyncio.to_thread(process.end, time.monotonic() + 60)
-    process.start(NEWER)
+    process.start()
     async with talking_to(devnet.layout, node.client_address, timeout_seconds=WITHIN_S) as ledger:
         await ledger.status()
 

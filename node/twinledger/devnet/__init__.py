@@ -10,5 +10,5 @@ needs Linux.
 Read in this order: ``layout`` (the folder's files), ``creation`` (making the folder), ``process``
 (one node's process), ``status`` (asking the nodes), ``following`` (nodes that join and leave),
 ``updating`` (saving those changes), ``failures`` (why a node stopped), ``mirror`` (the mirror's
-process), ``preview`` (unreleased protocols), ``control`` (up, kill, restart, down).
+process), ``upgrading`` (the vote for a protocol), ``control`` (up, kill, restart, down).
 """

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final, Self
 
 from twinledger.client import connect
+from twinledger.consortium.governance.protocol import NEWEST_VERSION
 from twinledger.devnet.failures import why_stopped
 from twinledger.devnet.following import (
     as_on_ledger,
@@ -22,10 +23,10 @@ from twinledger.devnet.following import (
 from twinledger.devnet.layout import DEFAULT_IDENTITY, FILE_NAME, Layout, NodeEntry, profile_path
 from twinledger.devnet.mirror import NAME as MIRROR
 from twinledger.devnet.mirror import MirrorProcess
-from twinledger.devnet.preview import PREVIEW_VERSION, enable_preview, has_preview
 from twinledger.devnet.process import PROGRAM, NodeProcess, Process, running_nodes
 from twinledger.devnet.status import NodeView, agreed_leader, leader_of, view_nodes
 from twinledger.devnet.updating import update_folder
+from twinledger.devnet.upgrading import put_newest_in_force
 from twinledger.files.text import plain_text
 from twinledger.files.user_files import read_file, replace_file
 from twinledger.ledger.catalogue.codes import Code
@@ -122,9 +123,8 @@ class Devnet:
     def _start(self, node: NodeEntry) -> None:
         """Starts a node. One whose folder is gone stays down, which `_wait_until` reports."""
         peers = ("--peers", str(profile_path(self.layout.path))) if self.with_peers else ()
-        preview = ("--preview",) if has_preview(self.layout.path) else ()
         if self.process(node).folder.is_dir():
-            self.process(node).start((*PROGRAM, *peers, *preview))
+            self.process(node).start((*PROGRAM, *peers))
 
     async def _wait_until(
         self,
@@ -242,16 +242,16 @@ class Devnet:
             await self.restart(node.name, ready_seconds)
         return nodes
 
-    async def start_preview(self, views: Sequence[NodeView]) -> list[str]:
-        """Puts the preview in force on a marked devnet that is up; returns warnings.
+    async def upgrade_protocol(self, views: Sequence[NodeView]) -> list[str]:
+        """Puts the newest protocol in force on a devnet that is up; returns warnings.
 
-        Nodes that were started without it are restarted one by one. A mirror that ran beside them
-        may be of an earlier release, so it is stopped.
+        Nodes of an earlier release are restarted one by one. A mirror that ran beside them may be
+        of that release too, so it is stopped.
         """
         outdated = [
             view.entry
             for view in _on_ledger(views)
-            if view.status and PREVIEW_VERSION not in view.status.protocol_versions
+            if view.status and NEWEST_VERSION not in view.status.protocol_versions
         ]
         if outdated and (mirror := self.mirror.find()):
             _stop({mirror: MIRROR}, STOP_SECONDS)
@@ -261,7 +261,7 @@ class Devnet:
             await self.restart(node.name)
         if outdated:
             await self.up()
-        return await enable_preview(self.layout)
+        return await put_newest_in_force(self.layout)
 
     def stop_retired(self) -> DownReport:
         """Stops the retired nodes that still run."""

@@ -12,6 +12,7 @@ from typing import Final, TypeAlias
 
 from twinledger.consensus import NodeId
 from twinledger.consortium.files.genesis import Genesis, build
+from twinledger.consortium.governance.protocol import NEWEST_VERSION
 from twinledger.consortium.members import Member
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
@@ -70,6 +71,7 @@ def create(
     name: str = "devnet",
     settings: Settings | None = None,
     insecure: bool = False,
+    protocol: int = NEWEST_VERSION,
 ) -> Layout:
     """Creates a devnet of `node_count` members with one node each, and starts nothing.
 
@@ -91,7 +93,7 @@ def create(
         NodeEntry(f"{member}-1", member, f"{HOST}:{next(ports)}", f"{HOST}:{next(ports)}")
         for member in members
     )
-    genesis = _genesis(path, name, nodes)
+    genesis = _genesis(path, name, nodes, protocol)
     write_new_file(genesis_path(path), genesis.raw)
     settings = {**(settings or {}), "transport": {"insecure": insecure}}
     for node in nodes:
@@ -134,12 +136,12 @@ def _member_names(count: int) -> list[str]:
     return [*_MEMBERS, *more][:count]
 
 
-def _genesis(path: Path, name: str, nodes: tuple[NodeEntry, ...]) -> Genesis:
+def _genesis(path: Path, name: str, nodes: tuple[NodeEntry, ...], protocol: int) -> Genesis:
     """Creates every member's keys and returns the genesis file, signed by all admins."""
     now_us = time.time_ns() // 1000
     admins = [Identity.generate(f"{node.member}/{DEFAULT_IDENTITY}") for node in nodes]
     members = [_member(path, node, admin) for node, admin in zip(nodes, admins, strict=True)]
-    genesis = Genesis.parse(build(name, now_us, members))
+    genesis = Genesis.parse(build(name, now_us, members, protocol=protocol))
     for admin in admins:
         admin.save(key_path(path, admin.name))
         genesis = genesis.signed_by(Signer(IdentityName(admin.name), admin.key))

@@ -26,8 +26,6 @@ from twinledger.ledger.errors import Code, LedgerError
 
 FORMAT: Final = 1
 FILE_NAME: Final = "devnet.json"
-PREVIEW_MARK: Final = "preview"
-"""The file by which `devnet up --preview` lets a devnet's nodes execute unreleased protocols."""
 DEFAULT_IDENTITY: Final = "admin"
 """Each member's first identity, which the genesis file names."""
 
@@ -174,20 +172,6 @@ class Layout:
         except ValueError as error:
             raise LedgerError(Code.CONFIG_INVALID, f"{file} is not JSON: {error}") from error
         return _read(file, content)
-
-
-def may_preview(node: Path, peers: Path | None) -> bool:
-    """Returns whether the node in a folder belongs to a devnet that has a preview.
-
-    The devnet is the one that holds the folder, or whose profile `peers` is.
-    """
-    node = node.resolve()
-    for folder in (node.parent.parent, *([peers.parent] if peers else [])):
-        if (folder / PREVIEW_MARK).exists() and (folder / FILE_NAME).exists():
-            layout = Layout.load(folder)
-            if any(layout.node_folder(each).resolve() == node for each in layout.nodes):
-                return True
-    return False
 
 
 def genesis_path(folder: Path) -> Path:

@@ -8,7 +8,12 @@ from dataclasses import replace
 from twinledger.consensus import BadConfiguration, Configuration
 from twinledger.consortium.configuration import CONFIGURATION_KEY, with_votes
 from twinledger.consortium.files.genesis import Genesis
-from twinledger.consortium.governance.protocol import KNOWN_VERSIONS, refuse_unknown_protocol
+from twinledger.consortium.governance.protocol import (
+    KNOWN_VERSIONS,
+    PROTOCOL_KEY,
+    Protocol,
+    refuse_unknown_protocol,
+)
 from twinledger.consortium.members import (
     CONSORTIUM_KEY,
     Consortium,
@@ -173,7 +178,10 @@ def _seal(
 
 def genesis_block(genesis: Genesis) -> Execution:
     """Returns the block at height 0: no transactions, and the writes of the genesis file."""
-    writes: dict[bytes, bytes | None] = dict(sorted(genesis.writes().items()))
+    records = genesis.writes()
+    if genesis.protocol > 1:
+        records[PROTOCOL_KEY] = Protocol(genesis.protocol).encode()
+    writes: dict[bytes, bytes | None] = dict(sorted(records.items()))
     tree = update(_NoPages(), None, 0, writes)
     header = BlockHeader(
         height=0,

@@ -18,7 +18,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from twinledger.consortium.governance.protocol import RELEASED_VERSIONS
+from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.credentials.key_files import AskPassphrase, passphrase_of_environment
 from twinledger.credentials.profile import Profile
 from twinledger.files.settings import setting_variables
@@ -86,7 +86,7 @@ def run(
     config_path: Path,
     ask_passphrase: AskPassphrase = passphrase_of_environment,
     peers: Path | None = None,
-    protocol_versions: Collection[int] = RELEASED_VERSIONS,
+    protocol_versions: Collection[int] = KNOWN_VERSIONS,
 ) -> int:
     """Runs a node in the foreground and returns the process's exit code.
 

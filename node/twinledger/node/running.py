@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import Final, Self
 
 from twinledger.compiled import FORM
-from twinledger.consortium.governance.protocol import RELEASED_VERSIONS
+from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
 from twinledger.credentials.key_files import AskPassphrase, passphrase_of_environment
 from twinledger.credentials.profile import Profile
@@ -54,7 +54,7 @@ class RunningNode:
         configuration: Configuration,
         ask_passphrase: AskPassphrase = passphrase_of_environment,
         peer_profile: Profile | None = None,
-        protocol_versions: Collection[int] = RELEASED_VERSIONS,
+        protocol_versions: Collection[int] = KNOWN_VERSIONS,
     ) -> Self:
         """Opens the resources, builds the parts, and opens the ports.
 

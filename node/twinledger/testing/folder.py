@@ -26,14 +26,16 @@ DAYS_MAX: Final = 36_500
 
 
 def create(
-    folder: Path, admins: Sequence[Identity], ports: ExitStack
+    folder: Path, admins: Sequence[Identity], protocol: int, ports: ExitStack
 ) -> tuple[Profile, list[Configuration]]:
     """Creates a consortium with one node for each admin's member; returns its profile and settings.
 
     The nodes' ports are reserved until `ports` is closed.
     """
     members = [_member(folder, admin, ports) for admin in admins]
-    genesis = Genesis.parse(build("test ledger", time.time_ns() // 1000, members))
+    genesis = Genesis.parse(
+        build("test ledger", time.time_ns() // 1000, members, protocol=protocol)
+    )
     for admin in admins:
         genesis = genesis.signed_by(Signer(IdentityName(admin.name), admin.key))
     genesis_path(folder).write_bytes(genesis.raw)

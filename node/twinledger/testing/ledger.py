@@ -24,7 +24,6 @@ from twinledger.consortium.identities import find_identity
 from twinledger.consortium.members import load_consortium
 from twinledger.devnet.creation import check_members
 from twinledger.devnet.layout import DEFAULT_IDENTITY, key_path
-from twinledger.devnet.preview import vote_for_newest
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.names import IdentityName, MemberName
@@ -99,13 +98,11 @@ class TestLedger:
         self._clients: dict[str, SyncLedger] = {}
         self._senders: dict[str, Ledger] = {}
         self._schedule = Schedule(None)
-        self._profile, configurations = folder.create(self._folder, admins, stack)
+        self._profile, configurations = folder.create(self._folder, admins, self._protocol, stack)
         self._thread, self._nodes = stack.enter_context(LoopThread()), Nodes()
         stack.enter_context(self._thread.enter(self._nodes.running(configurations)))
         TEST_LEDGERS[self._profile.chain_id] = self._nodes.attach
         stack.callback(TEST_LEDGERS.pop, self._profile.chain_id)
-        if self._protocol > 1:
-            self._thread.run(vote_for_newest([self._sender(admins[0])], admins[1:]))
 
     # Clients and keys.
 

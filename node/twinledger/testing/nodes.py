@@ -9,7 +9,6 @@ from typing import Final
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.connection.ledger_time import LedgerTime
 from twinledger.client.connection.session import TIMEOUT_SECONDS, SeenHeight, Session
-from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.configuration import Configuration
 from twinledger.node.running import RunningNode
@@ -35,7 +34,7 @@ async def started_node(
         reserve_bytes=RESERVE_BYTES,
         free=free,
     ) as folder:
-        node = await RunningNode.start(folder, configuration, protocol_versions=KNOWN_VERSIONS)
+        node = await RunningNode.start(folder, configuration)
         try:
             yield node
         finally:

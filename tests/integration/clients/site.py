@@ -16,7 +16,7 @@ from tests.support.clients.drivers import Client, ClientError, Driver
 from tests.support.nodes.lying_node import METHODS, LyingNode
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity, Operation, Profile, Role, SyncLedger, connect, connect_sync
-from twinledger.devnet.preview import vote_for_newest
+from twinledger.devnet.upgrading import vote_for_newest
 
 
 class Site:

@@ -178,9 +178,7 @@ def test_under_protocol_1_all_permissions_are_the_six_of_that_version(old_site: 
 @pytest.mark.full
 def test_a_transfer_ends_the_sellers_fleet_rules_and_starts_the_buyers(tmp_path: Path):
     user, at = User(), ("--devnet", tmp_path)
-    user.type(
-        "devnet", "up", "--preview", "--nodes", 3, "--dir", tmp_path, "--detach", "--no-mirror"
-    )
+    user.type("devnet", "up", "--nodes", 3, "--dir", tmp_path, "--detach", "--no-mirror")
     try:
         buyer = ("--as", "maintenance/admin")
         user.type("twin", "create", "pack-7", "--model", "Pack", *at)

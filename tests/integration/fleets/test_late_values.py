@@ -10,7 +10,7 @@ from tests.support.nodes.previewing import Site
 from twinledger.client import Code, SyncLedger
 from twinledger.client.importing.importer import Importer
 from twinledger.connectors import Kind, Reading, delivery
-from twinledger.devnet.preview import vote_for_newest
+from twinledger.devnet.upgrading import vote_for_newest
 
 
 def door(twin: str, seconds: int, name: str = "door") -> Reading:

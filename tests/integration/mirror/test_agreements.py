@@ -108,7 +108,7 @@ def site(tmp_path_factory) -> Iterator[tuple[MirrorRun, dict[str, Any]]]:
     with ThreadPoolExecutor(1) as aside, ExitStack() as stack:
         devnet = ExitStack()
         stack.callback(lambda: aside.submit(devnet.close).result())
-        running = running_devnet(folder / "D", 2, preview=True)
+        running = running_devnet(folder / "D", 2)
         layout = aside.submit(devnet.enter_context, running).result().layout
         mirror = stack.enter_context(MirrorRun(layout, folder / "mirror"))
         yield mirror, aside.submit(fill, mirror).result()

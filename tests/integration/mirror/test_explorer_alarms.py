@@ -94,7 +94,7 @@ def mirror(tmp_path_factory) -> Iterator[MirrorRun]:
     with ThreadPoolExecutor(1) as aside, ExitStack() as stack:
         devnet = ExitStack()
         stack.callback(lambda: aside.submit(devnet.close).result())
-        running = running_devnet(folder / "D", 2, preview=True)
+        running = running_devnet(folder / "D", 2)
         layout = aside.submit(devnet.enter_context, running).result().layout
         mirror = stack.enter_context(MirrorRun(layout, folder / "mirror"))
         aside.submit(fill, mirror).result()

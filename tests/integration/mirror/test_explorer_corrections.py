@@ -50,7 +50,7 @@ def fill(mirror: MirrorRun) -> None:
 def url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     folder = tmp_path_factory.mktemp("corrections")
     with (
-        running_devnet(folder / "D", preview=True) as net,
+        running_devnet(folder / "D") as net,
         MirrorRun(net.layout, folder / "mirror") as mirror,
     ):
         fill(mirror)

@@ -92,7 +92,7 @@ def company(tmp_path_factory) -> Iterator[SigningMirror]:
     folder = tmp_path_factory.mktemp("editing")
 
     def start():
-        layout = stack.enter_context(running_devnet(folder / "D", 2, preview=True)).layout
+        layout = stack.enter_context(running_devnet(folder / "D", 2)).layout
         mirror = stack.enter_context(SigningMirror(layout, folder / "mirror", "utility"))
         mirror.person("ana", Role.DELEGATE)
         mirror.person("audrey", Role.AUDITOR)

@@ -19,7 +19,7 @@ pytestmark = pytest.mark.full
 
 @pytest.fixture(scope="module")
 def mirror(tmp_path_factory) -> Iterator[SigningMirror]:
-    with companies(tmp_path_factory.mktemp("evidence"), 1, preview=False) as (mirror,):
+    with companies(tmp_path_factory.mktemp("evidence"), 1, protocol=1) as (mirror,):
         aside(mirror.person, "clerk")
         pack = op.create_twin("pack-7", set={"soh": 100, "co2": 4107, "price": 9})
         cell = op.create_twin("cell-1", set={"soh": 99})

@@ -22,7 +22,7 @@ from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity, Profile, connect
 from twinledger.client import operations as op
 from twinledger.client.connection.failures import cancel_and_wait
-from twinledger.devnet.preview import vote_for_newest
+from twinledger.devnet.upgrading import vote_for_newest
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.limits import SECOND_US
 from twinledger.ledger.roles import Role
@@ -123,7 +123,7 @@ def rows(mirror: MirrorRun, query: str) -> list[tuple[Any, ...]]:
 
 @pytest.mark.full
 def test_another_member_raises_the_alarm_of_silence_while_the_owners_mirror_is_down(tmp_path: Path):
-    with running_devnet(tmp_path / "D", nodes=2, preview=True) as net, ExitStack() as stack:
+    with running_devnet(tmp_path / "D", nodes=2) as net, ExitStack() as stack:
         layout, other = net.layout, f"{net.layout.members[1]}/mirror"
         admin = ("--as", f"{layout.members[1]}/admin", "--devnet", layout.path)
         answer("identity", "add", other, "--role", "auditor", *admin)
@@ -164,7 +164,7 @@ def test_another_member_raises_the_alarm_of_silence_while_the_owners_mirror_is_d
 @pytest.mark.full
 def test_two_mirrors_recall_10000_parts_each_once_although_one_is_killed(tmp_path: Path):
     parts = [f"part-{number:05}" for number in range(10_000)]
-    with running_devnet(tmp_path / "D", preview=True) as net, ExitStack() as stack:
+    with running_devnet(tmp_path / "D") as net, ExitStack() as stack:
         layout = net.layout
         User().type(
             "consortium", "propose", "rules", "max_relationships=10000", "--devnet", layout.path

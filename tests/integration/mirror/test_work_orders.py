@@ -1,4 +1,4 @@
-"""A technician's day in a browser under protocol 1, which a consortium runs by default."""
+"""A technician's day in a browser under protocol 1, which a consortium of 1.0.0 runs."""
 
 # ruff: noqa: F811 - imported fixtures
 
@@ -30,7 +30,7 @@ raise overheated"""
 
 @pytest.fixture(scope="module")
 def mirror(tmp_path_factory) -> Iterator[SigningMirror]:
-    with companies(tmp_path_factory.mktemp("orders"), 1, preview=False) as (mirror,):
+    with companies(tmp_path_factory.mktemp("orders"), 1, protocol=1) as (mirror,):
         aside(mirror.person, "tech")
         yield mirror
 

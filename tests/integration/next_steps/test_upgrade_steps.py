@@ -7,10 +7,12 @@ from pathlib import Path
 import pytest
 
 from tests.support.cli.user import User, printed
+from tests.support.nodes.devnets import start_older_nodes
+from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
-from twinledger.devnet.preview import mark_preview
 from twinledger.ledger.catalogue.steps import Step
 
+DEVNET = "it's a net"
 ADD_DELEGATE = ("identity", "add", "maintenance/dana", "--role", "delegate")
 RULE = 'rule hot for twin "pump-7" when heat > 90 then raise overheated\n'
 
@@ -18,10 +20,7 @@ RULE = 'rule hot for twin "pump-7" when heat > 90 then raise overheated\n'
 @pytest.fixture
 def access(start_devnet: Callable[..., Path]) -> tuple[object, ...]:
     """Two nodes that could execute protocol 2, on a ledger that is still under protocol 1."""
-    folder = Path("it's a net")
-    create(folder, 2)
-    mark_preview(folder)
-    return ("--devnet", start_devnet(2))
+    return ("--devnet", start_devnet(2, "--protocol", "1"))
 
 
 def answer(user: User, *words: object):
@@ -44,7 +43,7 @@ def test_an_idle_ledger_is_upgraded_by_following_the_advice_and_a_delegate_then_
 
     refused = user.fail("PROTOCOL_TOO_OLD", *ADD_DELEGATE, *access)
     assert "vote" not in refused
-    assert "Protocol 2 (a preview) is in force." in user.follow(Step.ACTIVATE_PROTOCOL, refused)
+    assert "Protocol 2 is in force." in user.follow(Step.ACTIVATE_PROTOCOL, refused)
     assert f"in block {begins}" in user.type(*ADD_DELEGATE, *access)
 
     dana, propose = (*access, "--as", "maintenance/dana"), ("consortium", "propose", "rules")
@@ -68,7 +67,7 @@ def test_an_idle_ledger_is_upgraded_by_following_the_advice_and_a_delegate_then_
 def test_a_delegate_accepts_and_disables_rules_but_manages_no_policy_and_no_node(
     user: User, start_devnet: Callable[..., Path]
 ):
-    devnet = start_devnet(1, "--preview")
+    devnet = start_devnet(1)
     access = ("--devnet", devnet)
     dana = (*access, "--as", "utility/dana")
     user.type("identity", "add", "utility/dana", "--role", "delegate", *access)
@@ -105,9 +104,10 @@ def test_an_upgrade_whose_height_passes_during_the_vote_is_proposed_again(
 
 
 @pytest.mark.full
-def test_a_ledger_whose_nodes_are_not_ready_is_not_stopped_and_a_devnet_gets_the_preview(
+def test_a_ledger_whose_nodes_are_not_ready_is_not_stopped_and_a_devnet_is_upgraded(
     user: User, start_devnet: Callable[..., Path]
 ):
+    start_older_nodes(Devnet(create(DEVNET, 2, protocol=1)))
     devnet = start_devnet(2)
     access = ("--devnet", devnet)
     refused = user.fail("PROTOCOL_TOO_OLD", *ADD_DELEGATE, *access)
@@ -116,13 +116,11 @@ def test_a_ledger_whose_nodes_are_not_ready_is_not_stopped_and_a_devnet_gets_the
     warned = user.type("consortium", "propose", "protocol", 2, 500, *access)
     assert "the whole ledger stops" in warned
     user.fail("NODES_NOT_READY", *printed(Step.VOTE, warned, member="maintenance"))
-    config = devnet / "nodes" / "utility-1" / "node.toml"
-    user.fail("only a devnet", "node", "run", "--config", config, "--preview")
 
-    output = user.follow(Step.START_PREVIEW, refused)
-    assert "Protocol 2 is a preview" in output
+    output = user.follow(Step.UPGRADE_DEVNET, refused)
     assert "has voided proposal 1" in output
     user.type(*ADD_DELEGATE, *access)
     user.type("devnet", "restart", "utility-1", "--dir", devnet)
     status = answer(user, "node", "status", "--node", "utility-1", *access)
     assert (status["protocol_versions"], status["protocol"]) == ([1, 2], 2)
+    user.fail("cannot return to 1", "devnet", "up", "--protocol", 1, "--dir", devnet, "--detach")

@@ -34,7 +34,7 @@ from twinledger.client import (
 )
 from twinledger.client.correcting.recounting import Recounting
 from twinledger.client.reading.series.recorded_samples import read_samples
-from twinledger.devnet.preview import vote_for_newest
+from twinledger.devnet.upgrading import vote_for_newest
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, Limits
 from twinledger.node.services.updates import Updates
 

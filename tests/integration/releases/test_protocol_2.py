@@ -19,7 +19,6 @@ from tests.support.releases.rolling import go_on, upgrade_node
 from twinledger.client import connect_sync, operations
 from twinledger.devnet.control import Devnet, take_down
 from twinledger.devnet.layout import Layout
-from twinledger.devnet.preview import mark_preview
 from twinledger.ledger.catalogue.steps import Step
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(1800)]
@@ -83,9 +82,7 @@ def start_consortium(site: Site) -> None:
 
 
 def upgrade(site: Site) -> None:
-    """The mark of a preview stands for a release whose nodes execute protocol 2."""
     old, new, devnet = site.old, site.new, Devnet.open(site.folder / "D")
-    mark_preview(devnet.layout.path)
     for upgraded, node in enumerate(devnet.layout.nodes):
         nodes = answer(new, "consortium plan protocol 2")["nodes"]
         obstacles = sorted(each["obstacle"] or "" for each in nodes)
@@ -251,11 +248,11 @@ def test_old_proofs_verify_and_the_released_verifier_fails_on_corrected_totals(s
     """)
 
 
-def test_a_running_devnet_of_a_release_gets_the_preview(release, tmp_path: Path):
+def test_a_running_devnet_of_a_release_is_upgraded_by_one_command(release, tmp_path: Path):
     with program(release, tmp_path) as old, program(ROOT, tmp_path) as new:
         try:
             old.run("devnet up --nodes 1 --dir D --detach --no-mirror")
-            assert "is a preview" in new.run("devnet up --preview --dir D --detach --no-mirror")
+            new.run("devnet up --protocol 2 --dir D --detach --no-mirror")
             new.run("identity add utility/dana --role delegate")
         finally:
             take_down(tmp_path / "D")

@@ -49,7 +49,7 @@ def warnings():
 @pytest.fixture(scope="module")
 def firms(tmp_path_factory):
     with (
-        running_devnet(tmp_path_factory.mktemp("battery") / "D", 3, preview=True) as devnet,
+        running_devnet(tmp_path_factory.mktemp("battery") / "D", 3) as devnet,
         ExitStack() as stack,
     ):
         layout = devnet.layout

@@ -12,7 +12,7 @@ from tests.support.cli.user import User
 from tests.support.ledger.refusals import refused
 from tests.support.mirror.followed import node_in
 from twinledger.client import Code, Identity, InvalidRule, SyncLedger, connect, connect_sync
-from twinledger.devnet.preview import vote_for_newest
+from twinledger.devnet.upgrading import vote_for_newest
 from twinledger.twins.rules.printing import print_rule
 
 PUMP, PIPE = "dtmi:utility:Pump;1", "dtmi:utility:Pipe;1"
@@ -69,7 +69,7 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
 
 def test_under_protocol_1_the_second_edition_is_refused_with_the_next_step(world: World):
     assert "it needs protocol 2" in world.refusal
-    assert "--preview" in world.refusal
+    assert "--protocol 2" in world.refusal
 
 
 def test_under_protocol_2_a_text_without_an_edition_gets_the_second(world: World):

@@ -28,8 +28,8 @@ pytestmark = pytest.mark.skipif(not READINGS.exists(), reason="the readings are 
 
 
 @pytest.fixture
-def devnet(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Path]:
-    options = ("--nodes", 1, "--mirror", *getattr(request, "param", ()))
+def devnet(tmp_path: Path) -> Iterator[Path]:
+    options = ("--nodes", 1, "--mirror")
     User().type("devnet", "up", *options, "--dir", tmp_path / "D", "--detach")
     try:
         yield tmp_path / "D"
@@ -81,7 +81,6 @@ def months() -> list[list[list[str]]]:
 
 @pytest.mark.full
 @pytest.mark.timeout(1200)
-@pytest.mark.parametrize("devnet", [["--preview"]], indirect=True)
 def test_under_protocol_2_they_open_however_the_readings_come(devnet: Path, tmp_path: Path):
     model, rule = write_files(tmp_path)
     access, file = ("--devnet", devnet), tmp_path / "part.csv"

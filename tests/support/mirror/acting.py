@@ -28,13 +28,13 @@ def aside(work: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
 
 
 @contextmanager
-def companies(folder: Path, count: int, *, preview: bool = True) -> Iterator[list[SigningMirror]]:
+def companies(folder: Path, count: int, *, protocol: int = 2) -> Iterator[list[SigningMirror]]:
     """Runs a devnet with a mirror for each member, of which none may log an error."""
     with ExitStack() as stack:
         devnet = ExitStack()
         stack.callback(aside, devnet.close)
         layout = aside(
-            devnet.enter_context, running_devnet(folder / "D", count, preview=preview)
+            devnet.enter_context, running_devnet(folder / "D", count, protocol=protocol)
         ).layout
         mirrors = [SigningMirror(layout, folder / each, each) for each in layout.members]
         yield [stack.enter_context(each) for each in mirrors]

@@ -1,6 +1,6 @@
 """A real mirror that signs for one company of a devnet, as its operator would set it up.
 
-with running_devnet(folder / "D", 2, preview=True) as net:
+with running_devnet(folder / "D", 2) as net:
     with SigningMirror(net.layout, folder / "mirror", "utility") as mirror:
         mirror.person("ana", Role.DELEGATE)  # logs in as ana with PASSWORD
         headers = mirror.application("erp")

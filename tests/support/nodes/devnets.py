@@ -12,7 +12,6 @@ from twinledger.client import Ledger, connect
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
 from twinledger.devnet.layout import Layout, NodeEntry
-from twinledger.devnet.preview import enable_preview, mark_preview
 
 
 @contextmanager
@@ -26,17 +25,18 @@ def new_devnet(folder: Path, nodes: int, **options: Any) -> Iterator[Devnet]:
 
 
 @contextmanager
-def running_devnet(
-    folder: Path, nodes: int = 1, *, preview: bool = False, **options: Any
-) -> Iterator[Devnet]:
-    """Creates a devnet and starts all its nodes; with `preview`, under the newest protocol."""
+def running_devnet(folder: Path, nodes: int = 1, **options: Any) -> Iterator[Devnet]:
+    """Creates a devnet and starts all its nodes; the options are those of `create`."""
     with new_devnet(folder, nodes, **options) as devnet:
-        if preview:
-            mark_preview(folder)
         asyncio.run(devnet.up())
-        if preview:
-            asyncio.run(enable_preview(devnet.layout))
         yield devnet
+
+
+def start_older_nodes(devnet: Devnet) -> None:
+    """Starts a devnet's nodes as a program that executes only protocol 1."""
+    for node in devnet.layout.nodes:
+        devnet.process(node).start((str(Path(__file__).with_name("older_node.py")),))
+    asyncio.run(devnet.up())
 
 
 def talking_to(

@@ -10,7 +10,7 @@ from tests.support.cli.user import User
 from tests.support.nodes.device_plant import Plant
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity, Profile, SyncLedger, TrustedNode, connect_sync
-from twinledger.devnet.preview import vote_for_newest
+from twinledger.devnet.upgrading import vote_for_newest
 
 PACK, BIG_PACK = "dtmi:utility:Pack;1", "dtmi:utility:BigPack;1"
 _CONTEXT = ["dtmi:dtdl:context;3", "dtmi:dtdl:extension:quantitativeTypes;1"]

@@ -1303,6 +1303,8 @@ class Ledger:
             self.state[f"identity/{member}/{name}"] = encode(identity_of(key, 1))
         voters = sorted(nodes_of({"members": members}))
         self.state["configuration"] = encode(configuration_of(1, 0, [voters, [], [], [], []]))
+        if content["format"] == 2:
+            self.state["protocol"] = encode({"activation_height": 0, "before": 1, "version": 2})
         self.header = self._header(0, self.chain_id, [], [])
 
     def execute(self, term: int, kind: int, payload: bytes) -> bytes:

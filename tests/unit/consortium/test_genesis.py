@@ -10,9 +10,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.execution.chain import START_US, member, signer, two_members
+from tests.support.execution.chain import START_US, Chain, member, signer, two_members
 from tests.support.ledger.refusals import refused
+from tests.support.reference.second_protocol_2 import LedgerOfBothVersions
 from twinledger.consortium.files.genesis import Genesis, build, chain_id
+from twinledger.consortium.governance.protocol import KNOWN_VERSIONS, load_protocol
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DEFAULT_LIMITS, RANGES, Limits
@@ -81,6 +83,15 @@ def test_the_consortium_is_in_the_state_that_genesis_writes():
     }
 
 
+@pytest.mark.parametrize("protocol", sorted(KNOWN_VERSIONS))
+def test_a_chain_begins_with_the_protocol_that_is_the_format_of_its_genesis(protocol):
+    genesis = Genesis.parse(build("n", START_US, [member("a", 1)], protocol=protocol))
+    assert json.loads(genesis.body)["format"] == genesis.protocol == protocol
+    chain = Chain(genesis=genesis)
+    assert load_protocol(chain.state).at(1) == protocol
+    assert LedgerOfBothVersions(genesis.raw).header == chain.newest.header.encode()
+
+
 def edited(edit: Callable[[dict[str, Any]], object]) -> bytes:
     content = json.loads(json.dumps(GOOD))
     edit(content)
@@ -127,7 +138,7 @@ BAD: dict[str, tuple[bytes, str]] = {
     "no time": (at("time_us", value=...), "lacks time_us"),
     "no limits": (at("limits", value=...), "lacks limits"),
     "no members": (at("members", value=...), "lacks members"),
-    "another format": (at("format", value=2), "format 2 is unknown"),
+    "another format": (at("format", value=3), "format 3 is unknown"),
     "format true": (at("format", value=True), "format is not a whole number"),
     "an empty name": (at("name", value=""), "name is not 1 to 128"),
     "a name with a line break": (at("name", value="a\n"), "name is not 1 to 128"),

@@ -22,6 +22,7 @@ from twinledger.cli.shell.output import (
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity, Profile
 from twinledger.consortium.files.genesis import Genesis, add_member, begin_draft
+from twinledger.consortium.governance.protocol import NEWEST_VERSION
 from twinledger.consortium.rules import RULE_RANGES, Rules
 from twinledger.files import paths
 from twinledger.files.signed_files import (
@@ -37,6 +38,10 @@ from twinledger.ledger.names import IdentityName
 from twinledger.ledger.transaction import Signer
 from twinledger.maintenance.joining import read_join_file
 
+_NEW_PROTOCOL_NOTE = (
+    "Nodes, clients and verifiers of release 1.0.0 cannot use a ledger that begins with protocol 2."
+    " For them, create the file with --protocol 1."
+)
 _EXAMPLE = """
 twinledger genesis create genesis.json --name "water of Net3" utility.join.json maker.join.json
 twinledger genesis sign genesis.json --key maker.admin.key --out maker.signed.json
@@ -79,13 +84,22 @@ def genesis() -> None:
     metavar="NAME=N",
     help="Set a rule, such as admit_member_percent. Repeat it for several.",
 )
+@click.option(
+    "--protocol",
+    type=click.IntRange(1, NEWEST_VERSION),
+    default=NEWEST_VERSION,
+    show_default=True,
+    help="The protocol version to begin with. Choose 1 if anybody still runs release 1.0.0.",
+)
 def create(
+    *,
     file: Path,
     join_files: tuple[Path, ...],
     name: str,
     key: Path | None,
     limits: tuple[str, ...],
     rules: tuple[str, ...],
+    protocol: int,
 ) -> None:
     """Creates a genesis file with the founders of these join files.
 
@@ -98,7 +112,10 @@ def create(
         time.time_ns() // 1000,
         Limits(**named_numbers(limits, RANGES)),
         Rules(**named_numbers(rules, RULE_RANGES)),
+        protocol,
     )
+    if protocol > 1 and not wants_json():
+        click.echo(_NEW_PROTOCOL_NOTE, err=True)
     if not join_files:
         write_new_file(file, raw)
         adding = next_command(Step.ADD_FOUNDER, genesis_file=file)
@@ -237,6 +254,7 @@ def _print(parsed: Genesis) -> None:
             ("chain id", parsed.chain_id.hex()),
             ("name", parsed.name),
             ("time", time_text(parsed.time_us)),
+            ("protocol", parsed.protocol),
             *asdict(parsed.limits).items(),
             *asdict(parsed.consortium.rules).items(),
         ]
@@ -265,6 +283,7 @@ def genesis_json(parsed: Genesis) -> dict[str, Any]:
         "chain_id": parsed.chain_id,
         "name": parsed.name,
         "time_us": parsed.time_us,
+        "protocol": parsed.protocol,
         "limits": parsed.limits,
         "rules": parsed.consortium.rules,
         "members": parsed.members,

@@ -16,7 +16,7 @@ from twinledger.client.governing.upgrades import (
     fill_blocks,
 )
 from twinledger.consortium.governance.changes import ChangeProtocol
-from twinledger.consortium.governance.protocol import KNOWN_VERSIONS, RELEASED_VERSIONS, Protocol
+from twinledger.consortium.governance.protocol import NEWEST_VERSION, Protocol
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -49,7 +49,7 @@ def activate(blocks: int, force: bool, connection: Connection) -> None:
             if not force:
                 (await ask_readiness(ledger, now.consortium, protocol.version)).require_enough()
             height = await fill_blocks(ledger, height, protocol.activation_height - 1, blocks)
-        elif protocol.version < max(KNOWN_VERSIONS):
+        elif protocol.version < NEWEST_VERSION:
             raise LedgerError(Code.PROTOCOL_TOO_OLD, "no newer one is agreed on")
         return protocol, height
 
@@ -72,7 +72,7 @@ def protocol_json(protocol: Protocol | None, height: int) -> dict[str, Any]:
 def protocol_text(protocol: Protocol, height: int) -> str:
     """Says which protocol is in force after a block, and how to reach a pending one."""
     version = protocol.at(height + 1)
-    text = f"Protocol {version}{_preview(version)} is in force."
+    text = f"Protocol {version} is in force."
     if version < protocol.version:
         text += f" {pending_text(ChangeProtocol(protocol.version, protocol.activation_height))}"
     return text
@@ -81,14 +81,10 @@ def protocol_text(protocol: Protocol, height: int) -> str:
 def pending_text(change: ChangeProtocol) -> str:
     """Says when an agreed protocol begins, and how an idle ledger gets there."""
     return (
-        f"Protocol {change.version}{_preview(change.version)} begins with block"
+        f"Protocol {change.version} begins with block"
         f" {change.activation_height:,}.\nTo get there without waiting for writes:"
         f" {next_command(Step.ACTIVATE_PROTOCOL)}"
     )
-
-
-def _preview(version: int) -> str:
-    return " (a preview)" if version in KNOWN_VERSIONS - RELEASED_VERSIONS else ""
 
 
 def readiness_json(readiness: Readiness) -> list[dict[str, Any]]:

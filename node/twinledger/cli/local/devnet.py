@@ -23,6 +23,7 @@ from twinledger.cli.shell.output import (
     wants_json,
     warnings_json,
 )
+from twinledger.consortium.governance.protocol import NEWEST_VERSION
 from twinledger.devnet.control import (
     READY_SECONDS,
     Devnet,
@@ -34,7 +35,6 @@ from twinledger.devnet.creation import NODES_MAX, check_members, create
 from twinledger.devnet.following import newest_state
 from twinledger.devnet.layout import FILE_NAME, Layout
 from twinledger.devnet.mirror import VARIABLE as MIRROR_VARIABLE
-from twinledger.devnet.preview import has_preview, mark_preview
 from twinledger.devnet.status import NodeView, to_json
 from twinledger.devnet.updating import refresh_profile, update_folder
 from twinledger.ledger.catalogue.steps import Step
@@ -42,7 +42,6 @@ from twinledger.ledger.errors import LedgerError
 
 _REFRESH_SECONDS = 0.5
 _SIGNING_NOTE = "Every user of this machine can read there, and write as any member."
-_PREVIEW_NOTE = "Protocol 2 is a preview: a later release may not open this devnet."
 
 _DEFAULT_NODES = 4
 _DIR = click.option(
@@ -123,11 +122,12 @@ twinledger devnet up --members maker,operator,insurer --dir D --detach
     help=f"Start a mirror, which serves the web explorer. [environment: {MIRROR_VARIABLE}]",
 )
 @click.option(
-    "--preview",
-    is_flag=True,
-    help="Use protocol 2 for good, also in an existing devnet. It is a preview that may change: a"
-    " later release may not open this devnet.",
+    "--protocol",
+    type=click.IntRange(1, NEWEST_VERSION),
+    help="The protocol version; 1 is that of release 1.0.0. An existing devnet is upgraded to it"
+    f" for good. [default for a new devnet: {NEWEST_VERSION}]",
 )
+@click.option("--preview", is_flag=True, hidden=True, help="The same as --protocol 2.")
 def up(
     *,
     nodes: int | None,
@@ -136,6 +136,7 @@ def up(
     detach: bool,
     insecure: bool,
     mirror: bool,
+    protocol: int | None,
     preview: bool,
 ) -> None:
     """Creates a trial ledger, or starts it again, and waits until it is ready.
@@ -145,9 +146,9 @@ def up(
     prints.
     """
     fresh = not (folder / FILE_NAME).exists()
-    net, warnings = _open_or_create(folder, nodes, members, insecure), list[str]()
-    if preview:
-        mark_preview(folder)
+    wanted = 2 if preview else protocol
+    net = _open_or_create(folder, nodes, members, insecure, wanted or NEWEST_VERSION)
+    warnings = list[str]()
     try:
         with spinner(f"Starting {len(net.layout.nodes)} nodes and waiting for a leader ..."):
             net, views = net.follow(asyncio.run(net.up()))
@@ -155,10 +156,10 @@ def up(
             net.stop_retired()
         if not fresh:
             _refresh(net.layout, views)
-        if preview:
+        if wanted and not fresh and _needs_upgrade(views, wanted):
             had_mirror = net.mirror.find() is not None
-            with spinner("Enabling the preview ..."):
-                warnings = asyncio.run(net.start_preview(views))
+            with spinner("Voting for the protocol ..."):
+                warnings = asyncio.run(net.upgrade_protocol(views))
                 net, views = asyncio.run(net.look())
             mirror |= had_mirror
         if mirror:
@@ -176,6 +177,16 @@ def up(
         _show_until_interrupted(net.layout.path, live=live)
 
 
+def _needs_upgrade(views: list[NodeView], wanted: int) -> bool:
+    """Returns whether a running devnet has an older protocol, and refuses one with a newer."""
+    state = newest_state(views)
+    in_force = state.protocol_in_force if state else 1
+    if in_force > wanted:
+        detail = f"the devnet runs, under protocol {in_force}, and cannot return to {wanted}"
+        raise click.UsageError(f"{detail}: omit --protocol, or choose another folder")
+    return in_force < wanted
+
+
 def _start_mirror(net: Devnet) -> None:
     """Starts the mirror; its failure is only a warning, because the ledger runs without it."""
     try:
@@ -186,12 +197,15 @@ def _start_mirror(net: Devnet) -> None:
         click.echo(f"The nodes run, but there is no explorer: {error.detail}", err=True)
 
 
-def _open_or_create(folder: Path, nodes: int | None, members: list[str], insecure: bool) -> Devnet:
+def _open_or_create(
+    folder: Path, nodes: int | None, members: list[str], insecure: bool, protocol: int
+) -> Devnet:
     if members and nodes not in (None, len(members)):
         detail = f"each member has one node, and --members names {len(members)}: omit --nodes"
         raise click.UsageError(detail)
     if not (folder / FILE_NAME).exists():
-        return Devnet(create(folder, nodes or _DEFAULT_NODES, members=members, insecure=insecure))
+        count = nodes or _DEFAULT_NODES
+        return Devnet(create(folder, count, members=members, insecure=insecure, protocol=protocol))
     net = Devnet.open(folder)
     if insecure and not net.layout.profile.insecure:
         raise click.UsageError(f"{folder} holds a devnet that encrypts")
@@ -348,7 +362,7 @@ def _refresh(layout: Layout, views: list[NodeView]) -> None:
 
 def _print(net: Devnet, views: list[NodeView], warnings: Sequence[str] = ()) -> None:
     if wants_json():
-        more = {"mirror": net.mirror.url(), "preview": has_preview(net.layout.path)}
+        more = {"mirror": net.mirror.url()}
         print_json(to_json(net.layout, views) | more | warnings_json(warnings))
         return
     click.echo(_status_text(net, views))
@@ -363,10 +377,9 @@ def _status_text(net: Devnet, views: list[NodeView]) -> str:
     nodes = [node | {"head": node["head"] and node["head"][:12]} for node in status["nodes"]]
     nodes += [node | {"role": "retired"} for node in status["retired"]]
     table = table_text([*_COLUMNS], ([*map(node.get, _COLUMNS.values())] for node in nodes))
-    preview = f"\n{_PREVIEW_NOTE}" if has_preview(layout.path) else ""
     url = net.mirror.url()
     explorer = f"\nExplorer: {url}\n{_SIGNING_NOTE}" if url else ""
-    return f"chain {layout.chain_id.hex()} in {layout.path}\n{table}{preview}{explorer}"
+    return f"chain {layout.chain_id.hex()} in {layout.path}\n{table}{explorer}"
 
 
 def _notes(views: list[NodeView]) -> Iterator[str]:

@@ -73,20 +73,14 @@ def init(
     type=FILE,
     help="A fresh profile, for a node that was away while others changed their certificates.",
 )
-@click.option("--preview", is_flag=True, hidden=True, help="For `devnet up --preview`.")
 @click.pass_context
-def run(ctx: click.Context, config: Path, peers: Path | None, preview: bool) -> None:
+def run(ctx: click.Context, config: Path, peers: Path | None) -> None:
     """Runs a node until it receives SIGTERM or Ctrl-C.
 
     It logs JSON lines to standard error. Exit codes: 0 stopped on request, 65 damaged data, 75
     temporary failure (disk full), 78 wrong configuration; others are faults. last_exit.json in its
     data folder records the reason, and `node status` shows it.
     """
-    from twinledger.consortium.governance.protocol import KNOWN_VERSIONS, RELEASED_VERSIONS
-    from twinledger.devnet.layout import may_preview
     from twinledger.node import main
 
-    if preview and not may_preview(config.parent, peers):
-        raise click.UsageError(f"only a devnet can use a preview: {Step.START_PREVIEW}")
-    versions = KNOWN_VERSIONS if preview else RELEASED_VERSIONS
-    ctx.exit(main.run(config, ask_passphrase, peers, versions))
+    ctx.exit(main.run(config, ask_passphrase, peers))

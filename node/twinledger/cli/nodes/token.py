@@ -14,7 +14,7 @@ from twinledger.cli.shell.connection import caller_options, find_caller, find_tr
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_answer
-from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
+from twinledger.consortium.governance.protocol import NEWEST_VERSION
 from twinledger.credentials.certificates import host_name, host_names, to_pem
 from twinledger.credentials.profile import Profile, TrustedNode
 from twinledger.files.user_files import replace_file
@@ -126,6 +126,6 @@ def _node_named(name: str, trusted: Profile) -> TrustedNode:
 def _grpcurl_command(value: str, arguments: list[str]) -> str:
     """Passes the token in the environment, since every user can read a program's arguments."""
     header = f"{METADATA_KEY}: ${{{_TOKEN_VARIABLE}}}"
-    protocol = f"{PROTOCOL_METADATA_KEY}: {max(KNOWN_VERSIONS)}"
+    protocol = f"{PROTOCOL_METADATA_KEY}: {NEWEST_VERSION}"
     command = shlex.join(["grpcurl", "-expand-headers", "-H", header, "-H", protocol, *arguments])
     return f"{_TOKEN_VARIABLE}={shlex.quote(value)} {command}"

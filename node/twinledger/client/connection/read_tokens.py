@@ -9,7 +9,7 @@ from typing import Any, Final
 import grpc.aio
 
 from twinledger.client.connection.failures import NotSigned
-from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
+from twinledger.consortium.governance.protocol import NEWEST_VERSION
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.read_token import (
@@ -22,7 +22,7 @@ from twinledger.ledger.read_token import (
 _RENEW_SECONDS: Final = 20.0
 """A token is reused for a third of its lifetime, which leaves the rest for clock skew."""
 
-_PROTOCOL: Final = (PROTOCOL_METADATA_KEY, str(max(KNOWN_VERSIONS)))
+_PROTOCOL: Final = (PROTOCOL_METADATA_KEY, str(NEWEST_VERSION))
 
 Metadata = tuple[tuple[str, str | bytes], ...]
 

@@ -3,6 +3,9 @@
 A draft begins without members and gets one from each join file. Then the members pass the file
 around and sign it, so its body must not change by a byte. It is parsed strictly: unknown, missing
 and duplicate keys are refused, and every error says where in the file it is.
+
+A file's format is the protocol version with which its chain begins. So a release that would execute
+the chain by other rules refuses the file.
 """
 
 from __future__ import annotations
@@ -32,7 +35,7 @@ from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer
 from twinledger.ledger.untrusted import excerpt
 
-FORMAT: Final = 1
+FORMATS: Final = (1, 2)
 _JSON: Final = StrictJson(Code.GENESIS_INVALID)
 _NAME: Final = re.compile(r"[ -~]{1,128}")
 _FIELDS: Final = ("format", "name", "time_us", "limits", "members")
@@ -49,6 +52,7 @@ class Genesis:
         chain_id: The hash of the body, 32 bytes. Every transaction names it.
         time_us: The block time of height 0.
         consortium: The founding members with their nodes and admins, the limits and the rules.
+        protocol: The protocol version of the first blocks.
     """
 
     raw: bytes
@@ -57,6 +61,7 @@ class Genesis:
     chain_id: bytes
     time_us: int
     consortium: Consortium
+    protocol: int
 
     @property
     def name(self) -> str:
@@ -99,7 +104,7 @@ class Genesis:
             raise LedgerError(Code.GENESIS_NOT_SIGNED, f"no admin of {', '.join(self.unsigned)}")
 
     def writes(self) -> dict[bytes, bytes]:
-        """Returns the records that genesis writes into the empty state."""
+        """Returns the consortium's records, which genesis writes into the empty state."""
         return {
             CONSORTIUM_KEY: self.consortium.encode(),
             CONFIGURATION_KEY: configuration_leaf(self.consortium),
@@ -124,8 +129,7 @@ class Genesis:
                 GENESIS_UNKNOWN_SIGNER, GENESIS_SIGNED_TWICE, GENESIS_ALTERED.
         """
         file = SignedFile.parse(raw, Code.GENESIS_INVALID)
-        time_us, consortium = read_genesis(file.body)
-        genesis = cls(raw, file.body, file.lines, chain_id(raw), time_us, consortium)
+        genesis = cls(raw, file.body, file.lines, chain_id(raw), *read_genesis(file.body))
         genesis._check_signatures()
         return genesis
 
@@ -164,6 +168,7 @@ def build(
     members: Sequence[Member],
     limits: Limits = DEFAULT_LIMITS,
     rules: Rules = DEFAULT_RULES,
+    protocol: int = 1,
 ) -> bytes:
     """Returns an unsigned genesis file.
 
@@ -173,17 +178,17 @@ def build(
     for member in members:
         if len(member.nodes) != 1:
             raise _JSON.refusal(f"member {excerpt(member.name)} needs exactly one node")
-    raw = _draft_body(name, time_us, members, limits, rules)
+    raw = _draft_body(name, time_us, members, limits, rules, protocol)
     Genesis.parse(raw)
     return raw
 
 
 def _draft_body(
-    name: str, time_us: int, members: Sequence[Member], limits: Limits, rules: Rules
+    name: str, time_us: int, members: Sequence[Member], limits: Limits, rules: Rules, protocol: int
 ) -> bytes:
     """Returns the body of a genesis file with these parts, without validating it."""
     content = {
-        "format": FORMAT,
+        "format": protocol,
         "name": name,
         "time_us": time_us,
         "limits": asdict(limits),
@@ -194,14 +199,18 @@ def _draft_body(
 
 
 def begin_draft(
-    name: str, time_us: int, limits: Limits = DEFAULT_LIMITS, rules: Rules = DEFAULT_RULES
+    name: str,
+    time_us: int,
+    limits: Limits = DEFAULT_LIMITS,
+    rules: Rules = DEFAULT_RULES,
+    protocol: int = 1,
 ) -> bytes:
     """Returns a genesis file without members.
 
     Raises:
         LedgerError: GENESIS_INVALID for an invalid name, limit or rule.
     """
-    raw = _draft_body(name, time_us, (), limits, rules)
+    raw = _draft_body(name, time_us, (), limits, rules, protocol)
     _read_draft(raw)
     return raw
 
@@ -215,39 +224,40 @@ def add_member(raw: bytes, join: JoinFile) -> bytes:
     file = SignedFile.parse(raw, Code.GENESIS_INVALID)
     if file.lines:
         raise LedgerError(Code.GENESIS_SEALED, ", ".join(line.name for line in file.lines))
-    time_us, consortium = _read_draft(file.body)
+    time_us, consortium, protocol = _read_draft(file.body)
     members = sorted((*consortium.members, join.member), key=lambda member: member.name)
-    raw = build(consortium.name, time_us, members, consortium.limits, consortium.rules)
+    raw = build(consortium.name, time_us, members, consortium.limits, consortium.rules, protocol)
     return Genesis.parse(raw).raw
 
 
-def read_genesis(body: bytes) -> tuple[int, Consortium]:
-    """Parses a genesis body and returns its time and its consortium.
+def read_genesis(body: bytes) -> tuple[int, Consortium, int]:
+    """Parses a genesis body and returns its time, its consortium and its protocol version.
 
     Raises:
         LedgerError: GENESIS_INVALID; GENESIS_DOUBLED if members share a name, an id or a key.
     """
-    time_us, consortium = _read_draft(body)
+    time_us, consortium, protocol = _read_draft(body)
     _JSON.items(list(consortium.members), "members")
-    return time_us, consortium
+    return time_us, consortium, protocol
 
 
-def _read_draft(body: bytes) -> tuple[int, Consortium]:
+def _read_draft(body: bytes) -> tuple[int, Consortium, int]:
     """Parses a genesis body like ``read_genesis``, but allows it to have no members yet.
 
     Raises:
         LedgerError: GENESIS_INVALID, GENESIS_DOUBLED.
     """
     top = _JSON.fields(_JSON.load(body), "the file", _FIELDS, ("rules",))
-    if _JSON.whole(top["format"], "format", 0, INT_MAX) != FORMAT:
-        raise _JSON.refusal(f"format {top['format']} is unknown, this version reads {FORMAT}")
+    protocol = _JSON.whole(top["format"], "format", 0, INT_MAX)
+    if protocol not in FORMATS:
+        raise _JSON.refusal(f"format {protocol} is unknown, this version reads 1 and 2")
     time_us = _JSON.whole(top["time_us"], "time_us", 0, INT_MAX)
     name = _JSON.text(top["name"], "name", _NAME, "1 to 128 printable ASCII characters")
     limits = _limits(top["limits"])
     if not body.endswith(b"\n"):
         raise _JSON.refusal("what is signed does not end in a newline")
     rules = Rules(**_JSON.numbers(top.get("rules", {}), "rules", RULE_RANGES))
-    return time_us, Consortium(name, _members(top["members"]), limits, rules=rules)
+    return time_us, Consortium(name, _members(top["members"]), limits, rules=rules), protocol
 
 
 def _limits(value: Any) -> Limits:

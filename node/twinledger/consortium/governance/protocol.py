@@ -1,7 +1,7 @@
 """The protocol version that the members agreed on, and the height at which it begins.
 
-Version 1 is in force from genesis on. A node that does not know a version stops before that
-version's first block, which it would execute by different rules than the other nodes.
+The genesis file says which version is in force at first. A node that does not know a version stops
+before that version's first block, which it would execute by different rules than the other nodes.
 """
 
 from __future__ import annotations
@@ -18,12 +18,8 @@ from twinledger.ledger.state import StateView, split_leaf
 PROTOCOL_KEY: Final = b"protocol"
 KNOWN_VERSIONS: Final = frozenset({1, 2})
 """The protocol versions that this program implements."""
-RELEASED_VERSIONS: Final = frozenset({1})
-"""Those that are frozen. Any other is a preview, which only the nodes of a devnet execute.
-
-Upgrades are tested by running this program with another set, which code that embeds a node can
-pass.
-"""
+NEWEST_VERSION: Final = max(KNOWN_VERSIONS)
+"""The version with which a new ledger begins."""
 
 _FORM: Final = MapForm(activation_height=int, before=int, version=int)
 
@@ -87,7 +83,7 @@ GENESIS_PROTOCOL: Final = Protocol()
 
 
 def load_protocol(state: StateView) -> Protocol:
-    """Returns the protocol in a state, which has no leaf for it until it first changes."""
+    """Returns the protocol in a state, which has no leaf for it while it is version 1."""
     raw = state.get(PROTOCOL_KEY)
     return GENESIS_PROTOCOL if raw is None else Protocol.decode(raw)
 

@@ -106,14 +106,12 @@ NODE: dict[Code, Entry] = {
     ),
     Code.PROTOCOL_UNKNOWN: Entry(
         "The members agreed on a protocol version that this program does not know",
-        "Install a version of twinledger that knows it, and start the node or the client again. A"
-        f" devnet's node executes a preview only if the devnet starts it: {Step.START_PREVIEW}.",
+        "Install a version of twinledger that knows it, and start the node or the client again.",
         STATE,
     ),
     Code.NODES_NOT_READY: Entry(
         "The ledger would stop, because too few nodes are ready for the new protocol",
-        "Have those nodes upgraded and running first, or add --force if they will be in time. Until"
-        f" release 1.1, protocol 2 is a preview that only a devnet can use: {Step.START_PREVIEW}.",
+        "Have those nodes upgraded and running first, or add --force if they will be in time.",
         STATE,
     ),
     Code.SNAPSHOT_INVALID: Entry(

@@ -30,7 +30,7 @@ class Step(Enum):
     """A command with placeholders. Within an f-string it is the whole command in backticks."""
 
     START_DEVNET = "devnet up --dir DEVNET"
-    START_PREVIEW = "devnet up --preview --detach --dir DEVNET"
+    UPGRADE_DEVNET = "devnet up --protocol 2 --detach --dir DEVNET"
     RESTART_DEVNET_NODE = "devnet restart NODE --dir DEVNET"
     ADD_TO_DEVNET = "devnet add NODE_FOLDER --dir DEVNET"
 

@@ -100,8 +100,8 @@ TRANSACTION: dict[Code, Entry] = {
     ),
     Code.PROTOCOL_TOO_OLD: Entry(
         "This needs a newer protocol version than the ledger has",
-        f"The members must first vote for it: {Step.PROPOSE_PROTOCOL}. Until release 1.1, protocol"
-        f" 2 is a preview that only a devnet can use: {Step.START_PREVIEW}.",
+        f"The members must first vote for it: {Step.PROPOSE_PROTOCOL}. A devnet's members"
+        f" vote at once with {Step.UPGRADE_DEVNET}.",
         STATE,
         special_case=(
             "which is agreed",

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
-from twinledger.consortium.governance.protocol import KNOWN_VERSIONS, load_protocol
+from twinledger.consortium.governance.protocol import NEWEST_VERSION, load_protocol
 from twinledger.consortium.identities import IdentityRecord, find_identity
 from twinledger.consortium.members import Consortium, load_consortium
 from twinledger.ledger.errors import Code, LedgerError
@@ -34,7 +34,6 @@ from twinledger.twins.visibility import Visibility
 _TOKENS_KEPT: Final = 4096
 """The size of the cache of tokens with checked signatures. A client reuses a token for a while."""
 
-_NEWEST_PROTOCOL: Final = max(KNOWN_VERSIONS)
 _PROTOCOL_NUMBER: Final = re.compile("[1-9][0-9]{0,8}")
 
 _REFLECTION: Final = "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo"
@@ -202,7 +201,7 @@ class Caller:
     _authenticator: Authenticator
     record: IdentityRecord
     audience: Audience
-    protocol: int = _NEWEST_PROTOCOL
+    protocol: int = NEWEST_VERSION
 
     @property
     def is_outdated(self) -> bool:
@@ -210,7 +209,7 @@ class Caller:
 
         Ask after reading: the answer can only change from False to True.
         """
-        if self.protocol >= _NEWEST_PROTOCOL:
+        if self.protocol >= NEWEST_VERSION:
             return False
         chain = self._authenticator.chain
         return load_protocol(chain.newest).at((chain.applied_height or 0) + 1) > self.protocol

@@ -66,7 +66,7 @@ def at_genesis(body: bytes) -> TrustState:
         LedgerError: PROOF_MEMBERS.
     """
     with errors_as(Code.PROOF_MEMBERS):
-        _, consortium = read_genesis(body)
+        _, consortium, _ = read_genesis(body)
     return TrustState(chain_id_of_body(body), None, consortium)
 
 

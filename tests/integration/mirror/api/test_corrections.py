@@ -12,7 +12,7 @@ from tests.support.execution.ruling import MODEL, adopted, definition
 from tests.support.mirror.rig import DAY_US, HOUR_US, Rig, proof_of, restricted, rig_in
 from twinledger.client import Identity, Profile, Samples, Timestamp, connect
 from twinledger.client import operations as op
-from twinledger.devnet.preview import vote_for_newest
+from twinledger.devnet.upgrading import vote_for_newest
 
 pytestmark = pytest.mark.filterwarnings(
     "ignore::twinledger.client.connection.warning.LedgerWarning"

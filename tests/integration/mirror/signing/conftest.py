@@ -11,7 +11,7 @@ import pytest
 from tests.support.mirror.followed import Followed, node_in, write
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity, Profile, Role, connect, operations
-from twinledger.devnet.preview import vote_for_newest
+from twinledger.devnet.upgrading import vote_for_newest
 from twinledger.mirror.reading.mirror import Mirror
 from twinledger.mirror.signing.keys import Keys
 from twinledger.mirror.signing.signer import Actor, Signer

@@ -23,7 +23,7 @@ WRITERS, TWINS, KILLS, BETWEEN_KILLS = 16, 100, 4, 120
 
 @pytest.fixture(scope="module")
 def layout(tmp_path_factory):
-    with running_devnet(tmp_path_factory.mktemp("rest") / "D", 2, preview=True) as net:
+    with running_devnet(tmp_path_factory.mktemp("rest") / "D", 2) as net:
         yield net.layout
 
 

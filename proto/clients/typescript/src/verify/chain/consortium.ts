@@ -65,7 +65,9 @@ export function readGenesis(body: Uint8Array): Consortium {
   const file = JsonField.load("GENESIS_INVALID", body, "the file");
   const top = file.fields(["format", "name", "time_us", "limits", "members"], ["rules"], "");
   const format = top("format").whole();
-  if (format !== 1n) refuse(`format ${format} is unknown, this version reads 1`);
+  if (format !== 1n && format !== 2n) {
+    refuse(`format ${format} is unknown, this version reads 1 and 2`);
+  }
   top("time_us").whole();
   const name = top("name").text(
     (it) => /^[ -~]{1,128}$/.test(it),

@@ -1,38 +1,22 @@
-"""The preview of a protocol version that is not released yet. Only a devnet can use one."""
+"""The vote of a devnet's admins for the newest protocol version."""
 
 from collections.abc import Sequence
 from contextlib import AsyncExitStack
-from pathlib import Path
 from typing import Final
 
-from twinledger.client import Identity, Ledger, connect, operations
+from twinledger.client import Ledger, connect, operations
 from twinledger.client.governing.upgrades import FILLER_BLOCKS, ask_readiness, fill_blocks
 from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.consortium.governance.proposals import Status
-from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
-from twinledger.devnet.layout import DEFAULT_IDENTITY, PREVIEW_MARK, Layout
-from twinledger.files.user_files import replace_file
+from twinledger.consortium.governance.protocol import NEWEST_VERSION
+from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-
-PREVIEW_VERSION: Final = max(KNOWN_VERSIONS)
 
 _SPARE_BLOCKS: Final = (0, 100, 2_000)
 """The room for others' writes during the vote, at each attempt."""
 
 
-def mark_preview(folder: Path) -> None:
-    """Lets the nodes of the devnet in a folder execute previews, from their next start on."""
-    replace_file(
-        folder / PREVIEW_MARK, b"The nodes of this devnet execute previews of protocols.\n"
-    )
-
-
-def has_preview(folder: Path) -> bool:
-    """Returns whether the devnet in a folder is marked so."""
-    return (folder / PREVIEW_MARK).exists()
-
-
-async def enable_preview(layout: Layout) -> list[str]:
+async def put_newest_in_force(layout: Layout) -> list[str]:
     """Has the admins of a running devnet put the newest protocol in force; returns warnings.
 
     Raises:
@@ -45,16 +29,16 @@ async def enable_preview(layout: Layout) -> list[str]:
         admins = [await stack.enter_async_context(each) for each in connecting]
         await admins[0].catch_up()
         now = await admins[0].consortium(allow_uncertified=True)
-        if now.protocol_in_force >= PREVIEW_VERSION:
+        if now.protocol_in_force >= NEWEST_VERSION:
             return []
-        readiness = await ask_readiness(admins[0], now.consortium, PREVIEW_VERSION)
+        readiness = await ask_readiness(admins[0], now.consortium, NEWEST_VERSION)
         readiness.require_enough()
         warnings = [
-            f"{node} stops: it is not ready for the preview." for node in readiness.not_ready
+            f"{node} stops: it is not ready for the new protocol." for node in readiness.not_ready
         ]
-        if now.protocol is not None and now.protocol.version < PREVIEW_VERSION:
+        if now.protocol is not None and now.protocol.version < NEWEST_VERSION:
             warnings += [
-                f"The vote for the preview has voided proposal {each.number}."
+                f"The vote for the protocol has voided proposal {each.number}."
                 for each in await admins[0].proposals()
                 if now.status_of(each, admins[0].now_us) == Status.OPEN
             ]
@@ -62,10 +46,8 @@ async def enable_preview(layout: Layout) -> list[str]:
         return warnings
 
 
-async def vote_for_newest(admins: Sequence[Ledger], keys: Sequence[Identity] = ()) -> None:
+async def vote_for_newest(admins: Sequence[Ledger]) -> None:
     """Passes that vote with these admins, one for each member, and makes the blocks up to it.
-
-    `keys` are further admins, whose votes the first client sends.
 
     Raises:
         LedgerError: PROTOCOL_TOO_OLD if an earlier vote chose a height that is far away.
@@ -73,33 +55,31 @@ async def vote_for_newest(admins: Sequence[Ledger], keys: Sequence[Identity] = (
     ledger = admins[0]
     for spare_blocks in _SPARE_BLOCKS[:-1]:
         with suppress_codes(Code.PROTOCOL_NOT_LATER):  # others' writes overtook the vote
-            begins = await _agree(admins, keys, spare_blocks)
+            begins = await _agree(admins, spare_blocks)
             break
     else:
-        begins = await _agree(admins, keys, _SPARE_BLOCKS[-1])
+        begins = await _agree(admins, _SPARE_BLOCKS[-1])
     height = await ledger.linearize()
     if begins - height > FILLER_BLOCKS:
-        detail = f"{PREVIEW_VERSION}, which is agreed and begins with block {begins:,}"
-        raise LedgerError(Code.PROTOCOL_TOO_OLD, f"the preview is protocol {detail}")
+        detail = f"protocol {NEWEST_VERSION}, which is agreed and begins with block {begins:,}"
+        raise LedgerError(Code.PROTOCOL_TOO_OLD, f"it needs {detail}")
     await fill_blocks(ledger, height, begins - 1, FILLER_BLOCKS)
 
 
-async def _agree(admins: Sequence[Ledger], keys: Sequence[Identity], spare_blocks: int) -> int:
+async def _agree(admins: Sequence[Ledger], spare_blocks: int) -> int:
     """Votes for the newest protocol unless it is agreed on; returns its first block."""
     height = await admins[0].linearize()
     now = await admins[0].consortium(allow_uncertified=True)
-    if now.protocol is not None and now.protocol.version >= PREVIEW_VERSION:
+    if now.protocol is not None and now.protocol.version >= NEWEST_VERSION:
         return now.protocol.activation_height
-    needed = now.plan(ChangeProtocol(PREVIEW_VERSION, now.height + 2)).approvals_needed
-    voters: list[tuple[Ledger, list[Identity]]] = [(each, []) for each in admins]
-    voters += [(admins[0], [each]) for each in keys]
-    if len(voters) < needed:
-        detail = f"{needed} members must vote, and the devnet has the keys of {len(voters)}"
+    needed = now.plan(ChangeProtocol(NEWEST_VERSION, now.height + 2)).approvals_needed
+    if len(admins) < needed:
+        detail = f"{needed} members must vote, and the devnet has the keys of {len(admins)}"
         raise LedgerError(Code.PROTOCOL_TOO_OLD, detail)
     begins = max(height, now.height) + needed + 1 + spare_blocks
-    planned = now.plan(ChangeProtocol(PREVIEW_VERSION, begins))
+    planned = now.plan(ChangeProtocol(NEWEST_VERSION, begins))
     receipt = await admins[0].submit(operations.propose(planned.ground, planned.change))
     vote = operations.vote(int(receipt.events[0].subject), planned.hash, approve=True)
-    for client, authors in voters[1:needed]:
-        await client.submit(vote, authors=authors)
+    for admin in admins[1:needed]:
+        await admin.submit(vote)
     return begins

@@ -1,0 +1,8 @@
+"""The program of an earlier release: it executes only protocol version 1. Only tests start it."""
+
+import sys
+from pathlib import Path
+
+from twinledger.node.main import run
+
+sys.exit(run(Path(sys.argv[sys.argv.index("--config") + 1]), protocol_versions=frozenset({1})))
