@@ -28,9 +28,9 @@ MORE_VIEWS = {"water": {"water-forecast": "/twins/tank-2"}}
 """Further pictures of a story: the page for each file's name."""
 
 TOUR = {
-    "3-record-samples": ("samples", "/twins/pump-7", 728, None),
-    "4-let-a-rule-act": ("rule", "/rules/utility/service", 1100, None),
-    "8-use-it-from-python": ("verify", "/twins/pump-7", 700, "flow"),
+    "4-correct-a-reading": ("samples", "/twins/pump-7", 728, None),
+    "5-let-a-rule-act": ("rule", "/rules/utility/service", 1100, None),
+    "9-sell-the-pump": ("verify", "/twins/pump-7", 700, "flow"),
 }
 """What is photographed after a section of the tour: file, page, height, and a button to press."""
 
