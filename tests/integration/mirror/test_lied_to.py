@@ -19,6 +19,8 @@ from tests.support.nodes.rpcs import CLIENT_FILES, methods_of
 from twinledger.client import Code, Profile
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.trees.merkle import EMPTY_ROOT
+from twinledger.mirror.database.state import StoredState
+from twinledger.mirror.database.versions.lookups import PastState
 from twinledger.mirror.following import intake
 from twinledger.v1.ledger_service_pb2 import ProveRequest
 from twinledger.v1.mirror_service_pb2 import ConfirmArchivedRequest
@@ -253,3 +255,56 @@ def test_a_repair_says_which_heights_it_replayed_and_which_it_had_to_leave(liar,
     assert mirror.column("SELECT last_height FROM version_ranges") == [HEIGHT]
     report = json.loads(run("mirror", "check", "--repair", *mirror.where).stdout)
     assert (report["removed"], report["damaged_heights"]) == (None, [[3, 4]])
+
+
+def follow_from_a_snapshot(liar, mirror: Followed, statement: str) -> None:
+    """Has the mirror begin with a copy of the state of block 3, and then damages its tables."""
+
+    def pruned(method: str, request: bytes) -> Refusal | None:
+        asked = ProveRequest.FromString(request) if method.endswith("Prove") else ProveRequest()
+        return Refusal(Code.PRUNED) if asked.HasField("block") and asked.block.height < 4 else None
+
+    def without_old_bodies(message: Any) -> None:
+        for part in message.parts[:HEIGHT] if len(message.parts) > HEIGHT else ():
+            part.ClearField("body")
+
+    lie(liar, {BLOCKS: without_old_bodies})
+    liar.refuse = pruned
+    with mirror:
+        mirror.reaches(HEIGHT)
+    with closing(sqlite3.connect(mirror.folder / "mirror.sqlite")) as connection, connection:
+        with mirror.database.reading(None) as snapshot:
+            copied = list(PastState(snapshot, range(HEIGHT + 1), 3).scan(b""))
+        connection.execute("DELETE FROM record_versions WHERE height < 4")
+        connection.executemany("INSERT INTO record_versions VALUES (?, 3, ?)", copied)
+        connection.execute("UPDATE version_ranges SET first_height = 3")
+        assert connection.execute(statement).rowcount
+
+
+def test_a_refused_repair_after_a_snapshot_says_what_is_at_risk_and_how_to_go_on(liar, mirror):
+    follow_from_a_snapshot(liar, mirror, "DELETE FROM updates WHERE twin_id = 'c'")
+    done = invoke("mirror", "check", "--repair", *mirror.where)
+    text = " ".join(done.stderr.split())
+    assert (done.exit_code, text.partition(":")[0]) == (1, "Error ARCHIVE_AT_RISK")
+    assert "get its transactions back, but could no longer prove earlier states" in text
+    assert "move its file away, or name another with --database" in text
+
+    (mirror.folder / "mirror.sqlite").rename(mirror.folder / "old.sqlite")
+    mirror.database.close()
+    with mirror:
+        mirror.reaches(HEIGHT)
+        assert mirror.twins() == ["a", "b", "c"]
+
+
+@pytest.mark.full
+def test_a_past_that_stays_false_does_not_spoil_the_heights_after_the_repair(liar, mirror):
+    damage = "DELETE FROM record_versions WHERE height = 3 AND CAST(key AS TEXT) = 'twin/a'"
+    follow_from_a_snapshot(liar, mirror, damage)
+    report = json.loads(run("mirror", "check", "--repair", *mirror.where).stdout)
+    assert (report["removed"], report["damaged_heights"]) == ("state", [[3, 4]])
+    with mirror:
+        mirror.reaches(HEIGHT)
+        with mirror.database.reading(None) as snapshot:
+            newest = dict(PastState(snapshot, range(3, HEIGHT + 1), HEIGHT).scan(b""))
+            assert newest == dict(StoredState(snapshot).scan(b""))
+    assert json.loads(run("mirror", "check", "--repair", *mirror.where).stdout)["removed"] is None

@@ -14,7 +14,7 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_json, print_table, spinner, wants_json
 from twinledger.client import proofs
 from twinledger.consortium.witnesses import member_of
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.json_form import record_to_json
 from twinledger.mirror.database.checking import Report, check
@@ -60,6 +60,26 @@ class _PastKept(LedgerError):  # noqa: N818 - named like the errors of the SDK
             f"The versions of {self.detail} were left as they are. Some are false, but the mirror"
             " cannot replay them, and the others may be the only copy. It proves none that is"
             " false."
+        )
+
+
+class _PastAtRisk(LedgerError):  # noqa: N818 - named like the errors of the SDK
+    """ARCHIVE_AT_RISK for a mirror whose node has all of its transactions."""
+
+    @property
+    def message(self) -> str:
+        """It says how little would be lost, so that the operator can decide."""
+        return (
+            "Nothing was repaired. An emptied mirror would get its transactions back, but could no"
+            f" longer prove earlier states: {self.detail}."
+        )
+
+    @property
+    def next_step(self) -> str:
+        """The advice."""
+        return (
+            "Restore the database from a backup. Or keep it, and start the mirror on an empty one:"
+            " move its file away, or name another with --database."
         )
 
 
@@ -137,12 +157,20 @@ def _prove(question: proofs.Question, connection: Connection) -> Proven:
 def _repair(database: Database, writer: Writer, report: Report, connection: Connection) -> _Repair:
     """Mends the versions and removes a damaged state, or everything if history is damaged too."""
     # The replay imports the ledger's execution, which a running mirror must not load.
-    from twinledger.mirror.past.replay.mending import mend, oldest_block_needed
+    from twinledger.mirror.past.replay.mending import (
+        has_past,
+        mend,
+        oldest_body,
+        spoils_the_present,
+    )
 
     if all(finding.in_state for finding in report.findings):
         with spinner("Replaying the blocks of false versions"):
             mending = mend(database, writer, report.unsound_heights)
         is_state_damaged = any(each.table != record_versions.name for each in report.findings)
+        if mending.kept and not is_state_damaged:  # a new copy is a true start for later heights
+            with database.reading(None) as snapshot:
+                is_state_damaged = spoils_the_present(snapshot)
         if is_state_damaged:
             writer.forget_state()
         size = report.position.next_height
@@ -153,15 +181,21 @@ def _repair(database: Database, writer: Writer, report: Report, connection: Conn
             _bounds(mending.kept, size),
         )
     with database.reading(None) as snapshot:
-        oldest = oldest_block_needed(snapshot)
-    try:
-        _prove(proofs.block(oldest), connection)
-    except LedgerError as error:
-        if error.code is not Code.PRUNED:
-            raise
-        raise LedgerError(Code.ARCHIVE_AT_RISK, f"the node has pruned block {oldest}") from None
+        oldest, needs_replay = oldest_body(snapshot), has_past(snapshot)
+    if not _node_has(oldest, connection):
+        raise LedgerError(Code.ARCHIVE_AT_RISK, f"the node has pruned block {oldest}")
+    if needs_replay and not _node_has(1, connection):
+        detail = "its node joined by a snapshot, or has pruned the first blocks"
+        raise _PastAtRisk(Code.ARCHIVE_AT_RISK, detail)
     writer.clear()
     return _Repair("everything")
+
+
+def _node_has(height: int, connection: Connection) -> bool:
+    with suppress_codes(Code.PRUNED):
+        _prove(proofs.block(height), connection)
+        return True
+    return False
 
 
 def _bounds(ranges: Iterable[range], size: int) -> _Heights:

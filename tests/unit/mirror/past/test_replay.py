@@ -35,7 +35,7 @@ from twinledger.mirror.following.storing import Store
 from twinledger.mirror.past.advice import uncovered
 from twinledger.mirror.past.replay import executing, filling, scratch, worker
 from twinledger.mirror.past.replay.coverage import Coverage, Span, span_at, spans
-from twinledger.mirror.past.replay.mending import Mending, mend, oldest_block_needed
+from twinledger.mirror.past.replay.mending import Mending, has_past, mend, oldest_body
 
 
 class Archive:
@@ -335,6 +335,13 @@ def test_a_false_row_in_a_copied_state_does_not_cost_the_past_after_it(archive_o
     assert content(archive.database) == expected
 
 
+def test_a_state_is_copied_over_stray_versions_of_its_height(archive_of):
+    archive = archive_of(eventful()).store_without_bodies(2)
+    execute(archive.url, "UPDATE version_ranges SET last_height = 0")
+    archive.writer.replace_state(archive.top, sorted(archive.world.states[-1].items()))
+    assert archive.spans()[-1] == Span(archive.top, archive.top, Coverage.COVERED)
+
+
 def test_a_false_copied_state_is_removed_if_the_blocks_lead_to_it(archive_of):
     archive = archive_of(eventful()).store_from_copy(3)
     archive.lose_row(3)
@@ -345,15 +352,15 @@ def test_a_false_copied_state_is_removed_if_the_blocks_lead_to_it(archive_of):
 
 
 def test_emptying_needs_the_oldest_stored_body_and_for_a_past_all_blocks(archive_of):
-    def needed() -> int:
+    def needed() -> tuple[int, bool]:
         with archive.database.reading(None) as connection:
-            return oldest_block_needed(connection)
+            return oldest_body(connection), has_past(connection)
 
     archive = archive_of(eventful()).store(lacking=[0, 1, 4])
-    assert (needed(), archive.writer.position().history_from) == (2, 5)
+    assert (needed(), archive.writer.position().history_from) == ((2, False), 5)
     archive.writer.clear()
     archive.store_from_copy(3, lacking=range(4))
-    assert needed() == 1
+    assert needed() == (4, True)
 
 
 KILLED = """

@@ -74,8 +74,7 @@ def store_failure(connection: Connection, height: int, problem: str | None) -> N
 
 def store_state(connection: Connection, height: int) -> None:
     """Stores `records` as the state of the newest height, in place of what was known of that."""
-    if any(height in each for each in covered_ranges(connection)):
-        cut(connection, height - 1)
+    cut(connection, height - 1)  # a damaged database may have rows of a height that is not covered
     state = select(records.c.key, literal(height, BigInteger), records.c.value)
     connection.execute(insert(record_versions).from_select(list(record_versions.columns), state))
     connection.execute(insert(version_ranges).values(first_height=height, last_height=height))

@@ -8,6 +8,7 @@ checking its root.
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import zip_longest
 from typing import Final
 
 from sqlalchemy import Connection, func, select
@@ -17,8 +18,9 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.position import read_position
 from twinledger.mirror.database.roots import scratch_database
+from twinledger.mirror.database.state import StoredState
 from twinledger.mirror.database.versions.checking import unsound_heights
-from twinledger.mirror.database.versions.lookups import covered_ranges
+from twinledger.mirror.database.versions.lookups import PastState, covered_ranges
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.past.replay.coverage import first_without_body
 from twinledger.mirror.past.replay.worker import replayed
@@ -63,13 +65,30 @@ def mend(database: Database, writer: Writer, unsound: Sequence[range]) -> Mendin
     return Mending(tuple(replaced), tuple(removed), tuple(kept))
 
 
-def oldest_block_needed(connection: Connection) -> int:
-    """Returns the first block that a node must have, for an emptied mirror to get all back."""
+def spoils_the_present(connection: Connection) -> bool:
+    """Returns whether the versions fail to give the sound state, and so every later one too."""
+    height = read_position(connection).height
+    if height is None:
+        return False
+    covered = next((each for each in covered_ranges(connection) if height in each), None)
+    if covered is None:
+        return True
+    states = PastState(connection, covered, height), StoredState(connection)
+    return any(one != other for one, other in zip_longest(*(it.scan(b"") for it in states)))
+
+
+def has_past(connection: Connection) -> bool:
+    """Returns whether it has earlier states, which an empty mirror must replay from the genesis."""
+    return _has_rows(connection, range(read_position(connection).next_height - 1))
+
+
+def oldest_body(connection: Connection) -> int:
+    """Returns the first block that a node must have, to give all stored transactions again."""
     newest, blocks = read_position(connection).next_height - 1, schema.blocks.c
-    if _has_rows(connection, range(newest)):  # an empty mirror replays from the genesis
-        return 1
     queries = (
-        select(func.min(blocks.height)).where(blocks.height > 0, blocks.transactions.is_not(None)),
+        select(func.min(blocks.height)).where(
+            blocks.transactions > 0
+        ),  # an empty one needs no body
         select(func.min(schema.transactions.c.height)),
     )
     return min(connection.scalar(each) or newest for each in queries)
