@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple
 from twinledger.exchange.tables.dates import Time
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.ledger.untrusted import printable
 
 BOOLEANS: Final = {
     **dict.fromkeys(("true", "wahr", "vrai", "verdadero"), True),
@@ -160,6 +161,11 @@ def cell_text(value: CanonicalValue, among_numbers: bool) -> str:
         return value
     # As JSON, another member's text cannot pass for a number or for a spreadsheet's formula.
     return _BEFORE_FORMULA.sub(r"\\u003b", json.dumps(json_form.value_to_json(value)))
+
+
+def value_label(value: CanonicalValue, length_max: int) -> str:
+    """Returns a value for a message. Its letters stay legible, so that a wrong encoding shows."""
+    return printable(json.dumps(json_form.value_to_json(value), ensure_ascii=False), length_max)
 
 
 def _is_plain_word(text: str) -> bool:

@@ -9,9 +9,9 @@ from twinledger.exchange.tables.cells import (
     GAPS,
     SHEET_ERROR,
     Kind,
-    cell_text,
     kind_of,
     name_in,
+    value_label,
     written,
 )
 from twinledger.exchange.tables.layout import Columns
@@ -123,7 +123,7 @@ class RegisterReader:
         self._doubts.stop_if_any()
         yield from map(Note, table.summary(self._values.remarks))
         for example in examples:
-            values = [f"{key} = {cell_text(it, True)}" for key, it in example.reported.items()]
+            values = [f"{key} = {value_label(it, 200)}" for key, it in example.reported.items()]
             text = printable("   ".join(filter(None, (example.id, example.model, *values))), 200)
             yield Note(f"line {example.position.line} is read as   {text}")
         for each in (*table.notes, *self._columns.notes, *self._values.notes):
@@ -281,7 +281,7 @@ def relationship_records(table: Table, mapping: TableMapping) -> Iterator[Record
                 yield table.refusal((line, cells), values[faults[0]].cause, quoted(faults[0]))
                 continue
             if not example:
-                texts = [f"{key} = {cell_text(value, True)}" for key, value in values.items()]
+                texts = [f"{key} = {value_label(value, 200)}" for key, value in values.items()]
                 example = "   ".join([f"line {line} is read as", start, name, targets[0], *texts])
             entry = RelationshipEntry(
                 Position(table.name, line), start, name, "", values, bool(values)

@@ -13,8 +13,8 @@ from twinledger.exchange.tables.cells import (
     FORMULA_SIGN,
     OWN_TIME,
     Kind,
-    cell_text,
     name_in,
+    value_label,
     written,
 )
 from twinledger.exchange.tables.layout import find_layout, is_from_mirror
@@ -272,8 +272,8 @@ class SampleReader:
             return None
         run = min(runs, key=lambda each: each.lines[0])
         name = run.series if self._mapping.twin else f"{run.twin}   {run.series}"
-        time, value = Timestamp(run.times_us[0]).isoformat(), cell_text(run.values[0], True)
-        return f"line {run.lines[0]} is read as   {time}   {printable(name, 200)} = {value[:100]}"
+        time, value = Timestamp(run.times_us[0]).isoformat(), value_label(run.values[0], 100)
+        return f"line {run.lines[0]} is read as   {time}   {printable(name, 200)} = {value}"
 
     def _notes(self, example: str | None) -> Iterator[str]:
         table = self._table

@@ -97,7 +97,7 @@ class TimeReader:
         self._midnight_ends_day = "end" in meanings
         is_open = len(columns) > 1 and not meanings
         self._midnights = Midnights(table, columns, doubts) if is_open else None
-        self.has_local_times = self.has_nanoseconds = False
+        self.has_local_times = self.has_nanoseconds = self._has_exact_times = False
 
     @property
     def is_utc_assumed(self) -> bool:
@@ -115,7 +115,7 @@ class TimeReader:
                 remarks.append("as the header says")
             elif self._stated and self._stated != self._zone.name:
                 remarks.append(f"although the header says {self._stated}")
-        elif self._is_zone_given:
+        elif self._is_zone_given and self._has_exact_times:
             remarks.append("times have their own offset, so --zone is not used for them")
         return remarks
 
@@ -129,6 +129,7 @@ class TimeReader:
     def _times_of(self, block: Block) -> Times:
         texts = self._texts(block)
         exact, local, causes = self._parsed(texts, block.lines)
+        self._has_exact_times |= bool(exact)
         if local:
             self._need_zone(next(iter(local)), texts, block.lines)
             changing = self._place(local, exact)

@@ -95,3 +95,16 @@ def test_totals_and_footers_are_no_twins_wherever_they_stand(tmp_path, row):
         'line 2 is read as   P1   kW = 1   Type = "Pump"',
         "line 5 is read as   Air handler 3",
     ]
+
+
+@pytest.mark.parametrize(
+    ("text", "options"),
+    [
+        ("Tag,Maker\nP1,{}\n", {"id": "Tag"}),
+        ("Time,Maker\n2026-03-01T08:50:00Z,{}\n", {"twin": "P1"}),
+        ("source,name,target,Maker\nP1,feeds,P2,{}\n", {"column": "Maker"}),
+    ],
+)
+def test_the_example_row_has_legible_letters_and_no_control_characters(tmp_path, text, options):
+    notes = read(tmp_path, text.format("Müller 水泵\u202e"), **options).notes
+    assert notes[1].endswith('Maker = "Müller 水泵\\u202e"')

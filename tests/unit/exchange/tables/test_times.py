@@ -130,3 +130,11 @@ def test_skipped_times_and_an_unresolved_repeated_hour_are_refused(tmp_path):
 def test_an_unusable_option_is_refused(tmp_path, options):
     with refused(Code.BAD_REQUEST, "takes"):
         read(tmp_path, table("2026-03-01"), twin="p", **options)
+
+
+@pytest.mark.parametrize(
+    ("rows", "is_said"), [("2026-03-01T08:50:00Z,1\n", True), ("soon,1\n", False), ("", False)]
+)
+def test_only_times_with_an_offset_are_said_to_ignore_the_zone(tmp_path, rows, is_said):
+    reading = read(tmp_path, f"Time,Temp\n{rows}", twin="p", zone="Europe/Berlin", time="Time")
+    assert ("times have their own offset" in reading.notes[0]) == is_said
