@@ -2,15 +2,28 @@
 
 from collections.abc import Sequence
 
-from tests.support.execution.chain import UTILITY, Chain, Judged, signer
+from tests.support.execution.chain import START_US, UTILITY, Chain, Judged, member, signer
 from tests.support.execution.transactions import passing
 from twinledger.client import Samples, operations
+from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.governance.changes import ChangeProtocol
+from twinledger.ledger.limits import DEFAULT_LIMITS, Limits
 from twinledger.ledger.roles import Role
 from twinledger.ledger.transaction import Signer
 from twinledger.twins.approvals import ApprovalRecord, find_approval
 from twinledger.twins.series.corrections import SampleChange
 from twinledger.v1.operation_pb2 import Operation
+
+
+def genesis_of_format_2(
+    limits: Limits = DEFAULT_LIMITS, names: Sequence[str] = ("utility", "maker")
+) -> Genesis:
+    """The signed genesis of members who begin with protocol 2."""
+    members = [member(name, 7000 + 10 * number) for number, name in enumerate(names)]
+    genesis = Genesis.parse(build("format 2", START_US, members, limits, protocol=2))
+    for name in names:
+        genesis = genesis.signed_by(signer(f"{name}/admin"))
+    return genesis
 
 
 def upgraded(chain: Chain | None = None) -> Chain:

@@ -10,6 +10,7 @@ from tests.support.ledger.wire import batch, create, record, relate, set_, trans
 from tests.support.proofs.files import Ledger, ProofFile
 from tests.support.twins import build
 from twinledger.client import operations
+from twinledger.consortium.files.genesis import Genesis
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.proofs import signed_transactions
@@ -28,8 +29,8 @@ MARKUP = '<img src=x onerror="alert(1)">\n\u202e'
 class Dispute(Ledger):
     """Its `heights` name the blocks."""
 
-    def __init__(self) -> None:
-        super().__init__()
+    def __init__(self, genesis: Genesis | None = None) -> None:
+        super().__init__(genesis)
         self.heights: dict[str, int] = {}
 
     def commit(self, label, *changes, by=(UTILITY,), days=1):

@@ -88,6 +88,17 @@ def published_files() -> Iterator[ProofFile]:
         yield ProofFile(each["name"], b64decode(each["file"]), bytes.fromhex(second["chain_id"]))
 
 
+def published_files_2() -> Iterator[tuple[ProofFile, str]]:
+    """Yields the files of docs/formats/bundles-2.json, each with its error or PROVEN."""
+    published = json.loads((FORMATS / "bundles-2.json").read_bytes())
+    chain_id = bytes.fromhex(published["chain_id"])
+    for each in (*published["bundles"], *published["refused"]):
+        yield (
+            ProofFile(each["name"], b64decode(each["file"]), chain_id),
+            each.get("error", "PROVEN"),
+        )
+
+
 def case_files() -> list[ProofFile]:
     """Returns the files that lead through changes of the witnesses and through a recovery."""
     return [ProofFile(each.name, each.raw, each.chain_id, each.head) for each in cases()]

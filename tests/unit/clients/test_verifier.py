@@ -20,6 +20,7 @@ from tests.support.proofs.files import (
     case_files,
     files_of,
     published_files,
+    published_files_2,
     released_chains,
 )
 from tests.support.proofs.forgeries import forged
@@ -41,6 +42,8 @@ from twinledger.v1.operation_pb2 import Operation
 
 def test_the_published_proofs_read_alike(verifiers: Verifiers):
     assert verifiers.agreed(published_files()) == {"PROVEN": 35}
+    for file, verdict in published_files_2():
+        assert verifiers.agreed([file]) == {verdict: 1}, file.name
 
 
 @pytest.mark.full

@@ -31,6 +31,8 @@ from tests.support.reference.second_implementation import (
     subtree_root,
     witnesses,
 )
+from tests.support.reference.second_protocol_2 import LedgerOfBothVersions
+from twinledger.v1.block_pb2 import BlockBody
 from twinledger.v1.operation_pb2 import CreateTwin, Operation, PropertyChange
 from twinledger.v1.read_token_pb2 import ReadToken, ReadTokenBody
 from twinledger.v1.transaction_pb2 import Author, SignedTransaction, TransactionBody
@@ -39,6 +41,7 @@ from twinledger.v1.value_pb2 import Value
 FILE = Path(__file__).resolve().parents[3] / "docs" / "formats" / "vectors.json"
 VECTORS = json.loads(FILE.read_text(encoding="ascii"))
 GENESIS, BLOCKS = VECTORS["genesis"], VECTORS["blocks"]
+OF_PROTOCOL_2 = json.loads(FILE.with_name("vectors-2.json").read_text(encoding="ascii"))
 
 
 def genesis_parts() -> tuple[bytes, list[str]]:
@@ -464,3 +467,28 @@ def test_executed_evidence_disqualifies_the_key_and_leaves_its_members_seat():
     _, seats = certifiers(consortium)
     assert len(witnesses(consortium)) == len(case["witnesses"]) == len(seats) - 1
     assert quorum(consortium) == case["quorum"]
+
+
+def test_a_genesis_of_format_2_and_its_blocks_lead_to_these_records_and_headers():
+    genesis = OF_PROTOCOL_2["genesis"]
+    ledger, state = LedgerOfBothVersions(genesis["file"].encode()), dict[str, str | None]()
+    assert ledger.chain_id.hex() == genesis["chain_id"]
+    assert decode(ledger.state["protocol"]) == {"activation_height": 0, "before": 1, "version": 2}
+    for block in (genesis, *OF_PROTOCOL_2["blocks"]):
+        if block is not genesis:
+            signed = map(bytes.fromhex, block["transactions"])
+            body = BlockBody(time_us=int(block["time_us"]), transactions=signed)
+            ledger.execute(block["term"], 1, body.SerializeToString())
+        assert ledger.header.hex() == block["header"]
+        state |= {each["key"]: each["value"] for each in block["writes"]}
+        written = {key: bytes.fromhex(value) for key, value in state.items() if value}
+        assert written == ledger.state
+
+
+@pytest.mark.parametrize(
+    "name", ["sample_changes", "approval", "approval_ground", "proposal_basis"]
+)
+def test_each_hash_of_protocol_2_is_that_of_its_value(name: str):
+    case, prefix = OF_PROTOCOL_2["hashes"][name], name.replace("_", "-")
+    start = domain(prefix, bytes.fromhex(case["salt"])) if "salt" in case else b""
+    assert domain(prefix, start + encode(plain(case["value"]))).hex() == case["hash"]

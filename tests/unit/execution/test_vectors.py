@@ -4,6 +4,7 @@ import json
 import re
 from pathlib import Path
 
+from tests.unit.execution import vectors_2
 from tests.unit.execution.vectors import vectors
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -13,6 +14,12 @@ FILE = ROOT / "docs" / "formats" / "vectors.json"
 def test_the_vectors_are_up_to_date():
     text = FILE.read_text(encoding="ascii")
     assert text == json.dumps(vectors(), indent=1, ensure_ascii=True) + "\n", (
+        "these vectors are released: a change of what is hashed or signed needs a new version"
+    )
+
+
+def test_the_vectors_of_protocol_2_are_up_to_date():
+    assert FILE.with_name("vectors-2.json").read_text(encoding="ascii") == vectors_2.text(), (
         "these vectors are released: a change of what is hashed or signed needs a new version"
     )
 
