@@ -1,4 +1,4 @@
-"""Lists what twinledger offers to programs: commands, SDK, error codes, REST, SQL and settings.
+"""Lists what twinledger offers to programs: commands, SDKs, error codes, REST, SQL and settings.
 
 To record a release, run this in its checkout and commit the file. A recorded list is never edited.
 
@@ -13,6 +13,8 @@ so no later release may add one. Any other word is an offer, and no later releas
     rest get /api/v1/twins: format=csv  a parameter, and each of its choices
     sql twins: owner                    a column
     settings node PoolSection: max_bytes   a key of a table; `environment` has the variables
+    go Twins: Create                    an exported field or method; `go` has the package's names
+    typescript Twins: create            a member; `typescript index` has a module's exports
 """
 
 import dataclasses
@@ -34,6 +36,7 @@ import click
 Surface = dict[str, set[str]]
 Entries = Iterator[tuple[str, Iterable[str]]]
 
+_CLIENTS = Path(__file__).resolve().parents[2] / "proto" / "clients"
 _INTERNAL_PARAMETERS = {"session", "sender", "wrapped"}
 """A class that is made from one of these is made by the SDK alone."""
 
@@ -122,10 +125,11 @@ def _module(module: Any, subject: str) -> Entries:
 
 
 def _sdk() -> Entries:
-    from twinledger import client, connectors
+    from twinledger import client, connectors, testing
 
     yield from _module(client, "sdk client")
     yield from _module(connectors, "sdk connectors")
+    yield from _module(testing, "sdk testing")
     # Most calls belong to parts of a client, such as `ledger.twins`, whose classes have no name.
     ledger = client.Ledger(Mock(), Mock())
     for each in (ledger, client.SyncLedger(ledger, Mock())):
@@ -183,11 +187,17 @@ def _tables() -> Entries:
 def _settings() -> Entries:
     import twinledger.client
     from twinledger.connectors.mqtt.settings import Settings
+    from twinledger.exchange.tables.mapping import TableMapping
+    from twinledger.mirror.public.settings import PublicSettings
+    from twinledger.mirror.web.sso import configuration as sso
+    from twinledger.mirror.webhooks.settings import Entry
     from twinledger.node.configuration import Configuration
 
-    for file, model in (("node", Configuration), ("mqtt", Settings)):
+    yield "settings mapping", [each.name for each in dataclasses.fields(TableMapping)]
+    of_mirrors = {"public": PublicSettings, "sso": sso.Configuration, "webhook": Entry}
+    for file, model in {"node": Configuration, "mqtt": Settings, **of_mirrors}.items():
         schema = model.model_json_schema()
-        for name, table in {"": schema, **schema["$defs"]}.items():
+        for name, table in {"": schema, **schema.get("$defs", {})}.items():
             required = [f"!{key}" for key in table.get("required", ())]
             yield f"settings {file} {name}".strip(), [*table.get("properties", ()), *required]
     package = Path(twinledger.client.__file__).parents[1]
@@ -195,11 +205,57 @@ def _settings() -> Entries:
         yield "environment", re.findall(r'"(TWINLEDGER_[A-Z_]+)"', source.read_text("utf-8"))
 
 
+def _go() -> Entries:
+    """Reads the sources as gofmt lays them out, so that no toolchain is needed."""
+    files = [each for each in _CLIENTS.glob("go/*.go") if not each.name.endswith("_test.go")]
+    text = "".join(each.read_text("utf-8") for each in files)
+    yield "go", re.findall(r"(?m)^(?:func|type|var|const) ([A-Z]\w*)", text)
+    for kind, method in re.findall(r"(?m)^func \((?:\w+ )?\*?([A-Z]\w*)\S*\) ([A-Z]\w*)", text):
+        yield f"go {kind}", [method]
+    blocks = r"(?ms)^(?:(?:const|var) \(|type ([A-Z]\w*)\S* (?:struct|interface) \{)$(.*?)^[)}]"
+    for kind, block in re.findall(blocks, text):
+        names = re.findall(r"(?m)^\t([A-Z]\w*(?:, \w+)*)", block)
+        yield f"go {kind}".strip(), ", ".join(names).replace(",", "").split()
+
+
+def _typescript() -> Entries:
+    """Reads the sources as Biome lays them out."""
+    source, exported = _CLIENTS / "typescript" / "src", set[str]()
+    for module in (
+        "index",
+        "client/operations",
+        "verify/index",
+        "verify/result",
+        "verify/case-result",
+    ):
+        text = (source / f"{module}.ts").read_text("utf-8")
+        names = re.findall(r"(?m)^export (?:\* as|(?:async )?\w+) (\w+)", text)
+        for listed in re.findall(r"(?m)^export (?:type )?\{([^}]*)\}", text):
+            names += re.findall(r"(\w+)\s*(?:,|$)", listed)
+        exported.update(names)
+        yield f"typescript {module}", names
+    for file in [
+        *source.glob("client/*.ts"),
+        *source.glob("core/*.ts"),
+        *source.glob("verify/*.ts"),
+    ]:
+        text = re.sub(r"@internal.*?\*/\n *", "", file.read_text("utf-8"), flags=re.DOTALL)
+        for kind, block in re.findall(
+            r"(?ms)^export (?:class|interface) (\w+)[^{]*\{$(.*?)^\}", text
+        ):
+            members = re.findall(
+                r"(?m)^  (?:(?:readonly|static|async|get|override) )*+\*?(\w+)\??[(:< ]", block
+            )
+            if kind in exported:
+                yield f"typescript {kind}", set(members) - {"constructor", "private"}
+
+
 def _listed() -> Surface:
     from twinledger.cli.root import root
 
     surface: Surface = {}
-    for entries in (_commands(root, "cli twinledger"), _sdk(), _routes(), _tables(), _settings()):
+    parts = _sdk(), _routes(), _tables(), _settings(), _go(), _typescript()
+    for entries in (_commands(root, "cli twinledger"), *parts):
         for subject, words in entries:
             surface.setdefault(subject, set()).update(words)
     return surface
