@@ -8,17 +8,20 @@ from functools import cache
 
 import pytest
 
+from tests.support.consortium.governed import join_of
 from tests.support.execution.approval_traffic import record_at
 from tests.support.execution.chain import MAKER, START_US, UTILITY, Chain, signer
 from tests.support.execution.contracts import raised, ruled, samples
 from tests.support.execution.hostile import copied
 from tests.support.execution.protocol_2 import admitted, approving, asked, correcting, upgraded
-from tests.support.execution.ruling import adopt
+from tests.support.execution.ruling import MODEL, adopt
+from tests.support.execution.transactions import passing
 from tests.support.ledger.wire import batch, create, migrate, record, relate, set_, update
 from tests.support.reference.comparison import Both
 from tests.support.twins.build import model, telemetry
-from twinledger.client import Role, Samples
+from twinledger.client import Permission, Role, Samples
 from twinledger.client import operations as op
+from twinledger.consortium.governance.changes import AdmitMember, ChangeRules, RemoveMember
 from twinledger.ledger.limits import DAY_US, DEFAULT_LIMITS, HOUR_US
 from twinledger.twins.series.corrections import SampleChange
 
@@ -45,6 +48,11 @@ def recorded(chain: Chain, *hour: tuple[int, object]) -> list[tuple[int, object]
 def recount(sample: tuple[int, object], *changes: SampleChange, presented: int = 0):
     columns = Samples([sample[0]], [sample[1]])
     return op.recount_samples("pump", "s", columns, changes, presented=presented)
+
+
+def update_of_size(size: int):
+    around = update("pump", set_("x", bytes(30_000))).ByteSize() - 30_000
+    return update("pump", set_("x", bytes(size - around)))
 
 
 def withdrawal(sample: tuple[int, object]) -> SampleChange:
@@ -115,8 +123,7 @@ def test_the_nearest_hour_may_lie_beyond_an_emptied_one_or_begin_at_once(chain):
 
 @pytest.mark.parametrize(("more", "outcome"), [(0, "COMMITTED"), (1, "APPROVAL_TOO_LARGE")])
 def test_an_approval_has_at_most_32768_bytes_of_operations(chain, more, outcome):
-    around = update("pump", set_("x", bytes(30_000))).ByteSize() - 30_000
-    inner = update("pump", set_("x", bytes(32_768 - around + more)))
+    inner = update_of_size(32_768 + more)
     assert chain.outcome(op.ask_approval([inner], ["member:maker"], "why")) == outcome
 
 
@@ -126,6 +133,51 @@ def test_an_approval_may_need_a_quarter_of_a_blocks_work(less, outcome):
     work = 40 + 2 * 10 + sum(40 + 2 * 10 + 2 * each.ByteSize() + 1_000 for each in inner)
     chain = upgraded(Both(replace(DEFAULT_LIMITS, max_block_work=4 * work - less)))
     assert chain.outcome(op.ask_approval(inner, ["member:maker"], "why")) == outcome
+
+
+@pytest.mark.full
+def test_a_members_open_approvals_may_have_exactly_a_mebibyte(chain):
+    ask = op.ask_approval([update_of_size(32_768)], ["member:maker"], "why")
+    assert {chain.outcome(*[ask] * 4) for _ in range(8)} == {"COMMITTED"}
+    small = op.ask_approval([create("a")], ["member:maker"], "why")
+    assert chain.outcome(small) == "TOO_MANY_APPROVALS"
+
+
+@pytest.mark.parametrize(
+    ("number", "outcome"), [(2**63 - 1, "APPROVAL_NOT_FOUND"), (2**63, "BAD_APPROVAL")]
+)
+def test_an_answer_names_a_number_below_2_to_the_63(chain, number, outcome):
+    answer = op.approve(1, bytes(32))
+    answer.approve.approval = number
+    assert chain.outcome(answer) == outcome
+
+
+def test_an_admin_of_another_member_cannot_withdraw_an_approval(chain):
+    approval = asked(chain, create("a"), parties=["member:utility"])
+    withdrawing = op.decline(approval.number, approval.hash)
+    assert chain.outcome(withdrawing, by=[MAKER]) == "NOT_AN_APPROVER"
+
+
+def test_an_approval_may_hold_a_value_for_a_path_that_is_public_again(chain):
+    put = op.put_content("pump", "reported/price", bytes(32), ["member:utility"])
+    assert chain.submit(put, op.erase_content("pump", "reported/price")).committed
+    price = update("pump", set_("price", 5))
+    ask = op.ask_approval([price], ["member:maker"], "why")
+    outcomes = [chain.outcome(each) for each in (ask, price, ask)]
+    assert outcomes == ["PROPERTY_IS_PRIVATE", "COMMITTED", "COMMITTED"]
+
+
+def test_an_approval_waits_while_it_has_more_operations_than_the_limit_allows(chain):
+    approval = asked(chain, create("a"), create("b"))
+    passing(chain, ChangeRules((), (("max_operations", 1),)))
+    assert approving(chain, approval, MAKER).events[1].kind == "APPROVAL_DEFERRED"
+
+
+def test_a_sign_off_leaves_out_no_fleet_rule_whose_path_only_begins_alike(chain):
+    guard = op.sign_off(1, ["member:maker"], [Permission.ADMINISTER], path="reported/a")
+    grant = op.rule("member:maker", [Permission.WRITE], path="reported/ab")
+    assert chain.submit(op.put_sign_off("pump", guard), op.put_fleet_rule(MODEL, grant)).committed
+    assert chain.outcome(update("pump", set_("ab", 1)), by=[MAKER]) == "COMMITTED"
 
 
 def test_an_approver_whose_validity_has_ended_does_not_count(chain):
@@ -188,3 +240,11 @@ def test_a_buyer_answers_for_a_relationship_of_the_sales_block_also_after_a_migr
     )
     assert chain.submit(op.register_model(moved), migrate("pump", moved.id), by=[MAKER]).committed
     assert record_at(chain, "followed/pump")["transferred"] == height
+
+
+def test_a_new_version_drops_a_removed_member_from_the_parties_of_its_rule(chain):
+    passing(chain, AdmitMember(join_of("plant", 5000)))
+    adopt(chain, "ends only with plant require true")
+    passing(chain, RemoveMember("plant"))
+    adopt(chain, "ends only with maker require true", version=2)
+    assert record_at(chain, "rule-terms/utility/rule")["parties"] == ["maker"]
