@@ -22,6 +22,7 @@ from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import warn_if_no_series
 from twinledger.client.reading.past import Moment, Past, if_created
 from twinledger.client.reading.series.recorded_samples import corrections_between, read_samples
+from twinledger.client.reading.streams import resumable
 from twinledger.client.reading.twin_lists import Listing, whole_twins
 from twinledger.client.reading.twin_rules import in_order_for_rules
 from twinledger.client.reading.verified_reads import Reads
@@ -608,7 +609,7 @@ class Twins:
             LedgerError: TWIN_NOT_FOUND.
         """
         updates = self._reads.history(twin_requests.history(twin_id, after_version))
-        return self._opener.updates(updates, is_endless=False)
+        return self._opener.updates(resumable(updates), is_endless=False)
 
     async def samples(
         self,

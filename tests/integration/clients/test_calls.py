@@ -141,6 +141,9 @@ def test_a_watch_resumes_from_a_cursor_without_dropping_updates(site: Site, driv
         created = client.call("create", twin=twin)
         client.call("submit", operations=messages(update, update))
         client.call("submit", operations=messages(update))
+        in_history = {it["version"]: it["cursor"] for it in client.call("history", twin=twin)}
+    assert [*watched(in_history[2], 1)] == [2]
+    assert [*watched(in_history[3], 1)] == [4]
     cursors = watched(created["cursor"], 3)
     assert [*cursors] == [2, 3, 4]
     assert [*watched(cursors[2], 3)] == [2, 3, 4]

@@ -13,7 +13,8 @@ from tests.support.ledger.refusals import refused
 from twinledger.client import Code, Cursor, Identity, LedgerError, Operation, operations
 from twinledger.client.connection import attempts
 from twinledger.client.connection.session import TIMEOUT_SECONDS
-from twinledger.client.records.twins import updates_of_block
+from twinledger.client.reading.streams import resumable
+from twinledger.client.records.twins import TwinUpdate, updates_of_block
 from twinledger.v1 import block_pb2, twin_service_pb2
 
 
@@ -166,3 +167,18 @@ def test_a_cursor_reads_what_it_writes() -> None:
 
 def _update(flow: float) -> Operation:
     return operations.update_twin("pump-7", [operations.set_property("flow", flow)])
+
+
+@looped
+async def test_a_history_that_fails_keeps_its_last_update_before_that_transaction() -> None:
+    async def history() -> Any:
+        for height, index in ((4, 0), (4, 0), (5, 2)):
+            origin = {"cursor": {"height": height, "index": index}}
+            yield TwinUpdate.from_message(twin_service_pb2.TwinUpdate(origin=origin))
+        raise LedgerError(Code.PRUNED)
+
+    updates = resumable(history())
+    cursors = [str((await anext(updates)).cursor) for _ in range(3)]
+    assert cursors == ["3:4294967295", "4:0", "5:1"]
+    with refused(Code.PRUNED):
+        await anext(updates)

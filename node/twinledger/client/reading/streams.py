@@ -4,7 +4,8 @@ import asyncio
 import math
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import aclosing, contextmanager
+from dataclasses import replace
 from typing import Any, Final, TypeAlias, TypeVar
 
 from grpc.aio import UnaryStreamCall
@@ -121,6 +122,32 @@ async def newest(session: Session) -> Cursor:
 def after_block(height: int) -> Cursor:
     """Returns the cursor after all transactions of a block."""
     return Cursor(height, WHOLE_BLOCK)
+
+
+async def resumable(history: AsyncGenerator[TwinUpdate, None]) -> AsyncGenerator[TwinUpdate, None]:
+    """Yields a history's updates, each with a cursor from which a watch drops none of the rest.
+
+    Each waits for the next one, because its transaction may go on in the next page.
+    """
+    held: TwinUpdate | None = None
+    try:
+        async with aclosing(history):
+            async for update in history:
+                if held:
+                    yield _before_its_transaction(held) if held.cursor == update.cursor else held
+                held = update
+    except LedgerError:
+        if held:
+            yield _before_its_transaction(held)
+        raise
+    if held:
+        yield held
+
+
+def _before_its_transaction(update: TwinUpdate) -> TwinUpdate:
+    height, index = update.cursor.height, update.cursor.index
+    before = Cursor(height, index - 1) if index else after_block(max(height - 1, 0))
+    return replace(update, cursor=before)
 
 
 async def resuming(
