@@ -386,6 +386,22 @@ def test_a_file_corrects_its_conflicts_once_and_brings_no_withdrawn_sample_back(
     assert [value for _, value in world.samples(pack)] == [20, 21, 7]
 
 
+@pytest.mark.parametrize("command_name", ["import", "record"])
+def test_an_old_file_undoes_a_correction_only_on_request(
+    world: World, tmp_path: Path, command_name: str
+) -> None:
+    pack = world.twin()
+    world.ledger.twins.correct(pack, "soh", NEW_YEAR + QUARTER, 21, reason="slip")
+    command = importing(command_name, pack, tmp_path)
+    correcting = *command, "--correct", "--reason", "nightly"
+    for each in (command, correcting):
+        assert "a correction has replaced" in world.run(*each, text=WRONG, code=1).output
+    world.run(*correcting, "--on-conflict", "skip", text=WRONG)
+    assert [value for _, value in world.samples(pack)] == [20, 21, 5]
+    world.run(*correcting, "--on-conflict", "write", text=WRONG)
+    assert world.samples(pack) == SLIP
+
+
 def test_an_export_has_the_corrected_samples_and_counts_the_corrections(
     world: World, tmp_path: Path
 ) -> None:

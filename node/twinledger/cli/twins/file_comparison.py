@@ -7,7 +7,7 @@ from typing import NamedTuple
 from twinledger.cli.shell.sample_files import SampleFile
 from twinledger.client import Ledger, PropertyValue, SampleChange, Samples, Timestamp
 from twinledger.client.connection.warning import redirected
-from twinledger.client.reading.series.corrected_hours import withdrawn_samples
+from twinledger.client.reading.series.corrected_hours import FormerSamples, former_samples
 from twinledger.exchange.tables.cells import cell_text
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
@@ -31,14 +31,14 @@ class Compared(NamedTuple):
 
 async def recorded_before(
     ledger: Ledger, twin_id: str, series: str, file: SampleFile
-) -> tuple[Samples, set[bytes]]:
-    """Returns the series' samples in the file's span of time, and the withdrawn ones."""
+) -> tuple[Samples, FormerSamples]:
+    """Returns the series' samples in the file's span of time, and the former ones."""
     await ledger.linearize()  # an interrupted import may have used another node
     query = twin_id, series, Timestamp(min(file.times_us)), Timestamp(max(file.times_us) + 1)
     try:
         with redirected(lambda _: None):  # that the series is new is no news here
             samples = await ledger.twins.samples(*query)
-            return samples, withdrawn_samples(await ledger.twins.corrections(*query))
+            return samples, former_samples(await ledger.twins.corrections(*query))
     except LedgerError as error:
         if error.code is Code.PRUNED:
             error.detail += ". Nothing was sent. With --force, every line counts as new"
@@ -48,12 +48,13 @@ async def recorded_before(
 
 
 def compared(
-    file: SampleFile, known: Samples, withdrawn: set[bytes], *, corrects: bool
+    file: SampleFile, known: Samples, former: FormerSamples, *, corrects: bool, may_undo: bool
 ) -> Compared:
     """Compares a file with the known samples, each of which stands for one line.
 
     A file may have two values for one time, so a resumed import meets times that are already
-    recorded, without any conflict.
+    recorded, without any conflict. A value that a correction replaced is a conflict unless
+    `may_undo`, because an old file would undo that correction.
     """
     lines = [*map(_identity, file.times_us, file.values)]
     counts, missing = Counter(_identity(*sample) for sample in known), []
@@ -69,15 +70,21 @@ def compared(
     new_counts, result = Counter(file.times_us[each] for each in missing), Compared([], [], {})
     for index in missing:
         time_us, values = file.times_us[index], others.get(file.times_us[index], [])
-        if corrects and len(values) == new_counts[time_us] == 1:
+        undoes = not may_undo and lines[index] in former.every
+        if corrects and not undoes and len(values) == new_counts[time_us] == 1:
             result.changes.append(SampleChange(time_us, values[0], file.values[index]))
             continue
         result.indexes.append(index)
-        if values:
+        if values and undoes:
+            result.conflicts[index] = (
+                f"which a correction has replaced by {_text(values[-1])}. Only --correct with"
+                " --on-conflict write undoes that"
+            )
+        elif values:
             doubt = "That time has several values, so it is not clear which to correct"
             outcome = doubt if corrects else "Both would count"
             result.conflicts[index] = f"where {_text(values[-1])} is recorded. {outcome}"
-        elif lines[index] in withdrawn:
+        elif lines[index] in former.withdrawn:
             result.conflicts[index] = "which a correction has withdrawn. It would count again"
     return result
 

@@ -52,6 +52,7 @@ from twinledger.client import (
     TransactionReceipt,
     operations,
 )
+from twinledger.client.reading.series.corrected_hours import FormerSamples
 from twinledger.client.records.receipts import possible_notices, without_notices
 from twinledger.client.samples import check_not_ahead
 from twinledger.client.sending.asking import asking_terms, refuse_if_asking
@@ -358,12 +359,16 @@ async def _lacking(
     sending: _Sending,
 ) -> tuple[SampleFile, list[int], list[SampleChange], int]:
     """Returns the file as it is read now, its lines to add, corrections and conflicts."""
-    known, withdrawn = Samples(), set[bytes]()
+    known, former = Samples(), FormerSamples()
     if not sending.force:
-        known, withdrawn = await recorded_before(ledger, twin_id, series, file)
+        known, former = await recorded_before(ledger, twin_id, series, file)
     file = with_recorded_words(file, source, known)
     indexes, changes, conflicts = compared(
-        file, known, withdrawn, corrects=bool(sending.correction_reason)
+        file,
+        known,
+        former,
+        corrects=bool(sending.correction_reason),
+        may_undo=sending.on_conflict == "write",
     )
     if conflicts and sending.on_conflict == "stop":
         conflict = conflict_error(file, conflicts)

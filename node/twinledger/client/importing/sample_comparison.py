@@ -18,6 +18,7 @@ from twinledger.client.importing.corrections import CORRECTIONS_MAX
 from twinledger.client.importing.findings import TWIN_REFUSED, value_text
 from twinledger.client.importing.fitting import KnownModel, identity
 from twinledger.client.importing.lookups import whole
+from twinledger.client.importing.plan import OnConflict
 from twinledger.client.importing.spool import Hour
 from twinledger.client.importing.staging import (
     StagedSeries,
@@ -27,9 +28,10 @@ from twinledger.client.importing.staging import (
 )
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.series.corrected_hours import (
+    FormerSamples,
     corrections_of_hours,
+    former_samples,
     hour_of,
-    withdrawn_samples,
 )
 from twinledger.client.reading.series.recorded_samples import read_samples
 from twinledger.client.reading.verified_reads import Reads
@@ -50,6 +52,10 @@ _WINDOW_SAMPLES: Final = 100_000
 """About so many samples are compared at a time."""
 _PRUNED: Final = "the ledger has other samples in this hour, and no node keeps their blocks"
 _WITHDRAWN: Final = "the sample was withdrawn by a correction"
+_REPLACED: Final = (
+    "a correction has replaced this value; --on-conflict skip keeps the correction, and only"
+    " --correct with --on-conflict write undoes it"
+)
 _UNCLEAR: Final = "the time has several values, so it is not clear which to correct"
 _TOO_MANY: Final = f"an import corrects at most {CORRECTIONS_MAX:,} samples; check zone and unit"
 
@@ -150,7 +156,7 @@ class SampleComparison:
     async def _new(self, series: StagedSeries, hours: list[Hour]) -> list[Hour]:
         """Returns the samples of some hours that are to be recorded."""
         totals = await self._totals(series, hours)
-        withdrawn = await self._withdrawn(series, totals)
+        former = await self._former(series, totals)
         totals = {start: each for start, each in totals.items() if each.count}
         recorded: dict[int, _Recorded | None] = {}
         for hour in hours:
@@ -166,24 +172,23 @@ class SampleComparison:
                 position = self._position(hour, 0)
                 self._comparison.refuse(position, _PRUNED, str(series), count=len(hour.lines))
             else:
-                new.append(
-                    self._unless_withdrawn(series, self._missing(series, hour, of_hour), withdrawn)
-                )
+                missing = self._missing(series, hour, of_hour, former)
+                new.append(self._unless_withdrawn(series, missing, former))
         return [each for each in new if each.lines]
 
-    async def _withdrawn(self, series: StagedSeries, totals: dict[int, Totals]) -> set[bytes]:
+    async def _former(self, series: StagedSeries, totals: dict[int, Totals]) -> FormerSamples:
         """Returns the samples that corrections have taken out of some hours."""
         hours = {(series.path, start): each for start, each in totals.items() if each.revisions}
         corrections = await corrections_of_hours(self._reads, series.twin_id, hours)
-        return withdrawn_samples(chain.from_iterable(corrections.values()))
+        return former_samples(chain.from_iterable(corrections.values()))
 
-    def _unless_withdrawn(self, series: StagedSeries, hour: Hour, withdrawn: set[bytes]) -> Hour:
+    def _unless_withdrawn(self, series: StagedSeries, hour: Hour, former: FormerSamples) -> Hour:
         """Makes conflicts of withdrawn samples, or a repeated import would bring them back."""
-        if not withdrawn:
+        if not former.withdrawn:
             return hour
         kept = []
         for index, (time_us, value) in enumerate(zip(hour.times_us, hour.values, strict=True)):
-            if sample_bytes(time_us, value) in withdrawn:
+            if sample_bytes(time_us, value) in former.withdrawn:
                 detail = f"{series} at {Timestamp(time_us).isoformat()} was {value_text(value)}"
                 if not self._comparison.conflict(self._position(hour, index), _WITHDRAWN, detail):
                     continue
@@ -234,7 +239,9 @@ class SampleComparison:
         earlier = await self._fetched(series, starts[: len(starts) // 2], totals)
         return earlier | await self._fetched(series, starts[len(starts) // 2 :], totals)
 
-    def _missing(self, series: StagedSeries, hour: Hour, recorded: _Recorded) -> Hour:
+    def _missing(
+        self, series: StagedSeries, hour: Hour, recorded: _Recorded, former: FormerSamples
+    ) -> Hour:
         """Returns the samples of an hour that are not among the recorded ones, and no conflict."""
         count = len(recorded)
         begins_alike = count <= len(hour.lines) and all(
@@ -251,11 +258,16 @@ class SampleComparison:
             by_time[time_us].append(value)
         missing: list[int] = []
         for time_us, group in groupby(range(len(hour.lines)), hour.times_us.__getitem__):
-            missing += self._missing_at(series, hour, [*group], by_time.get(time_us, []))
+            missing += self._missing_at(series, hour, [*group], by_time.get(time_us, []), former)
         return selected(hour, missing)
 
     def _missing_at(
-        self, series: StagedSeries, hour: Hour, indexes: list[int], recorded: list[Any]
+        self,
+        series: StagedSeries,
+        hour: Hour,
+        indexes: list[int],
+        recorded: list[Any],
+        former: FormerSamples,
     ) -> list[int]:
         """Does the same for the samples of one time. Each recorded one stands for one of them."""
         unmatched, missing = Counter(map(identity, recorded)), []
@@ -267,13 +279,17 @@ class SampleComparison:
                 missing.append(index)
         if not missing:
             return []
+        time_us, value = hour.times_us[missing[-1]], hour.values[missing[-1]]
+        position = self._position(hour, missing[-1])
         if others := [each for each in recorded if unmatched[identity(each)]]:
             cause, other = "the time already has another value in the ledger", others[0]
-            if (planned := self._comparison.corrections).reason:
+            is_written = self._comparison.on_conflict is OnConflict.WRITE
+            if not is_written and sample_bytes(time_us, value) in former.every:
+                cause = _REPLACED
+            elif (planned := self._comparison.corrections).reason:
                 is_clear = unmatched.total() == len(missing) == 1
                 if is_clear and planned.count < CORRECTIONS_MAX:
-                    change = SampleChange(hour.times_us[missing[0]], other, hour.values[missing[0]])
-                    planned.add(series, self._position(hour, missing[0]), change)
+                    planned.add(series, position, SampleChange(time_us, other, value))
                     return []
                 cause = _TOO_MANY if is_clear else _UNCLEAR
         elif len(indexes) > 1 and not series.is_from_ledger:
@@ -281,9 +297,8 @@ class SampleComparison:
             other = hour.values[next(each for each in indexes if each != missing[-1])]
         else:
             return missing
-        time, value = Timestamp(hour.times_us[missing[-1]]).isoformat(), hour.values[missing[-1]]
+        time = Timestamp(time_us).isoformat()
         detail = f"{series} at {time} is {value_text(other)} and {value_text(value)}"
-        position = self._position(hour, missing[-1])
         return missing if self._comparison.conflict(position, cause, detail) else []
 
     def _position(self, hour: Hour, index: int) -> Position:

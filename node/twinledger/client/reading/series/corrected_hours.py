@@ -6,7 +6,7 @@ are some, and the proven counts show that none is missing.
 
 from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
 from contextlib import aclosing
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.ledger.errors import Code, LedgerError
@@ -111,8 +111,22 @@ async def read_corrections(
                 yield correction_key(key, number), correction
 
 
-def withdrawn_samples(corrections: Iterable[Correction]) -> set[bytes]:
-    """Returns each value that a time had before a sample of it was withdrawn, as `sample_bytes`."""
+class FormerSamples(NamedTuple):
+    """The samples that corrections have taken away, as `sample_bytes`.
+
+    Attributes:
+        every: All of them.
+        withdrawn: Those of the times at which a sample was withdrawn.
+    """
+
+    every: frozenset[bytes] = frozenset()
+    withdrawn: frozenset[bytes] = frozenset()
+
+
+def former_samples(corrections: Iterable[Correction]) -> FormerSamples:
+    """Returns the old values of corrections, which an old file would bring back."""
     changes = [change for each in corrections for change in each.changes]
     times_us = {each.time_us for each in changes if each.withdrawn}
-    return {sample_bytes(each.time_us, each.old) for each in changes if each.time_us in times_us}
+    old = {sample_bytes(each.time_us, each.old): each.time_us for each in changes}
+    withdrawn = (sample for sample, time_us in old.items() if time_us in times_us)
+    return FormerSamples(frozenset(old), frozenset(withdrawn))
