@@ -316,24 +316,26 @@ def firings(
     return paging.page(explained, last)
 
 
-def corrected_creation(view: View, twin_id: str) -> ExplainedFiring | None:
-    """Returns the firing that created a twin, if its cause wrote a sample that was corrected.
+def corrected_firing(view: View, twin_id: str, version: int = 1) -> ExplainedFiring | None:
+    """Returns the firing that made an update, if its cause wrote a sample that was corrected.
 
-    It is None too unless the reader may read that firing, the correction and the creation.
+    It is None too unless the reader may read that firing, the correction and the update.
     """
-    query = select(schema.updates).filter_by(twin_id=view.twin(twin_id).twin_id, version=1)
-    created = view.row(query) if sample_values.corrected_height(view) else None
-    if created is None or not names.is_rule_version(created.authors):
+    query = select(schema.updates).filter_by(twin_id=view.twin(twin_id).twin_id, version=version)
+    update = view.row(query) if sample_values.corrected_height(view) else None
+    if update is None or not names.is_rule_version(update.authors):
         return None
+    if not corrected_causes.any_in(view, update.height, update.transaction_index):
+        return None  # explaining a firing costs far more than this question
     query = _readable_firings(view).where(
-        _FIRINGS.height == created.height,
-        _FIRINGS.transaction_index == created.transaction_index,
-        _FIRINGS.position < created.operation_index,
-        _FIRINGS.position + _FIRINGS.effects >= created.operation_index,
+        _FIRINGS.height == update.height,
+        _FIRINGS.transaction_index == update.transaction_index,
+        _FIRINGS.position < update.operation_index,
+        _FIRINGS.position + _FIRINGS.effects >= update.operation_index,
     )
     for firing in explaining.explained(view, view.rows(query)):
         made = {(each.update.twin_id, each.update.version) for each in firing.effects}
-        if firing.corrections and (twin_id, 1) in made:
+        if firing.corrections and (twin_id, version) in made:
             return firing
     return None
 

@@ -25,6 +25,7 @@ from twinledger.mirror.database.versions.storing import ReplayedBlock
 from twinledger.mirror.database.writing import Writer
 from twinledger.mirror.explorer import vocabulary
 from twinledger.mirror.explorer.pages import corrected
+from twinledger.mirror.explorer.pages.acting import alarms
 from twinledger.mirror.predictions import queries
 from twinledger.mirror.predictions.answers import InputCheck
 from twinledger.mirror.reading import rules, twins
@@ -46,6 +47,7 @@ TIMES_US = [FIRST_US + each * 30 * MINUTE_US for each in range(6)]
 END_US = FIRST_US + 3 * HOUR_US
 SAMPLES = "SELECT time_us, number FROM samples ORDER BY version, position"
 CLAIM = 'when telemetry.soh < 70 then create "Claim" related by concerns with soh = telemetry.soh'
+NOT_RANKED = "Not ranked, since all samples of this period were withdrawn: pack."
 GUEST = "maker/guest"
 _DATABASES = ["sqlite", pytest.param("postgresql", marks=pytest.mark.full)]
 
@@ -101,8 +103,10 @@ def test_every_height_has_the_samples_and_figures_that_it_had_then(story):
         unlisted = count - sum(each.corrections for each in chart.buckets)
         notes = [each for each in chart.warnings if "of the corrections" in each]
         assert [f"with {unlisted} of" in each for each in notes] == [True] * bool(unlisted)
-        ranked = ledger.ask(ranking.rank, "soh", at=height).twins
-        figures = [(each.count, each.sum, each.corrections) for each in ranked]
+        ranked = ledger.ask(ranking.rank, "soh", at=height)
+        notes = [each for each in ranked.warnings if "withdrawn" in each]
+        assert notes == [NOT_RANKED] * (count > 0 and not numbers)
+        figures = [(each.count, each.sum, each.corrections) for each in ranked.twins]
         assert figures == [(len(numbers), sum(numbers), count)] * bool(numbers)
         series = ledger.ask(twins.get, "pack", at=height).series
         summary = [(each.count, each.last.time_us, each.last.value) for each in series]
@@ -238,8 +242,8 @@ def test_a_firing_is_flagged_and_still_shows_the_value_that_it_read(fleet):
         ("b", 58.0, False),
         ("a", 58.0, True),
     ]
-    assert fleet.ask(rules.corrected_creation, claim_of(fleet, "a")) == flagged[1]
-    assert fleet.ask(rules.corrected_creation, claim_of(fleet, "c")) is None
+    assert fleet.ask(rules.corrected_firing, claim_of(fleet, "a")) == flagged[1]
+    assert fleet.ask(rules.corrected_firing, claim_of(fleet, "c")) is None
     query = "SELECT twin_id, old_json, json FROM v_affected_twins WHERE kind = 'TWIN_CREATED'"
     assert fleet.rows(f"{query} ORDER BY height") == [
         (claim_of(fleet, "a"), "58.0", "85.0"),
@@ -264,8 +268,8 @@ def test_a_firing_that_read_a_sample_through_a_derived_property_is_flagged(reque
             ledger.correct(name, series, SampleChange(FIRST_US, 58.0, 85.0))
         query = "SELECT twin_id FROM v_corrected_firings WHERE rule = 'utility/claim'"
         assert ledger.rows(query) == [("a",)]
-        assert ledger.ask(rules.corrected_creation, claim_of(ledger, "a")).corrections == 1
-        assert ledger.ask(rules.corrected_creation, claim_of(ledger, "b")) is None
+        assert ledger.ask(rules.corrected_firing, claim_of(ledger, "a")).corrections == 1
+        assert ledger.ask(rules.corrected_firing, claim_of(ledger, "b")) is None
 
 
 def test_a_reader_learns_only_of_the_corrections_of_series_that_it_may_read(fleet):
@@ -277,12 +281,41 @@ def test_a_reader_learns_only_of_the_corrections_of_series_that_it_may_read(flee
     grant("a", "telemetry/heat")
     assert fleet.ask(corrections.page, by=GUEST).items == ()
     assert fleet.ask(rules.firings, corrected=True, by=GUEST).items == ()
-    assert fleet.ask(rules.corrected_creation, claim, by=GUEST) is None
+    assert fleet.ask(rules.corrected_firing, claim, by=GUEST) is None
     with refused(Code.ACCESS_DENIED):
         fleet.ask(recorded_hours.page, "a", "soh", FIRST_US, limit=9, by=GUEST)
     grant("a", "telemetry/soh")
     assert [each.twin_id for each in fleet.ask(corrections.page, by=GUEST).items] == ["a"]
-    assert fleet.ask(rules.corrected_creation, claim, by=GUEST).corrections == 1
+    assert fleet.ask(rules.corrected_firing, claim, by=GUEST).corrections == 1
+
+
+@pytest.mark.parametrize("kind", _DATABASES)
+def test_an_alarm_and_a_ranking_say_that_a_reading_was_withdrawn(request, kind):
+    with Correcting(empty_database(request, kind)) as ledger:
+        admitted(ledger.chain, GUEST, Role.OPERATOR)
+        ledger.run(*adopted(definition("when telemetry.soh < 70 then raise low", "low")))
+        for name in ("pack", "other"):
+            ledger.run(op.create_twin(name, model=MODEL))
+            ledger.record(name, "soh", [(TIMES_US[0], 91.0), (TIMES_US[2], 58.0)])
+        ledger.correct("pack", "soh", SampleChange(TIMES_US[2], 58.0, withdrawn=True))
+        ledger.correct("other", "soh", SampleChange(TIMES_US[0], 91.0, withdrawn=True))
+        assert ledger.ask(alarms.of_twin, "pack").corrections == {
+            ("pack", 3): "Raised because of a reading that was corrected: 58 → withdrawn"
+        }
+        assert ledger.ask(alarms.of_twin, "other").corrections == {("other", 3): ""}
+
+        def warnings(where=filters.EVERY_TWIN, from_us=TIMES_US[2], **reader):
+            def rank(view):
+                return ranking.rank(view, "soh", where, from_us=from_us).warnings
+
+            return [each for each in ledger.ask(rank, **reader) if "withdrawn" in each]
+
+        assert warnings() == [NOT_RANKED]
+        assert warnings(from_us=FIRST_US) == warnings(filters.parse([("id", "other")])) == []
+        ledger.run(
+            op.put_rule("pack", op.rule(f"identity:{GUEST}", [Permission.READ], path="file"))
+        )
+        assert warnings(by=GUEST) == []
 
 
 def test_a_trial_replays_the_corrected_values_and_says_so(fleet):

@@ -67,11 +67,22 @@ def of_firing(firing: ExplainedFiring, model: Vocabulary) -> None:
 
 def creation(view: View, twin_id: str) -> tuple[ExplainedFiring, Vocabulary] | None:
     """Returns the firing that created a twin if its cause was corrected, with its twin's words."""
-    firing = rules.corrected_creation(view, twin_id)
+    firing = rules.corrected_firing(view, twin_id)
     if firing is None:
         return None
     model = history.model_at(view, firing.twin_id, height=firing.height)
     return firing, vocabulary.of_model(view, model)
+
+
+def of_alarm(view: View, twin_id: str, version: int) -> str:
+    """Returns a sentence if the reading that raised an alarm was corrected; else an empty text."""
+    firing = rules.corrected_firing(view, twin_id, version)
+    causes = firing.corrected if firing else ()
+    read = next((each.correction for each in causes if each.was_read), None)
+    if firing is None or read is None:
+        return ""
+    model = vocabulary.of_model(view, history.model_at(view, firing.twin_id, height=firing.height))
+    return f"Raised because of a reading that was corrected: {values(read, model)}"
 
 
 def banner(answer: tuple[ExplainedFiring, Vocabulary] | None) -> None:

@@ -49,6 +49,12 @@ def positions(view: View) -> Select[Any]:
     )
 
 
+def any_in(view: View, height: int, index: int) -> bool:
+    """Returns whether a transaction has one of those firings."""
+    query = positions(view).where(_FLAGGED.height == height, _FLAGGED.transaction_index == index)
+    return view.scalar(query.limit(1)) is not None
+
+
 def of_firing(view: View, firing: Row[Any], version: int) -> tuple[tuple[CorrectedCause, ...], int]:
     """Returns the first readable corrections for a row of `firings`, and the number of all.
 

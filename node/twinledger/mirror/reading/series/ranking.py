@@ -17,18 +17,25 @@ from twinledger.dtdl.conversion import conversion
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading.answers import Bucket, RankedTwin, Ranking, Unconverted
+from twinledger.mirror.reading.answers import (
+    SERIES_PREFIX,
+    Bucket,
+    RankedTwin,
+    Ranking,
+    Unconverted,
+    is_series,
+)
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter, keys_of
 from twinledger.mirror.reading.filtering.predicates import Predicate
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.paging import check_limit
 from twinledger.mirror.reading.series import arrivals, corrections, samples, units
-from twinledger.mirror.reading.sql import buckets, rights
+from twinledger.mirror.reading.sql import buckets, rights, sample_values
 from twinledger.mirror.reading.sql.lookups import Moment, Rows
 from twinledger.mirror.reading.sql.periods import TINY, Numbers, Period, pieces
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
-from twinledger.mirror.reading.warnings import of_filter
+from twinledger.mirror.reading.warnings import of_filter, some_of
 from twinledger.proofs.wording.phrases import listing
 
 RANKED_MAX: Final = 1_000
@@ -106,12 +113,37 @@ def rank(
         warnings += (f"{path} has values in this period, but no numbers or booleans to rank.",)
     if order.total and (twin_id := figures.twin_with_others()):
         warnings += (samples.others_warning(twin_id, path, boolean=boolean),)
+    warnings += _withdrawn_warning(view, path, where, period)
     bounds = (each for each in (from_us, to_us) if each is not None)
     if by is Statistic.INCREASE or boolean or any(each % HOUR_US for each in bounds):
         warnings += arrivals.missing_in(view, period)
     ranked = tuple(_ranked(view, period, each) for each in order.entries)
     named = {each.unit for each in ranked} - {""} or {unit}
     return Ranking(ranked, order.total, view.height, "" if len(named) > 1 else min(named), warnings)
+
+
+def _withdrawn_warning(view: View, path: str, where: Filter, period: Period) -> tuple[str, ...]:
+    """Names the twins that are not ranked because all their samples in a period were withdrawn."""
+    key = next(filter(is_series, keys_of(path)), None)
+    if key is None or not sample_values.corrected_height(view):
+        return ()
+    change, rows = schema.corrections.c, Rows.logged(view, key)
+    time_us = rows.table.c.time_us
+    remaining = rows.of(change.twin_id, time_us).where(period.includes(time_us)).limit(1)
+    query = (
+        corrections.readable(view)
+        .with_only_columns(change.twin_id)
+        .where(
+            change.series == key.removeprefix(SERIES_PREFIX),
+            change.withdrawn,
+            period.includes(change.time_us),
+            change.twin_id.in_(Selection.of(view, where).ids()),
+            remaining.scalar_subquery().is_(None),
+        )
+    )
+    twin_ids = [each for (each,) in view.rows(query.distinct().limit(CONVERTED_MAX))]
+    text = f"Not ranked, since all samples of this period were withdrawn: {some_of(twin_ids)}."
+    return (text,) if twin_ids else ()
 
 
 def latest_us(

@@ -12,7 +12,7 @@ from twinledger.mirror.alarms.queries import AlarmFilter
 from twinledger.mirror.explorer import elements, frame, viewer_zone, words
 from twinledger.mirror.explorer.acting import advice, closing
 from twinledger.mirror.explorer.elements import Tag
-from twinledger.mirror.explorer.pages import sentences, twin_contents
+from twinledger.mirror.explorer.pages import corrected, sentences, twin_contents
 from twinledger.mirror.explorer.visit import Region, Visit
 from twinledger.mirror.reading import consortium, contents, details
 from twinledger.mirror.reading.contents import ContentDetail
@@ -41,6 +41,7 @@ class Listed(NamedTuple):
         can_close: Whether the ledger's protocol has the operation.
         closable: The twins and names of the open ones that the reader has the right to close.
         files: The files that came with closings, by the twin and version of each alarm.
+        corrections: By the same keys, the sentence for an alarm whose reading was corrected.
     """
 
     groups: Sequence[AlarmGroup]
@@ -50,6 +51,7 @@ class Listed(NamedTuple):
     can_close: bool
     closable: frozenset[tuple[str, str]]
     files: Mapping[tuple[str, int], ContentDetail]
+    corrections: Mapping[tuple[str, int], str]
 
 
 def _listed(
@@ -75,7 +77,9 @@ def _described(view: View, groups: Sequence[AlarmGroup]) -> Listed:
         for each in alarms
         if (record := closing.file_of(view, each))
     }
-    return Listed(groups, None, (), retired, can_close, closable, files)
+    by_rules = [(each.twin_id, each.version) for each in alarms if each.rule]
+    corrections = {each: corrected.of_alarm(view, *each) for each in by_rules}
+    return Listed(groups, None, (), retired, can_close, closable, files, corrections)
 
 
 def of_groups(view: View, keys: Sequence[tuple[str, str]]) -> Listed:
@@ -152,6 +156,8 @@ def entry(visit: Visit, group: AlarmGroup, listed: Listed, *, names_twin: bool) 
             if alarm.explanation:
                 elements.line(alarm.explanation)
             _source(group)
+            if correction := listed.corrections.get((alarm.twin_id, alarm.version)):
+                elements.line(correction, "note attention")
             if alarm.closing:
                 _closing(visit, alarm.closing, listed.files.get((alarm.twin_id, alarm.version)))
             elif not (listed.can_close and can_sign(visit.request)):
