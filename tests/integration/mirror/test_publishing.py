@@ -205,6 +205,24 @@ def test_a_label_works_again_after_everything_was_withdrawn(owner: Owner) -> Non
     assert owner.json("twin", "qr", "pack-7")["labels"] == [label]
 
 
+def test_a_migration_and_a_transfer_say_that_they_end_a_page(
+    owner: Owner, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def migrate() -> str:
+        return owner.user.type("twin", "migrate", "pack-7", NEWER, "--dry-run", *owner.where[:2])
+
+    monkeypatch.setenv("TWINLEDGER_MIRROR__DIR", str(owner.file.parent))
+    assert "public page" not in migrate()
+    owner.type("publish", "add", BATTERY, "--yes")
+    assert "The migration ends the public page of pack-7" in migrate()
+    sale = owner.user.attempt(
+        "access", "transfer", "pack-7", "maker", "--dry-run", *owner.where[:2]
+    )
+    assert "The transfer ends the public page of pack-7" in sale.output
+    owner.type("publish", "add", NEWER, "--yes")
+    assert "public page" not in migrate()
+
+
 def test_an_address_that_is_unfit_for_a_label_or_ends_labels_is_announced(owner: Owner) -> None:
     owner.type("publish", "add", BATTERY, "--yes")
     local = owner.type("twin", "qr", "pack-7")

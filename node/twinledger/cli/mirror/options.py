@@ -40,6 +40,7 @@ _VARIABLES: Final = {
     )
 }
 """The variable of each option of `mirror run`. --profile and --devnet have their own."""
+FOLDER_VARIABLE: Final = _VARIABLES["--dir"]
 KEYS_VARIABLE: Final = _VARIABLES["--keys"]
 
 

@@ -21,6 +21,7 @@ from twinledger.cli.shell.output import (
     wants_json,
 )
 from twinledger.cli.shell.rendering import read_warnings
+from twinledger.cli.twins.public_page import warn_if_page_ends
 from twinledger.cli.twins.writing import submits
 from twinledger.client import (
     AccessDecision,
@@ -364,6 +365,7 @@ def transfer(
     warnings = read_warnings([build()])
 
     async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
+        await warn_if_page_ends(ledger, connection.target, twin_id, owner=new_owner)
         coming = await following(session_of(ledger), twin_id, new_owner, None)
         versions = [each.id for each in coming]
         if versions and wants_json():

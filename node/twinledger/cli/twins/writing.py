@@ -38,6 +38,7 @@ from twinledger.cli.twins.model_values import (
     relationship_properties,
     warn_of_digits,
 )
+from twinledger.cli.twins.public_page import warn_if_page_ends
 from twinledger.client import (
     DoesNotFit,
     Ledger,
@@ -433,6 +434,7 @@ def migrate(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
             require_public(typed, await ledger.content.private_paths(typed["twin_id"]), *_VALUED)
         await warn_of_digits(ledger, typed)
         meant = await fitted_to_model(ledger, typed)
+        await warn_if_page_ends(ledger, connection.target, typed["twin_id"], model=typed["model"])
         return await ledger.twins.migrate(
             typed["twin_id"],
             typed["model"],

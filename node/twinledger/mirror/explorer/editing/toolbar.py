@@ -64,4 +64,7 @@ async def _open_handover(visit: Visit, twin_id: str) -> None:
         with inputs.form(submit):
             forms.select("New owner", "member", {"": "(choose)", **members}).set(required=True)
             forms.reason_area("Reason", required=True)
-            elements.note("The owner changes once the other member has approved.")
+            elements.note(
+                "The owner changes once the other member has approved. That ends the twin's public"
+                " page, if it has one. Private values and files keep their readers."
+            )

@@ -1,0 +1,48 @@
+"""Warns that a migration or a transfer ends a twin's public page.
+
+The ledger knows no pages. So this works only beside the mirror's folder, for its user.
+"""
+
+import os
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from twinledger.cli.mirror.options import DEFAULT_FOLDER, FOLDER_VARIABLE
+from twinledger.cli.shell.connection import Target
+from twinledger.client import Ledger, LedgerError
+from twinledger.client.connection.warning import warn
+from twinledger.ledger.escapes import twin_name
+from twinledger.ledger.names import TwinId
+
+if TYPE_CHECKING:
+    from twinledger.mirror.public.settings import PublicSettings
+
+
+async def warn_if_page_ends(
+    ledger: Ledger, target: Target, twin_id: str, *, model: str = "", owner: str = ""
+) -> None:
+    """Warns if a twin has a page, and would have none with another model or owner."""
+    with suppress(ImportError, OSError, LedgerError):  # the change does not depend on a mirror
+        if not (stored := _settings(target)):
+            return
+        twin = await ledger.twins.get(twin_id)
+        is_own = twin.owner == stored.company and TwinId(twin.id) not in stored.withdrawn
+        if not (is_own and stored.publication(twin.model)):
+            return
+        ending = f"ends the public page of {twin_name(twin.id)}, and its labels stop working"
+        if owner and owner != twin.owner:
+            warn([f"The transfer {ending}: only the owner's mirror publishes a twin."])
+        elif model and not stored.publication(model):
+            warn([f"The migration {ending} until you publish {model} too."])
+
+
+def _settings(target: Target) -> "PublicSettings | None":
+    default = (target.devnet.path if target.devnet else Path()) / DEFAULT_FOLDER
+    folder = Path(os.environ.get(FOLDER_VARIABLE) or default)
+    if not folder.is_dir():
+        return None
+    from twinledger.mirror.public import settings  # needs the extra `mirror`
+
+    stored = settings.read(folder / settings.FILE_NAME)
+    return stored if stored and stored.chain_id == target.trusted.chain_id.hex() else None
