@@ -29,7 +29,7 @@ MORE_VIEWS = {"water": {"water-forecast": "/twins/tank-2"}}
 
 TOUR = {
     "4-correct-a-reading": ("samples", "/twins/pump-7", 728, None),
-    "5-let-a-rule-act": ("rule", "/rules/utility/service", 1100, None),
+    "5-let-a-rule-act": ("rule", "/rules/utility/service", 1170, None),
     "9-sell-the-pump": ("verify", "/twins/pump-7", 700, "flow"),
 }
 """What is photographed after a section of the tour: file, page, height, and a button to press."""
