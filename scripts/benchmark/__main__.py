@@ -23,6 +23,7 @@ COMMANDS: Final = {
     "telemetry": "cluster.telemetry",
     "import": "cluster.imports",
     "connectors": "cluster.connectors",
+    "steady": "cluster.steady",
     "content": "cluster.content",
     "fixture": "cluster.fixture",
     "clients": "cluster.clients",

@@ -24,10 +24,10 @@ _ARGUMENTS: Final = {
 @click.command()
 @click.argument("folder", type=click.Path(file_okay=False, resolve_path=True, path_type=Path))
 def main(folder: Path) -> None:
-    """Runs all benchmarks, and writes the output of each into FOLDER."""
+    """Runs all benchmarks but `steady`, and writes the output of each into FOLDER."""
     folder.mkdir(parents=True, exist_ok=True)
     failed = []
-    for name in (name for name in COMMANDS if name not in _MEASURE_NOTHING):
+    for name in (name for name in COMMANDS if name not in (*_MEASURE_NOTHING, "steady")):
         arguments = [each.format(folder=folder) for each in _ARGUMENTS.get(name, "").split()]
         started, file = time.monotonic(), folder / f"{name}.txt"
         with file.open("w") as output:

@@ -20,6 +20,7 @@ from scripts.benchmark.systems import cometbft, etcd
 from scripts.benchmark.targets.rows import ROWS
 from tests.support.clients.toolchains import go_module, npm_package
 from tests.support.lengths import endurance
+from tests.support.servers.mosquitto import find_program
 from twinledger.devnet.control import running_devnets, take_down
 
 BRIEFLY = ("--seconds=0.5", "--warm-up=0.1")
@@ -92,6 +93,15 @@ def test_an_outbox_is_measured_beside_a_batcher():
     outcome = CliRunner().invoke(main, ["connectors", "--seconds=0.2"], catch_exceptions=False)
     assert outcome.exit_code == 0, outcome.output
     assert (outcome.output.count("| batcher"), outcome.output.count("| outbox")) == (1, 3)
+
+
+@pytest.mark.full
+def test_a_steady_load_ends_with_every_write_in_the_ledger_and_the_mirror():
+    find_program()
+    outcome = CliRunner().invoke(main, ["steady", "--minutes=0.2"], catch_exceptions=False)
+    assert outcome.exit_code == 0 or "Error: not level" in outcome.output, outcome.output
+    assert "yes 120 samples are in the ledger once" in outcome.output
+    assert "| connector | files |" in outcome.output
 
 
 @pytest.mark.full

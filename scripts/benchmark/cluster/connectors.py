@@ -86,8 +86,13 @@ async def _measure_outbox(outbox: Outbox, seconds: float) -> None:
     invariant(status.recorded == status.accepted, "the outbox has not recorded every sample")
 
 
+def mosquitto() -> str | None:
+    """Returns the path of the broker's program; None if it is not installed."""
+    return shutil.which("mosquitto", path=f"{os.environ['PATH']}:/usr/sbin")
+
+
 @contextmanager
-def _broker(program: str, folder: Path) -> Iterator[int]:
+def broker(program: str, folder: Path) -> Iterator[int]:
     """Runs Mosquitto with an unlimited queue, and yields its port."""
     (port,) = free_ports(1)
     lines = f"listener {port} {HOST}", "allow_anonymous true", "max_queued_messages 0"
@@ -159,11 +164,11 @@ async def _run(folder: Path, seconds: float) -> None:
         outbox = Outbox(folder / "outbox.db", profile=client.profile, identity=client.identity)
         async with outbox:
             await _measure_outbox(outbox, seconds)
-        program = shutil.which("mosquitto", path=f"{os.environ['PATH']}:/usr/sbin")
+        program = mosquitto()
         if program is None or not shutil.which("mosquitto_pub"):
             click.echo("\nMQTT is not measured: sudo apt-get install mosquitto mosquitto-clients")
             return
-        with _broker(program, folder) as port:
+        with broker(program, folder) as port:
             for form in _MQTT_FORMS:
                 await _measure_mqtt(nodes.devnet.layout, folder, port, form, seconds)
 
