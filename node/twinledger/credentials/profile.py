@@ -86,7 +86,7 @@ class Profile:
             return _read(tomllib.loads(text), path.resolve().parent)
         except OSError as error:
             raise LedgerError(Code.CONFIG_INVALID, f"profile {path}: {error.strerror}") from error
-        except ValueError as error:
+        except (ValueError, RecursionError) as error:
             detail = f"{path} is not a valid profile: {error}"
             raise LedgerError(Code.CONFIG_INVALID, detail) from error
 

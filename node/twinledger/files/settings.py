@@ -50,10 +50,12 @@ def read_settings(
         return model.model_validate(content, context=path.resolve().parent)
     except OSError as error:
         raise LedgerError(Code.CONFIG_INVALID, f"{path}: {error.strerror}") from error
-    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
-        raise LedgerError(Code.CONFIG_INVALID, f"{path}: {error}") from error
     except ValidationError as error:
         raise LedgerError(Code.CONFIG_INVALID, f"{path}: {sentences(error, variables)}") from error
+    except ValueError as error:  # of TOML, of its encoding, or of an integer with too many digits
+        raise LedgerError(Code.CONFIG_INVALID, f"{path}: {error}") from error
+    except RecursionError:
+        raise LedgerError(Code.CONFIG_INVALID, f"{path} is nested too deeply") from None
 
 
 def setting_variables(prefix: str = NODE_PREFIX) -> dict[str, str]:
@@ -101,7 +103,7 @@ def _override(content: dict[str, Any], variable: str, text: str) -> None:
     try:
         is_toml = is_list or text.startswith("{")
         value = tomllib.loads(f"value = {text}")["value"] if is_toml else text
-    except tomllib.TOMLDecodeError as error:
+    except (ValueError, RecursionError) as error:
         example = 'a list like ["value"]' if is_list else 'a table like { name = "value" }'
         raise LedgerError(Code.CONFIG_INVALID, f"{variable}: write {example}") from error
     if not key:

@@ -224,7 +224,8 @@ def _cause_of_name(error: LedgerError) -> str:
 def sample_cells(twin: str, series: str, time_us: int, value: Any) -> list[str]:
     """Returns the cells that stand for a refused sample."""
     text = value if isinstance(value, str) else value_text(value)
-    return [Timestamp(time_us).isoformat(), twin, series, text]
+    time = Timestamp(time_us)
+    return [time.isoformat() if time.in_calendar() else str(time_us), twin, series, text]
 
 
 def in_order_of_time(hour: Hour) -> Hour:

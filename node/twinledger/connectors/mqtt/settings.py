@@ -61,7 +61,7 @@ def _zone(name: object) -> tzinfo | None:
         return datetime.strptime(name, "%z").tzinfo
     try:
         return ZoneInfo(str(name))
-    except (ZoneInfoNotFoundError, ValueError, OSError):
+    except (ZoneInfoNotFoundError, ValueError, OSError, RecursionError):  # one import for each /
         raise ValueError(
             f"this machine knows no zone {name}: write it like Europe/Berlin, UTC or -05:00"
         ) from None

@@ -61,7 +61,7 @@ class Zone:
 def _named_zone(name: str) -> ZoneInfo:
     # "localtime" would give a saved mapping other times on another machine.
     if name.rpartition("/")[2].lower() != "localtime":
-        with suppress(ZoneInfoNotFoundError, ValueError, OSError):
+        with suppress(ZoneInfoNotFoundError, ValueError, OSError, RecursionError):
             return ZoneInfo(name)
     detail = f"--zone takes a zone such as Europe/Berlin or +01:00, not {quoted(name)}"
     raise LedgerError(Code.BAD_REQUEST, detail)
