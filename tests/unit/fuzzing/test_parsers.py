@@ -339,3 +339,10 @@ def test_an_archived_sample_beyond_the_calendar_is_refused_alone(time: str, tmp_
     (file := tmp_path / "a.zip").write_bytes(zipped(members))
     staging = stage(file, TableMapping())
     assert (staging.sample_count, len([*staging.spool.refusals()])) == (2, 1)
+
+
+def test_a_short_year_that_can_only_come_first_asks_for_the_order(tmp_path: Path):
+    (file := tmp_path / "a.csv").write_text("t,x\n99-03-01T08:00Z,1\n")
+    with pytest.raises(LedgerError, match="has a year of two digits: add --time-format"):
+        stage(file, TableMapping(twin="a"))
+    assert stage(file, TableMapping(twin="a", time_format="ymd")).sample_count == 1

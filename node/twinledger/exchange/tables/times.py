@@ -238,9 +238,9 @@ class TimeReader:
             texts = self._texts(block)
             for day in dict.fromkeys(date_in(each.strip()) for each in dict.fromkeys(texts)):
                 readings = _readings(day)
-                if len(readings) == 1:
-                    fitting[next(iter(readings))] += 1
                 is_short = bool(readings) and not re.search(r"\d{4}", day)
+                if len(readings) == 1 and not is_short:
+                    fitting[next(iter(readings))] += 1
                 if is_short or (len(set(readings.values())) > 1 and not example[0]):
                     example = next(
                         it for it in zip(block.lines, texts, strict=True) if day in it[1]
