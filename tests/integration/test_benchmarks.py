@@ -96,6 +96,7 @@ def test_an_outbox_is_measured_beside_a_batcher():
 
 
 @pytest.mark.full
+@pytest.mark.timeout(600)
 def test_a_steady_load_ends_with_every_write_in_the_ledger_and_the_mirror():
     find_program()
     outcome = CliRunner().invoke(main, ["steady", "--minutes=0.2"], catch_exceptions=False)
