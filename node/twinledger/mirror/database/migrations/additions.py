@@ -4,7 +4,7 @@ PostgreSQL binds views and rights to the table itself. SQLite knows a table only
 notices a broken view or foreign key only when that is used.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any, Final, NamedTuple
 
@@ -63,13 +63,25 @@ def run(connection: Connection, statement: str) -> None:
 
 def create(connection: Connection, template: str) -> None:
     """Runs a definition with the database's ``{name}``, ``{double}``, ``{bytes}`` and ``{end}``."""
-    run(connection, template.format(**_SQLITE if _is_sqlite(connection) else _POSTGRESQL))
+    run(connection, template.format(**_SQLITE if is_sqlite(connection) else _POSTGRESQL))
+
+
+def create_tables(connection: Connection, columns_by_name: Mapping[str, str]) -> None:
+    """Creates tables whose columns are written as for `create`."""
+    for name, columns in columns_by_name.items():
+        create(connection, f"CREATE TABLE {name} ({columns}){{end}}")
+
+
+def create_indexes(connection: Connection, columns_by_name: Mapping[str, str]) -> None:
+    """Creates indexes, each given as ``table (columns)``."""
+    for name, columns in columns_by_name.items():
+        run(connection, f"CREATE INDEX {name} ON {columns}")
 
 
 def require_unused(connection: Connection, *names: str) -> None:
     """Raises DATABASE_MIGRATION_BLOCKED if a table, view or index has one of these names."""
     query = "SELECT 1 WHERE to_regclass(quote_ident(current_schema()) || '.' || :name) IS NOT NULL"
-    if _is_sqlite(connection):
+    if is_sqlite(connection):
         query = "SELECT 1 FROM sqlite_master WHERE lower(name) = :name"
     for name in names:
         if _rows(connection, query, name):
@@ -78,7 +90,7 @@ def require_unused(connection: Connection, *names: str) -> None:
 
 def require_replaceable(connection: Connection, table: str, base: str) -> None:
     """Raises DATABASE_MIGRATION_BLOCKED if a table has what its view of `base` cannot have."""
-    query = _LOST_WITH_A_SQLITE_TABLE if _is_sqlite(connection) else _LOST_WITH_A_TABLE
+    query = _LOST_WITH_A_SQLITE_TABLE if is_sqlite(connection) else _LOST_WITH_A_TABLE
     if lost := [each for (each,) in _rows(connection, query, table)]:
         advice = f"afterwards use the table {base} in its place"
         raise _blocked(f"{table} becomes a view, which cannot keep {', '.join(lost)}; {advice}")
@@ -102,7 +114,7 @@ def in_tablespace_of(connection: Connection, table: str) -> Iterator[None]:
     """Puts the tables and indexes that a block creates on the disk that a table was moved to."""
     query = """SELECT set_config('default_tablespace', spcname, true) FROM pg_tablespace
         WHERE oid = (SELECT reltablespace FROM pg_class WHERE oid = to_regclass(:name))"""
-    is_moved = not _is_sqlite(connection) and _rows(connection, query, table)
+    is_moved = not is_sqlite(connection) and _rows(connection, query, table)
     yield
     if is_moved:
         run(connection, "SET LOCAL default_tablespace TO DEFAULT")
@@ -112,7 +124,7 @@ def indexes_on(connection: Connection, table: str) -> list[str]:
     """Returns the statements that create a table's indexes, without that of its key."""
     query = """SELECT pg_get_indexdef(indexrelid) FROM pg_index
         WHERE indrelid = to_regclass(:name) AND NOT indisprimary ORDER BY indexrelid"""
-    if _is_sqlite(connection):
+    if is_sqlite(connection):
         query = """SELECT sql FROM sqlite_master
             WHERE type = 'index' AND lower(tbl_name) = :name AND sql IS NOT NULL"""
     return [each for (each,) in _rows(connection, query, table)]
@@ -152,7 +164,7 @@ def copy_rights(connection: Connection, source: str, target: str) -> None:
 
     Default privileges do not count: they may give a role what was taken from it on the source.
     """
-    if _is_sqlite(connection):
+    if is_sqlite(connection):
         return
     owners = "SELECT relowner::regrole::text FROM pg_class WHERE oid = to_regclass(:name)"
     ((owner,),) = _rows(connection, owners, source)
@@ -168,10 +180,16 @@ def copy_rights(connection: Connection, source: str, target: str) -> None:
             run(connection, f"GRANT {what} ON {target} TO {role} {option}")
 
 
-def keep_readers_of(connection: Connection, sources: Sequence[str], target: str) -> None:
+def inherit_rights(connection: Connection, sources_by_name: Mapping[str, Sequence[str]]) -> None:
+    """Gives new tables and views the rights of their first source, for readers of all sources."""
+    if not is_sqlite(connection):
+        for name, sources in sources_by_name.items():
+            copy_rights(connection, sources[0], name)
+            _keep_readers_of(connection, sources, name)
+
+
+def _keep_readers_of(connection: Connection, sources: Sequence[str], target: str) -> None:
     """Takes a new table or view from each role that may not read the whole of all its sources."""
-    if _is_sqlite(connection):
-        return
     secured = "SELECT 1 FROM pg_class WHERE oid = to_regclass(:name) AND relrowsecurity"
     for source in sources:
         grants = [] if _rows(connection, secured, source) else _rows(connection, _GRANTS, source)
@@ -182,7 +200,7 @@ def keep_readers_of(connection: Connection, sources: Sequence[str], target: str)
 
 def _valid_sqlite_views(connection: Connection) -> set[str]:
     valid = set[str]()
-    if _is_sqlite(connection):
+    if is_sqlite(connection):
         quote = connection.dialect.identifier_preparer.quote_identifier
         for name in connection.scalars(text("SELECT name FROM sqlite_master WHERE type = 'view'")):
             with suppress(exc.OperationalError):
@@ -191,7 +209,8 @@ def _valid_sqlite_views(connection: Connection) -> set[str]:
     return valid
 
 
-def _is_sqlite(connection: Connection) -> bool:
+def is_sqlite(connection: Connection) -> bool:
+    """As in `connecting`, which imports the migrations."""
     return connection.dialect.name == "sqlite"
 
 

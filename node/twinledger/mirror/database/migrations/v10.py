@@ -30,10 +30,7 @@ def migrate(connection: Connection) -> None:
     """Adds them, or raises DATABASE_MIGRATION_BLOCKED."""
     additions.require_unused(connection, *_TABLES)
     with additions.in_tablespace_of(connection, "transactions"):
-        for name, columns in _TABLES.items():
-            additions.create(connection, f"CREATE TABLE {name} ({columns}){{end}}")
+        additions.create_tables(connection, _TABLES)
     for statement in _ROWS:
         additions.run(connection, statement)
-    for name, sources in _SOURCES.items():
-        additions.copy_rights(connection, sources[0], name)
-        additions.keep_readers_of(connection, sources, name)
+    additions.inherit_rights(connection, _SOURCES)

@@ -47,14 +47,10 @@ _V_RELATIONSHIPS: Final = f"""source_id, name, target_id, {_TIME}, {_SOURCE},
 def add_approvals(connection: Connection) -> None:
     """Creates the tables for those who may read transactions, which have the same content."""
     additions.require_unused(connection, *_TABLES, *_INDEXES, "v_approvals")
-    for name, columns in _TABLES.items():
-        additions.create(connection, f"CREATE TABLE {name} ({columns}){{end}}")
-    for name, columns in _INDEXES.items():
-        additions.run(connection, f"CREATE INDEX {name} ON {columns}")
+    additions.create_tables(connection, _TABLES)
+    additions.create_indexes(connection, _INDEXES)
     replace_view(connection, "v_approvals", _V_APPROVALS)
-    for name in (*_TABLES, "v_approvals"):
-        additions.copy_rights(connection, "transactions", name)
-        additions.keep_readers_of(connection, ["transactions"], name)
+    additions.inherit_rights(connection, {it: ["transactions"] for it in (*_TABLES, "v_approvals")})
     additions.run(connection, "ALTER TABLE updates ADD COLUMN approval BIGINT")
     replace_view(connection, "v_updates", _V_UPDATES)
 

@@ -91,8 +91,7 @@ _SOURCES: Final = {
 def add_corrections(connection: Connection) -> None:
     """Adds them, or raises DATABASE_MIGRATION_BLOCKED."""
     additions.require_unused(connection, *_SOURCES, *_INDEXES)
-    for name, columns in _TABLES.items():
-        additions.create(connection, f"CREATE TABLE {name} ({columns}){{end}}")
+    additions.create_tables(connection, _TABLES)
     for name, columns in _INDEXES.items():
         kind = "UNIQUE INDEX" if name == "corrections_by_version" else "INDEX"
         additions.run(connection, f"CREATE {kind} {name} ON {columns}")
@@ -100,6 +99,4 @@ def add_corrections(connection: Connection) -> None:
     additions.run(connection, "ALTER TABLE totals ADD corrections BIGINT DEFAULT '0' NOT NULL")
     for name, query in _VIEWS.items():
         replace_view(connection, name, query)
-    for name, sources in _SOURCES.items():
-        additions.copy_rights(connection, sources[0], name)
-        additions.keep_readers_of(connection, sources, name)
+    additions.inherit_rights(connection, _SOURCES)

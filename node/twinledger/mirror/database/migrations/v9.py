@@ -16,7 +16,7 @@ from sqlalchemy import Connection, Row, text
 from twinledger.files.migration import Progress
 from twinledger.ledger.errors import LedgerError
 from twinledger.mirror.database.deriving.history_rows import alarms_in
-from twinledger.mirror.database.migrations import additions
+from twinledger.mirror.database.migrations import additions, filling
 from twinledger.mirror.database.schema import Values
 from twinledger.mirror.database.views import replace_view
 
@@ -152,31 +152,24 @@ def migrate(connection: Connection, progress: Progress) -> None:
     """Adds them, or raises DATABASE_MIGRATION_BLOCKED."""
     additions.require_unused(connection, *_SOURCES, *_INDEXES)
     with additions.requiring_valid_views(connection):
-        for name, columns in _TABLES.items():
-            additions.create(connection, f"CREATE TABLE {name} ({columns}){{end}}")
+        additions.create_tables(connection, _TABLES)
         for column in _COLUMNS:
             additions.create(connection, f"ALTER TABLE {column}")
         for name, query in _VIEWS.items():
             replace_view(connection, name, query)
     _list_events(connection, progress)
-    for name, columns in _INDEXES.items():
-        additions.run(connection, f"CREATE INDEX {name} ON {columns}")
+    additions.create_indexes(connection, _INDEXES)
     additions.run(connection, _COUNTS)
-    for name, sources in _SOURCES.items():
-        additions.copy_rights(connection, sources[0], name)
-        additions.keep_readers_of(connection, sources, name)
+    additions.inherit_rights(connection, _SOURCES)
 
 
 def _list_events(connection: Connection, progress: Progress) -> None:
-    mark = "?" if connection.dialect.name == "sqlite" else "%s"
     total = connection.scalar(text("SELECT count(*) FROM updates WHERE kind = 'EVENT_RAISED'"))
     bounds, done = {"height": 0, "index": -1, "count": _EVENTS_AT_ONCE}, 0
     while done < total and (events := connection.execute(text(_EVENTS), bounds).all()):
         by_transaction = groupby(events, attrgetter("height", "transaction_index"))
         rows = [row for _, each in by_transaction for row in _alarms(connection, next(each))]
-        if rows:
-            marks = ", ".join([mark] * len(rows[0]))
-            connection.exec_driver_sql(f"INSERT INTO alarms VALUES ({marks})", rows)
+        filling.insert(connection, "alarms", rows)
         bounds |= {"height": events[-1].height, "index": events[-1].transaction_index}
         done += len(rows)
         progress(done, total)
