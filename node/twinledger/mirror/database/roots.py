@@ -1,19 +1,29 @@
 """Recomputes the state root and the twins' roots from records, in bounded memory.
 
 A tree's hash needs its leaves in the order of their paths, which are hashes. A temporary SQLite
-file sorts them. It holds only hashes and ids, and vanishes with the process.
+file sorts them, and vanishes with the process. Checks and replays keep their trees in such a file.
 """
 
 import sqlite3
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 from itertools import groupby
 from operator import itemgetter
-from typing import Final
+from typing import Final, Generic, TypeVar
 
 from twinledger.ledger.errors import Code
 from twinledger.ledger.names import TwinId
-from twinledger.ledger.trees.state_tree_page import EMPTY, hash_value, leaf_hash, node_hash, path_of
+from twinledger.ledger.trees.state_tree_page import (
+    EMPTY,
+    HEIGHT_SIZE,
+    Page,
+    decode_page,
+    encode_page,
+    hash_value,
+    leaf_hash,
+    node_hash,
+    path_of,
+)
 from twinledger.mirror.database.failures import typed_errors
 from twinledger.twins import tree
 from twinledger.twins.records import TwinRecord
@@ -21,7 +31,13 @@ from twinledger.twins.state_keys import TWINS
 from twinledger.twins.state_kinds import leaf_position, twin_leaf
 
 SCRATCH_NAME: Final = "the folder for temporary files"
+CACHE_BYTES: Final = 24 << 20
+"""The memory of each `ScratchTable`."""
+_ENTRY_BYTES: Final = 200
+_PAGE_BYTES: Final = 2_500
 _PATH_BITS: Final = 256
+
+T = TypeVar("T")
 
 
 def open_scratch() -> sqlite3.Connection:
@@ -35,6 +51,75 @@ def open_scratch() -> sqlite3.Connection:
 def scratch_database() -> closing[sqlite3.Connection]:
     """Returns such a database for a `with`."""
     return closing(open_scratch())
+
+
+class ScratchTable(Generic[T]):
+    """Values by key, behind a cache that is written to the file and emptied when it is full."""
+
+    def __init__(
+        self,
+        file: sqlite3.Connection,
+        name: str,
+        encode: Callable[[T], bytes],
+        decode: Callable[[bytes, bytes], T],
+        size: Callable[[T], int],
+    ) -> None:
+        """Replaces an earlier table of this name. `decode` gets a key and its stored value."""
+        file.execute(f"DROP TABLE IF EXISTS {name}")
+        file.execute(f"CREATE TABLE {name} (key BLOB PRIMARY KEY, value BLOB) WITHOUT ROWID")
+        self._file, self._name = file, name
+        self._encode, self._decode, self._size = encode, decode, size
+        self._cache: dict[bytes, tuple[T | None, int]] = {}
+        self._changed: set[bytes] = set()
+        self._bytes = 0
+
+    def get(self, key: bytes) -> T | None:
+        """Returns the value of a key, or None."""
+        if (cached := self._cache.get(key)) is not None:
+            return cached[0]
+        query = f"SELECT value FROM {self._name} WHERE key = ?"  # noqa: S608 - a constant name
+        row = self._file.execute(query, (key,)).fetchone()
+        value = None if row is None else self._decode(key, row[0])
+        self._remember(key, value)
+        return value
+
+    def put(self, key: bytes, value: T | None) -> None:
+        """Sets the value of a key; None removes it."""
+        self._remember(key, value)
+        self._changed.add(key)
+
+    def scan(self, start: bytes, stop: bytes, count: int = -1) -> Iterator[tuple[bytes, T]]:
+        """Yields the first entries from `start` to before `stop`."""
+        self._flush()
+        query = f"SELECT * FROM {self._name} WHERE key >= ? AND key < ? ORDER BY key LIMIT ?"  # noqa: S608
+        for key, raw in self._file.execute(query, (start, stop, count)):
+            yield key, self._decode(key, raw)
+
+    def _remember(self, key: bytes, value: T | None) -> None:
+        if self._bytes > CACHE_BYTES:
+            self._flush()
+            self._cache, self._bytes = {}, 0
+        size = _ENTRY_BYTES + len(key) + (0 if value is None else self._size(value))
+        self._bytes += size - self._cache.get(key, (None, 0))[1]
+        self._cache[key] = value, size
+
+    def _flush(self) -> None:
+        for key in sorted(self._changed):
+            if (value := self._cache[key][0]) is None:
+                self._file.execute(f"DELETE FROM {self._name} WHERE key = ?", (key,))  # noqa: S608
+            else:
+                statement = f"INSERT OR REPLACE INTO {self._name} VALUES (?, ?)"  # noqa: S608
+                self._file.execute(statement, (key, self._encode(value)))
+        self._changed.clear()
+
+
+def page_table(file: sqlite3.Connection) -> ScratchTable[Page]:
+    """Returns a table for the trees of one height, so its keys are positions without a height."""
+
+    def decode(position: bytes, raw: bytes) -> Page:
+        return decode_page(bytes(HEIGHT_SIZE) + position, raw)
+
+    return ScratchTable(file, "pages", encode_page, decode, lambda _: _PAGE_BYTES)
 
 
 class Roots:

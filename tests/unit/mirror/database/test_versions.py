@@ -14,8 +14,9 @@ from tests.support.mirror.story import (
     without_writes,
 )
 from twinledger.ledger.errors import Code
+from twinledger.mirror.database import roots
 from twinledger.mirror.database.checking import check
-from twinledger.mirror.database.versions import checking, lookups
+from twinledger.mirror.database.versions import lookups
 from twinledger.mirror.database.versions.lookups import PastState, covered_ranges, gaps
 from twinledger.mirror.database.versions.storing import ReplayedBlock
 
@@ -84,7 +85,7 @@ def test_replayed_blocks_must_be_the_stored_ones_at_the_start_of_a_gap(database,
 def test_a_check_finds_a_false_past_and_the_repair_lets_a_replay_restore_it(
     shared, filled, writer, monkeypatch, statement, height
 ):
-    monkeypatch.setattr(checking, "_PAGES_CACHED", 20)
+    monkeypatch.setattr(roots, "CACHE_BYTES", 50_000)
     expected = content(filled)
     execute(shared[0], statement, starts=b"property/pump/reported/starts")
     report = check(filled)

@@ -26,6 +26,7 @@ from twinledger.consortium.configuration import load_configuration
 from twinledger.consortium.governance import proposals
 from twinledger.consortium.governance.changes import AdmitMember, Change
 from twinledger.ledger.errors import Code
+from twinledger.mirror.database import roots
 from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.versions.lookups import PastState
@@ -184,7 +185,7 @@ def test_recoveries_and_changes_of_nodes_and_protocol_replay_to_the_same_headers
 
 
 def test_rules_approvals_and_corrections_replay_alike_through_a_tiny_cache(archive_of, monkeypatch):
-    monkeypatch.setattr(scratch, "CACHE_BYTES", 5_000)
+    monkeypatch.setattr(roots, "CACHE_BYTES", 5_000)
     archive = archive_of(stories.story(2)).store()
     assert archive.writes() == archive.expected()
 

@@ -21,15 +21,13 @@ from twinledger.ledger.trees.state_tree_page import (
     HEIGHT_SIZE,
     Page,
     PageKey,
-    decode_page,
-    encode_page,
     page_hash,
     page_key,
 )
 from twinledger.mirror.database import subtrees
 from twinledger.mirror.database.connecting import streamed
 from twinledger.mirror.database.failures import typed_errors
-from twinledger.mirror.database.roots import SCRATCH_NAME
+from twinledger.mirror.database.roots import SCRATCH_NAME, page_table
 from twinledger.mirror.database.schema import record_versions
 from twinledger.mirror.database.versions.lookups import AFTER_ALL_HEIGHTS, covered_ranges, gaps
 from twinledger.twins.records import TwinRecord
@@ -38,7 +36,6 @@ from twinledger.twins.state_kinds import leaf_position, twin_leaf
 from twinledger.twins.tree import leaf_change, leaf_deletion
 
 _CHANGES_AT_ONCE: Final = 5_000
-_PAGES_CACHED: Final = 8_192
 _UNREADABLE: Final = ("?", b"", b"")
 """The claim that a tree has an impossible root. It stands for a row that no state can have."""
 _OF_HEIGHT: Final = "SELECT tree, path, leaf FROM versions WHERE height = ? ORDER BY tree, path"
@@ -51,7 +48,6 @@ def unsound_heights(connection: Connection, scratch: sqlite3.Connection, size: i
     """
     with typed_errors(SCRATCH_NAME):
         scratch.execute("CREATE TABLE versions (height, tree TEXT, path BLOB, leaf BLOB)")
-        scratch.execute("CREATE TABLE pages (position BLOB PRIMARY KEY, page BLOB)")
     for rows in streamed(connection, select(record_versions)):
         entries = [(height, *each) for key, height, raw in rows for each in _entries(key, raw)]
         with typed_errors(SCRATCH_NAME):
@@ -102,9 +98,8 @@ class _NewestTrees:
 
     def __init__(self, scratch: sqlite3.Connection) -> None:
         self._scratch = scratch
-        self._pages: dict[bytes, Page] = {}
         with typed_errors(SCRATCH_NAME):
-            scratch.execute("DELETE FROM pages")
+            self._pages = page_table(scratch)
 
     def reach(self, height: int, state_root: bytes) -> bool:
         """Applies the versions of the next height, and returns whether all roots are right."""
@@ -117,12 +112,7 @@ class _NewestTrees:
             return self._root("") == state_root
 
     def tree_page(self, key: PageKey) -> Page:
-        position = key[HEIGHT_SIZE:]
-        if position not in self._pages:
-            query = "SELECT page FROM pages WHERE position = ?"
-            row = self._scratch.execute(query, (position,)).fetchone()
-            self._pages[position] = decode_page(key, row[0]) if row else EMPTY_PAGE
-        return self._pages[position]
+        return self._pages.get(key[HEIGHT_SIZE:]) or EMPTY_PAGE
 
     def _root(self, tree: str) -> bytes:
         return page_hash(self.tree_page(page_key(0, b"", tree.encode())))
@@ -132,15 +122,8 @@ class _NewestTrees:
             writer = PageWriter(self, 0)
             if writer.change_twin(tree, self._root(tree), 0, part) == EMPTY:
                 writer.pages[page_key(0, b"", tree.encode())] = EMPTY_PAGE
-            self._pages.update((key[HEIGHT_SIZE:], page) for key, page in writer.pages.items())
-            self._limit_cache()
-        self._limit_cache()
-
-    def _limit_cache(self) -> None:
-        if len(self._pages) > _PAGES_CACHED:
-            pages = [(position, encode_page(page)) for position, page in self._pages.items()]
-            self._scratch.executemany("REPLACE INTO pages VALUES (?, ?)", pages)
-            self._pages.clear()
+            for key, page in writer.pages.items():
+                self._pages.put(key[HEIGHT_SIZE:], page)
 
 
 def _changes(rows: Iterable[Any], claimed: list[bytes]) -> Iterator[Change]:

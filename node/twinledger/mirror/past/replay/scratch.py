@@ -1,11 +1,8 @@
-"""The state on which a replay executes, in a temporary SQLite file that vanishes with the process.
-
-It has one height only, so a page of a tree is stored under its position, without a height.
-"""
+"""The state on which a replay executes, in a temporary SQLite file."""
 
 import sqlite3
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping
-from typing import Final, Generic, TypeVar
+from collections.abc import Container, Iterable, Iterator, Mapping
+from typing import Final
 
 from twinledger.execution.results import Execution
 from twinledger.ledger.errors import Code, LedgerError
@@ -19,76 +16,14 @@ from twinledger.ledger.trees.state_tree_page import (
     Branch,
     Page,
     PageKey,
-    decode_page,
-    encode_page,
 )
 from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror.database.roots import ScratchTable, page_table
 from twinledger.twins.reading import twins
 from twinledger.twins.state_kinds import StateLeafKind, kind_of, leaf_records, twin_leaf
 from twinledger.twins.tree import leaf_change
 
-CACHE_BYTES: Final = 24 << 20
-"""The memory of each of the three tables."""
-_ENTRY_BYTES: Final = 200
-_PAGE_BYTES: Final = 2_500
 _LEAVES_AT_ONCE: Final = 20_000
-
-T = TypeVar("T")
-
-
-class _Table(Generic[T]):
-    """Values by key, behind a cache that is written to the file and emptied when it is full."""
-
-    def __init__(
-        self,
-        file: sqlite3.Connection,
-        name: str,
-        encode: Callable[[T], bytes],
-        decode: Callable[[bytes, bytes], T],
-        size: Callable[[T], int],
-    ) -> None:
-        file.execute(f"CREATE TABLE {name} (key BLOB PRIMARY KEY, value BLOB) WITHOUT ROWID")
-        self._file, self._name = file, name
-        self._encode, self._decode, self._size = encode, decode, size
-        self._cache: dict[bytes, tuple[T | None, int]] = {}
-        self._changed: set[bytes] = set()
-        self._bytes = 0
-
-    def get(self, key: bytes) -> T | None:
-        if (cached := self._cache.get(key)) is not None:
-            return cached[0]
-        query = f"SELECT value FROM {self._name} WHERE key = ?"  # noqa: S608 - a constant name
-        row = self._file.execute(query, (key,)).fetchone()
-        value = None if row is None else self._decode(key, row[0])
-        self._remember(key, value)
-        return value
-
-    def put(self, key: bytes, value: T | None) -> None:
-        self._remember(key, value)
-        self._changed.add(key)
-
-    def scan(self, start: bytes, stop: bytes, count: int = -1) -> Iterator[tuple[bytes, T]]:
-        self._flush()
-        query = f"SELECT * FROM {self._name} WHERE key >= ? AND key < ? ORDER BY key LIMIT ?"  # noqa: S608
-        for key, raw in self._file.execute(query, (start, stop, count)):
-            yield key, self._decode(key, raw)
-
-    def _remember(self, key: bytes, value: T | None) -> None:
-        if self._bytes > CACHE_BYTES:
-            self._flush()
-            self._cache, self._bytes = {}, 0
-        size = _ENTRY_BYTES + len(key) + (0 if value is None else self._size(value))
-        self._bytes += size - self._cache.get(key, (None, 0))[1]
-        self._cache[key] = value, size
-
-    def _flush(self) -> None:
-        for key in sorted(self._changed):
-            if (value := self._cache[key][0]) is None:
-                self._file.execute(f"DELETE FROM {self._name} WHERE key = ?", (key,))  # noqa: S608
-            else:
-                statement = f"INSERT OR REPLACE INTO {self._name} VALUES (?, ?)"  # noqa: S608
-                self._file.execute(statement, (key, self._encode(value)))
-        self._changed.clear()
 
 
 class ScratchState:
@@ -100,11 +35,11 @@ class ScratchState:
 
     def __init__(self, file: sqlite3.Connection) -> None:
         self.consumed: Container[bytes] = frozenset()
-        self._records = _Table[bytes](file, "records", bytes, lambda _, raw: raw, len)
-        self._tallies = _Table[int](
+        self._records = ScratchTable[bytes](file, "records", bytes, lambda _, raw: raw, len)
+        self._tallies = ScratchTable[int](
             file, "tallies", _encode_tally, lambda _, raw: int.from_bytes(raw), lambda _: 0
         )
-        self._pages = _Table[Page](file, "pages", encode_page, _decode_page, lambda _: _PAGE_BYTES)
+        self._pages = page_table(file)
 
     def get(self, key: bytes) -> bytes | None:
         """Returns the value at a key, or None when there is none."""
@@ -198,7 +133,3 @@ class ScratchState:
 
 def _encode_tally(count: int) -> bytes:
     return count.to_bytes((count.bit_length() + 7) // 8)
-
-
-def _decode_page(position: bytes, raw: bytes) -> Page:
-    return decode_page(bytes(HEIGHT_SIZE) + position, raw)
