@@ -30,7 +30,7 @@ from twinledger.ledger.json_form import unique_keys
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.public import addresses
-from twinledger.mirror.web.operator_files import require_private
+from twinledger.mirror.web.operator_files import private_bytes
 from twinledger.mirror.web.settings import Settings
 from twinledger.twins.records import TwinRecord
 
@@ -221,13 +221,8 @@ def read(path: Path) -> PublicSettings | None:
     Raises:
         LedgerError: CONFIG_INVALID if the file is damaged, or open to other users.
     """
-    with errors_naming(path):
-        try:
-            with path.open("rb") as file:
-                status, raw = os.fstat(file.fileno()), file.read()
-        except FileNotFoundError:
-            return None
-    require_private(path, status)
+    if (raw := private_bytes(path)) is None:
+        return None
     try:
         return _parsed(raw)
     except (ValueError, RecursionError) as error:

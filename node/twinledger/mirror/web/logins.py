@@ -5,7 +5,6 @@ It lies beside the database and not in it, so that a rebuild keeps it and SQL us
 
 import hashlib
 import json
-import os
 import re
 import secrets
 import unicodedata
@@ -25,7 +24,7 @@ from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.ledger.untrusted import excerpt
-from twinledger.mirror.web.operator_files import CurrentFile, require_private
+from twinledger.mirror.web.operator_files import CurrentFile, private_bytes
 
 PASSWORD_LENGTH_MIN: Final = 12
 PASSWORD_LENGTH_MAX: Final = 256
@@ -163,13 +162,8 @@ def read(path: Path) -> dict[str, Login]:
     Raises:
         LedgerError: CONFIG_INVALID if the file is damaged, or open to other users.
     """
-    with errors_naming(path):
-        try:
-            with path.open("rb") as file:
-                status, raw = os.fstat(file.fileno()), file.read()
-        except FileNotFoundError:
-            return {}
-    require_private(path, status)
+    if (raw := private_bytes(path)) is None:
+        return {}
     try:
         return dict(_parsed(raw))
     except (ValueError, TypeError, KeyError, AttributeError, LedgerError):

@@ -21,7 +21,8 @@ logger = logging.getLogger(__name__)
 
 def settings_text(path: Path) -> str:
     """Returns a file that others may read but not change, or raises CONFIG_INVALID."""
-    status, raw = _read(path)
+    with errors_naming(path):
+        status, raw = _read(path)
     is_for_group = status.st_mode & stat.S_IWGRP and not _has_private_group(status)
     if status.st_mode & stat.S_IWOTH or is_for_group:
         raise _open_to_others(path, status)
@@ -36,12 +37,28 @@ def secret_text(file: Path | None, variable: str | None) -> str:
     """
     if file is None:
         return os.environ.get(variable or "", "").strip()
-    status, raw = _read(file)
-    require_private(file, status)
+    with errors_naming(file):
+        status, raw = _read(file)
+    _require_private(file, status)
     return _text(file, raw).strip()
 
 
-def require_private(path: Path, status: os.stat_result) -> None:
+def private_bytes(path: Path) -> bytes | None:
+    """Returns a file that only its owner may use, or None if there is none.
+
+    Raises:
+        LedgerError: CONFIG_INVALID.
+    """
+    with errors_naming(path):
+        try:
+            status, raw = _read(path)
+        except FileNotFoundError:
+            return None
+    _require_private(path, status)
+    return raw
+
+
+def _require_private(path: Path, status: os.stat_result) -> None:
     """Raises CONFIG_INVALID if other users may use a file, unless it is a mounted Secret."""
     if status.st_mode & 0o077 and not is_mounted_secret(status):
         raise _open_to_others(path, status)
@@ -69,7 +86,7 @@ class CurrentFile(Generic[Content]):
 
 
 def _read(path: Path) -> tuple[os.stat_result, bytes]:
-    with errors_naming(path), path.open("rb") as file:
+    with path.open("rb") as file:
         return os.fstat(file.fileno()), file.read()
 
 
