@@ -22,7 +22,7 @@ from twinledger.connectors.problems import Problem, Problems, log_problem
 from twinledger.connectors.readings import VALUE_BYTES_MAX, Answer, Reading, Row
 from twinledger.connectors.store import Status, Store, request_retry
 from twinledger.ledger.canonical import decode, encode
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, as_ledger_error
 
 _Result = TypeVar("_Result")
 
@@ -318,7 +318,7 @@ class Outbox:
         if self._stopped is None:
             self._stopped = _not_open()
             if error is not None:
-                self._stopped = _typed(error)
+                self._stopped = as_ledger_error(error)
                 self.problems.report(_OUTBOX, self._stopped)
         for other in self._tasks:
             other.cancel()
@@ -334,14 +334,6 @@ def _as_delay(error: LedgerError) -> LedgerError:
         return LedgerError(Code.READINGS_STRANDED, error.summary)
     is_outage = error.code in RETRYABLE or error.code is Code.EXPIRED
     return LedgerError(Code.READINGS_DELAYED, error.summary) if is_outage else error
-
-
-def _typed(error: BaseException) -> LedgerError:
-    if isinstance(error, LedgerError):
-        return error
-    typed = LedgerError(Code.INTERNAL, repr(error))
-    typed.__cause__ = error
-    return typed
 
 
 def _not_open() -> LedgerError:

@@ -7,6 +7,7 @@ from typing import Final
 from twinledger.dtdl.elements import Element
 from twinledger.dtdl.extensions import ANNOTATION, OVERRIDE
 from twinledger.dtdl.problems import cite
+from twinledger.ledger.untrusted import first_few
 
 _NAMED_MAX: Final = 3
 _TYPES_MAX: Final = 12
@@ -17,12 +18,14 @@ def omissions(elements: Sequence[Element]) -> Iterator[str]:
     typed = [each for each in elements if each.cotypes]
     if overrides := [_name(each) for each in typed if OVERRIDE in each.cotypes]:
         yield (
-            f"A unit's override is not applied: {_some(overrides)}. Each is an ordinary property."
+            f"A unit's override is not applied: {first_few(overrides, _NAMED_MAX)}."
+            " Each is an ordinary property."
             " Whatever it says, a value is shown and converted in the unit of the model."
         )
     annotations = (each for each in typed if ANNOTATION in each.cotypes)
     if notes := [_name(each) for each in annotations if OVERRIDE not in each.cotypes]:
-        yield f"An annotation is stored without its link to what it annotates: {_some(notes)}."
+        named = first_few(notes, _NAMED_MAX)
+        yield f"An annotation is stored without its link to what it annotates: {named}."
     types = Counter(
         cite(cotype) + (" with its unit" if each.has_unused_unit else "")
         for each in typed
@@ -30,9 +33,8 @@ def omissions(elements: Sequence[Element]) -> Iterator[str]:
         if cotype not in (ANNOTATION, OVERRIDE)
     )
     if types:
-        listed = ", ".join(f"{name} ({count:,})" for name, count in types.most_common(_TYPES_MAX))
-        more = f" and {len(types) - _TYPES_MAX:,} more" if len(types) > _TYPES_MAX else ""
-        yield f"These types, and the keys that they add, are not stored: {listed}{more}."
+        listed = first_few([f"{name} ({n:,})" for name, n in types.most_common()], _TYPES_MAX)
+        yield f"These types, and the keys that they add, are not stored: {listed}."
 
 
 def protocol_1_omissions(elements: Sequence[Element]) -> Iterator[str]:
@@ -45,14 +47,9 @@ def protocol_1_omissions(elements: Sequence[Element]) -> Iterator[str]:
     if properties:
         yield (
             f"Relationships have properties, which a ledger stores only under protocol 2:"
-            f" {_some(properties)}."
+            f" {first_few(properties, _NAMED_MAX)}."
         )
 
 
 def _name(element: Element) -> str:
     return f"{element.literals.get('name', element.class_name)} in {element.position.model}"
-
-
-def _some(names: Sequence[str]) -> str:
-    more = f" and {len(names) - _NAMED_MAX:,} more" if len(names) > _NAMED_MAX else ""
-    return ", ".join(names[:_NAMED_MAX]) + more

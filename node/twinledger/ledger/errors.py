@@ -69,6 +69,15 @@ def summary_of(error: BaseException) -> str:
     return error.summary if isinstance(error, LedgerError) else str(error)
 
 
+def as_ledger_error(error: BaseException) -> LedgerError:
+    """Returns a LedgerError as it is, and any other exception as the cause of INTERNAL."""
+    if isinstance(error, LedgerError):
+        return error
+    internal = LedgerError(Code.INTERNAL, repr(error))
+    internal.__cause__ = error
+    return internal
+
+
 def invariant(condition: object, message: str) -> None:
     """Raises if a condition that must always be true is false.
 

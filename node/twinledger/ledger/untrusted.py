@@ -11,6 +11,7 @@ ASCII first. What a proof shows is never shortened here.
 
 import json
 import re
+from collections.abc import Sequence
 from typing import Final
 
 from twinledger.ledger.catalogue.steps import without_forged_commands
@@ -32,6 +33,12 @@ _MISLEADING: Final = re.compile(rf"""[^ -~{_LETTERS}]|["\\`]|(?<=')'|(?<= ) """)
 def shortened(text: str, length_max: int, ending: str = "...") -> str:
     """Returns a text of at most `length_max` characters; one that was cut has the ending."""
     return text if len(text) <= length_max else text[: length_max - len(ending)] + ending
+
+
+def first_few(texts: Sequence[str], most: int = 5) -> str:
+    """Returns the first of some texts as `a, b and 7 more`."""
+    more = len(texts) - most
+    return ", ".join(texts[:most]) + (f" and {more:,} more" if more > 0 else "")
 
 
 def shortened_to_bytes(text: str, bytes_max: int) -> str:

@@ -31,7 +31,7 @@ from twinledger.node.listening.event_loop import EventLoop
 from twinledger.node.logs import JsonFormatter, configure_logs
 from twinledger.node.open_files import raise_limit
 from twinledger.node.remedies import commands_to_initialise, commands_to_mend
-from twinledger.node.running import RunningNode
+from twinledger.node.running import RunningNode, await_calls
 from twinledger.node.serving import Ports
 from twinledger.storage.disk.failure import DataDamaged, StorageFailure
 from twinledger.storage.folder.data_folder import DataFolder
@@ -43,7 +43,6 @@ _SWITCH_INTERVAL_S: Final = 0.0005
 _GC_THRESHOLDS: Final = 5_000, 0, 80
 """With a few hundred transactions in flight, their objects are gone before a collection is due."""
 
-_CALLS_END_S: Final = 5.0
 """Cancelled calls end within moments; this only keeps a faulty one from holding up the stop."""
 
 EX_DATAERR: Final = 65
@@ -180,18 +179,9 @@ async def _run(start: Callable[[], Awaitable[RunningNode]], serve: Serve) -> Non
         finally:
             serve(None)
             await node.close()
-            await _await_calls()
+            await await_calls()
         if again:
             gc.unfreeze()  # the closed node is garbage now
-
-
-async def _await_calls() -> None:
-    """Lets the tasks of cancelled calls end. gRPC's `stop` returns before they have.
-
-    The runner would cancel them a second time, which gRPC logs as a failure.
-    """
-    if tasks := asyncio.all_tasks() - {asyncio.current_task()}:
-        await asyncio.wait(tasks, timeout=_CALLS_END_S)
 
 
 def _freeze_garbage_collection() -> None:

@@ -24,6 +24,7 @@ from twinledger.node.serving import Ports
 from twinledger.storage.disk.failure import OutOfFiles
 from twinledger.storage.folder.data_folder import DataFolder
 
+_CALLS_END_S: Final = 5.0
 _LOOK_FOR_KEYS_S: Final = 1.0
 _SAVE_MEMORY_EVERY_S: Final = 5.0
 """The peer memory guards against operators, not crashes."""
@@ -234,3 +235,12 @@ async def _first_of(*events: asyncio.Event) -> None:
     finally:
         for wait in waits:
             wait.cancel()
+
+
+async def await_calls() -> None:
+    """Lets the tasks of cancelled calls end. gRPC's `stop` returns before they have.
+
+    The runner would cancel them a second time, which gRPC logs as a failure.
+    """
+    if tasks := asyncio.all_tasks() - {asyncio.current_task()}:
+        await asyncio.wait(tasks, timeout=_CALLS_END_S)

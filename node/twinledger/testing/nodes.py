@@ -11,7 +11,7 @@ from twinledger.client.connection.ledger_time import LedgerTime
 from twinledger.client.connection.session import TIMEOUT_SECONDS, SeenHeight, Session
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.configuration import Configuration
-from twinledger.node.running import RunningNode
+from twinledger.node.running import RunningNode, await_calls
 from twinledger.storage.chain.store import ChainSnapshot
 from twinledger.storage.disk.room import FreeBytes, free_bytes
 from twinledger.storage.folder.data_folder import DataFolder
@@ -20,7 +20,6 @@ RESERVE_BYTES: Final = 1 << 20
 """The room that a node sets aside for a full disk; otherwise each would write 64 MiB."""
 
 _POLL_S: Final = 0.002
-_CALLS_END_S: Final = 5.0
 
 
 @asynccontextmanager
@@ -81,7 +80,7 @@ class Nodes:
         """Runs the nodes, and has a leader on entry. The exit raises what has stopped a node."""
         # The last node's threads serve as the loop's own, so it must be the first to close.
         async with AsyncExitStack() as stack:
-            stack.push_async_callback(_await_calls)
+            stack.push_async_callback(await_calls)
             for each in configurations:
                 self._nodes.append(await stack.enter_async_context(started_node(each)))
             # Cancelled instead of stopped, because a stopping leader would seek a successor.
@@ -150,9 +149,3 @@ class _NewestHeight(SeenHeight):
     @height.setter
     def height(self, height: int) -> None:
         self._own = height
-
-
-async def _await_calls() -> None:
-    """Lets the tasks of cancelled calls end. gRPC's `stop` returns before they have."""
-    if tasks := asyncio.all_tasks() - {asyncio.current_task()}:
-        await asyncio.wait(tasks, timeout=_CALLS_END_S)

@@ -14,6 +14,7 @@ from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import Change, RemoveMember
 from twinledger.consortium.governance.plan import Plan
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import first_few
 
 _ANSWER_SECONDS: Final = 10.0
 """How long to wait for enough nodes; a running node may be unreachable for a moment."""
@@ -21,7 +22,6 @@ _STATUS_SECONDS: Final = 2.0
 _POLL_SECONDS: Final = 0.2
 _LISTING_SECONDS: Final = 30.0
 """How long a member's paths are listed: its own node could send pages without end."""
-_NAMED_MAX: Final = 5
 
 
 async def answering_nodes(ledger: Ledger) -> frozenset[NodeId]:
@@ -106,16 +106,11 @@ async def removal_warnings(ledger: Ledger, change: Change) -> list[str]:
 def _held_warnings(member: str, alone: list[str], shared: list[str]) -> Iterator[str]:
     if alone:
         yield (
-            f"{member} is the only holder of {_listed(alone)}. That is lost to the consortium "
+            f"{member} is the only holder of {first_few(alone)}. That is lost to the consortium "
             f"unless {member} shares it first (docs/privacy.md)."
         )
     if shared:
         yield (
-            f"{member} holds {_listed(shared)}. Once it is removed, no request to destroy that "
+            f"{member} holds {first_few(shared)}. Once it is removed, no request to destroy that "
             "reaches its node, so unshare it first (docs/privacy.md)."
         )
-
-
-def _listed(names: list[str]) -> str:
-    more = f" and {len(names) - _NAMED_MAX:,} more" if len(names) > _NAMED_MAX else ""
-    return ", ".join(names[:_NAMED_MAX]) + more

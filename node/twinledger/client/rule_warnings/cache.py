@@ -132,7 +132,7 @@ class RuleCache:
         self.on_properties = [
             (each, path)
             for each, definition in definitions
-            for path in watched_paths(definition)
+            for path in definition.watched_paths
             if not path.startswith(_SERIES)
         ]
         self.fanning_out = {each.id for each, definition in definitions if definition.fan_out}
@@ -255,11 +255,6 @@ class RuleCache:
                 ancestry[model_id] = self._parents[model_id]
                 wanted += ancestry[model_id]
         return ancestry
-
-
-def watched_paths(definition: Definition) -> tuple[str, ...]:
-    """Returns the twin's own properties and series that a rule reads, or whose silence it does."""
-    return own_paths([*definition.paths, *(definition.second.silent if definition.second else ())])
 
 
 def read_along(definition: Definition) -> set[str]:

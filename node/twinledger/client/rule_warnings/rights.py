@@ -21,7 +21,6 @@ from twinledger.client.rule_warnings.cache import (
     acting_along,
     harmless,
     read_along,
-    watched_paths,
 )
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.json_form import to_json
@@ -65,7 +64,7 @@ class Outlook:
         Of the twins that an action on each one reaches, it examines `target_id` or the first few.
         """
         definition = read_definition(rule.definition)
-        paths = watched_paths(definition)
+        paths = definition.watched_paths
         warnings = [
             f"{rule.id} does not see {harmless(each.path)} of {twin.id}, which is private."
             for each in twin.contents

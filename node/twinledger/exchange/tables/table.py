@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 from twinledger.exchange.records import Loss, Position, Refusal
 from twinledger.exchange.tables.cells import written
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import printable
+from twinledger.ledger.untrusted import first_few, printable
 
 COLUMNS_MAX: Final = 16_384
 """As many as a spreadsheet has."""
@@ -182,9 +182,7 @@ def argument(name: str) -> str:
 
 def listed(words: Iterable[str]) -> str:
     """Returns the first few of some words, and how many more there are."""
-    items = list(words)
-    more = len(items[_NAMED_MAX:])
-    return ", ".join(items[:_NAMED_MAX]) + (f" and {more:,} more" if more else "")
+    return first_few(list(words), _NAMED_MAX)
 
 
 def first_block(table: Table) -> Block:

@@ -93,9 +93,14 @@ class ApiRequest:
         return await self.mirror.ask(self.identity, chain.height_at, block_time(at, number))
 
 
+def media_type_of(request: Request) -> str:
+    """Returns a request's Content-Type without its parameters."""
+    return request.headers.get("content-type", "").partition(";")[0].strip().lower()
+
+
 async def read_body(request: Request, bytes_max: Mapping[str, int]) -> tuple[str, bytes]:
     """Returns a request's media type and body; `bytes_max` has the limit of each allowed type."""
-    media_type = request.headers.get("content-type", "").partition(";")[0].strip().lower()
+    media_type = media_type_of(request)
     if media_type not in bytes_max:
         raise LedgerError(Code.BAD_REQUEST, f"its Content-Type must be {' or '.join(bytes_max)}")
     content, most = bytearray(), bytes_max[media_type]

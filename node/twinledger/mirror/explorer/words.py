@@ -18,6 +18,7 @@ from twinledger.ledger.untrusted import printable, shortened
 from twinledger.mirror.explorer import viewer_zone
 from twinledger.proofs.wording import phrases, units
 from twinledger.proofs.wording.phrases import plural
+from twinledger.twins.models.family import short_name
 
 _SPANS: Final = (("year", 365 * DAY_US), ("day", DAY_US), ("hour", HOUR_US), ("minute", MINUTE_US))
 _PLAIN_NUMBERS: Final = (1e-4, 1e15)
@@ -124,9 +125,7 @@ def properties(of_link: Mapping[str, CanonicalValue]) -> str:
 
 def model(model_id: str) -> str:
     """Returns `Pump` for `dtmi:maker:Pump;2`; any other model as it is."""
-    if model_id.startswith("dtmi:"):
-        return model_id.partition(";")[0].rpartition(":")[2]
-    return model_id or "no model"
+    return short_name(model_id) if model_id else "no model"
 
 
 def kind(model_id: str, owner: str) -> str:

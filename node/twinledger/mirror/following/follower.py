@@ -15,7 +15,7 @@ from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.ledger import Ledger
 from twinledger.credentials.profile import Profile
 from twinledger.ledger.catalogue import CATALOGUE
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, as_ledger_error
 from twinledger.ledger.names import IdentityName
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.intake import BlockIntake
@@ -201,8 +201,4 @@ def _first_of(error: Exception) -> LedgerError:
     """Returns the error that began a failure. A node's records can provoke any exception."""
     while isinstance(error, ExceptionGroup):
         error = error.exceptions[0]
-    if isinstance(error, LedgerError):
-        return error
-    internal = LedgerError(Code.INTERNAL, repr(error))
-    internal.__cause__ = error
-    return internal
+    return as_ledger_error(error)

@@ -17,6 +17,7 @@ from twinledger.ledger.escapes import relationship_name, segment_name, twin_name
 from twinledger.mirror.public.content import PublicTwin, PublicValue, Status
 from twinledger.proofs.wording import phrases, units
 from twinledger.twins.models.describing import part_at
+from twinledger.twins.models.family import short_name
 from twinledger.v1.model_pb2 import ComplexSchema, Labels
 
 MISSING: Final = {
@@ -106,8 +107,7 @@ class Words:
     @property
     def kind(self) -> str:
         """`Battery pack`, or else `Pack` for ``dtmi:maker:Pack;1``."""
-        model = self.twin.record.model
-        name = model.partition(";")[0].rpartition(":")[2] if model.startswith("dtmi:") else model
+        name = short_name(self.twin.record.model)
         return self._display_name(self.twin.model.labels) or visible(name, _LABEL_MAX)
 
     @property

@@ -12,7 +12,7 @@ from typing import Final
 from sqlalchemy import select
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import excerpt, printable
+from twinledger.ledger.untrusted import excerpt, first_few, printable
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.deriving.typed_values import ITEMS_MAX, ORDERED_KINDS, Kind, fold
 from twinledger.mirror.reading import operand_checks
@@ -232,5 +232,4 @@ def _has_row(scope: Selection, twin_id: Sql, key: Sql, where: Sql) -> bool:
 
 def some_of(names: Collection[str]) -> str:
     """Returns the first of some names, and how many more there are."""
-    more = len(names) - _NAMED_MAX
-    return ", ".join(sorted(names)[:_NAMED_MAX]) + (f" and {more:,} more" if more > 0 else "")
+    return first_few(sorted(names), _NAMED_MAX)

@@ -22,11 +22,12 @@ from twinledger.mirror.trials.answers import Verdict
 from twinledger.mirror.trials.timeline import Role, Write
 from twinledger.twins import numbers
 from twinledger.twins.models import CompiledModel
+from twinledger.twins.operations.exposure import path_of
 from twinledger.twins.operations.registry import read_operation
 from twinledger.twins.rules import deciding, planning
 from twinledger.twins.rules.definitions import Definition, RuleKind, model_scope
 from twinledger.twins.rules.evaluating import MISSING, EvaluationError
-from twinledger.v1.operation_pb2 import SECTION_DESIRED, Operation
+from twinledger.v1.operation_pb2 import Operation
 
 _NEW_ID: Final = "x" * 12
 """Stands for the digits in the id of a created twin, which nobody can know beforehand."""
@@ -284,7 +285,7 @@ def own_writes(operations: Sequence[Operation], cause: planning.Cause) -> list[W
         read_operation(operation, cause.limits)
     return [
         Write(
-            f"{'desired' if each.section == SECTION_DESIRED else 'reported'}/{each.path}",
+            path_of(each),
             MISSING if each.delete else from_wire(each.set, cause.limits),
             cause.time_us,
             cause.block_time_us,

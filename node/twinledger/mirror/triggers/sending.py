@@ -11,7 +11,7 @@ from typing import Final, NoReturn
 from twinledger.client.connection.failures import Rejected, end_if_cancelled
 from twinledger.client.ledger import relay_only
 from twinledger.client.operations import trigger_rule
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, as_ledger_error
 from twinledger.ledger.limits import MINUTE_US, SECOND_US
 from twinledger.ledger.names import member_of
 from twinledger.mirror.database.connecting import Database
@@ -77,7 +77,7 @@ class Triggers:
         except Exception as raised:  # noqa: BLE001 - a node's records can provoke any exception
             end_if_cancelled()
             seconds, self._failures = _RETRY_S, self._failures + 1
-            self._error = _as_ledger_error(raised)
+            self._error = as_ledger_error(raised)
             self._log_once(self._error, "")
         self.report = self._new_report()
         return seconds
@@ -179,11 +179,3 @@ class Triggers:
 def _problem(error: LedgerError, rule: str = "", twin_id: str = "", others: int = 0) -> str:
     subject = f"{rule} for {twin_id}" if rule else "rules"
     return f"Cannot trigger {subject}{f' and {others:,} more' if others else ''}: {error.summary}"
-
-
-def _as_ledger_error(raised: Exception) -> LedgerError:
-    if isinstance(raised, LedgerError):
-        return raised
-    error = LedgerError(Code.INTERNAL, repr(raised))
-    error.__cause__ = raised
-    return error

@@ -10,7 +10,7 @@ import json
 import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from functools import partial
 from itertools import groupby
 from typing import Any, Final
@@ -19,6 +19,7 @@ from sqlalchemy import BigInteger, Select, literal, select, tuple_
 
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate
+from twinledger.ledger.canonical import EPOCH
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.receipt import EventKind, Receipt
@@ -63,7 +64,6 @@ _MAY_HAVE_DECISION: Final = re.compile("|".join(_APPROVAL_TYPES | _PROPOSAL_TYPE
 """Receipts spell out their events' kinds, so most need no decoding."""
 _ALARM_KINDS: Final = (EventKind.EVENT_RAISED, EventKind.ALARM_CLOSED)
 _TRANSACTIONS: Final = schema.transactions.c
-_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -281,7 +281,7 @@ def _delivery(view: View, hook: Hook, event: _Event) -> Delivery | None:
     )
     content = {
         "type": event.type,
-        "timestamp": f"{_EPOCH + timedelta(microseconds=block.time_us):%Y-%m-%dT%H:%M:%S.%fZ}",
+        "timestamp": f"{EPOCH + timedelta(microseconds=block.time_us):%Y-%m-%dT%H:%M:%S.%fZ}",
         "height": position.height,
         "data": data,
     }

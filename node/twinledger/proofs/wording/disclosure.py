@@ -13,6 +13,7 @@ from twinledger.ledger.wire import is_repeated
 from twinledger.proofs.claims import CaseClaim
 from twinledger.proofs.wording.phrases import listing, moment, name, plural, some
 from twinledger.twins.effects import Applied
+from twinledger.twins.operations.exposure import path_of
 from twinledger.v1 import operation_pb2
 
 _NAMED_MAX = 20
@@ -100,9 +101,7 @@ def _operations(operations: Sequence[Applied], keys: dict[str, set[str]]) -> Ite
 
 def _written(operation: operation_pb2.Operation) -> Iterator[str]:
     for message in (operation.create_twin, operation.update_twin, operation.migrate_twin):
-        for change in message.changes:
-            is_desired = change.section == operation_pb2.SECTION_DESIRED
-            yield f"{'desired' if is_desired else 'reported'}/{change.path}"
+        yield from map(path_of, message.changes)
 
 
 def _contents(

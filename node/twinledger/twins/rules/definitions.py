@@ -236,6 +236,11 @@ class Definition:
         return tuple(sorted({path for node in self.expressions for path in node.paths}))
 
     @property
+    def watched_paths(self) -> tuple[str, ...]:
+        """The twin's own paths whose values or silence it reads, ascending."""
+        return own_paths([*self.paths, *(self.second.silent if self.second else ())])
+
+    @property
     def relationships(self) -> list[str]:
         """The twin's relationships through which it reads or acts, ascending."""
         read = {related_path(each)[0] for each in self.paths if each.startswith(RELATED)}

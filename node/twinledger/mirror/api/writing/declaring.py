@@ -11,6 +11,7 @@ from fastapi.responses import JSONResponse
 from fastapi.routing import APIRoute
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.api.dependencies import media_type_of
 from twinledger.mirror.api.responses import BYTES, JSON
 from twinledger.mirror.api.schemas import Schema, schema_of
 from twinledger.mirror.api.submitting import Rejection
@@ -119,7 +120,7 @@ async def _receive(
     write: Write, handle: Handler, body: Any, media_types: Sequence[str]
 ) -> Response:
     request, is_file = write.request, body is bytes
-    given = write.media_type = _media_type(request)
+    given = write.media_type = media_type_of(request)
     if given in _OF_FORMS if is_file else body and given not in media_types:
         wanted = "the file's own type, and its body the file" if is_file else media_types[0]
         error = LedgerError(Code.BAD_REQUEST, f"its Content-Type must be {wanted}")
@@ -138,10 +139,6 @@ async def _receive(
             return await handle(write, write.raw)
     with await mirror.large_writes.take(identity) if write.is_large else nullcontext():
         return await handle(write, await write.built(bodies.parse, body, write.raw))
-
-
-def _media_type(request: Request) -> str:
-    return request.headers.get("content-type", "").partition(";")[0].strip().lower()
 
 
 def _parameters(path: str, options: Sequence[str]) -> list[Schema]:

@@ -40,8 +40,8 @@ from twinledger.twins.records import (
 )
 from twinledger.twins.rules import binding, progress
 from twinledger.twins.rules import records as rule_records
-from twinledger.twins.rules.definitions import Definition, RuleKind
-from twinledger.twins.rules.expressions import RELATED, own_paths, related_path
+from twinledger.twins.rules.definitions import RuleKind
+from twinledger.twins.rules.expressions import RELATED, related_path
 from twinledger.twins.rules.printing import print_rule
 from twinledger.twins.series.corrections import CORRECTIONS, Correction, split_hour_record_key
 from twinledger.twins.series.totals import TOTALS, PeriodRecord, TotalsKey
@@ -222,14 +222,9 @@ def _rule_version(_key: Values, raw: bytes) -> list[Values]:
     return [(rule.kind.value, rule.scope, text, offered_to, *origin_columns(record.origin), *terms)]
 
 
-def own_inputs(rule: Definition) -> tuple[str, ...]:
-    """Returns the twin's own paths whose values or silence a rule reads, ascending."""
-    return own_paths([*rule.paths, *(rule.second.silent if rule.second else ())])
-
-
 def _rule_inputs(_key: Values, raw: bytes) -> list[Values]:
     rule = rule_records.VersionRecord.decode(raw).definition
-    rows: list[Values] = [(path, None) for path in own_inputs(rule)]
+    rows: list[Values] = [(path, None) for path in rule.watched_paths]
     rows += [(path, related_path(path)[0]) for path in rule.paths if path.startswith(RELATED)]
     if action := rule.fan_out:
         rows.append((f"{RELATIONSHIP_PATHS}/{action.relationship}", action.relationship))

@@ -65,9 +65,7 @@ async def close_alarm_form(visit: Visit, alarm: RaisedAlarm) -> None:
             else:
                 options = {"both": f"{owner} (the owner) and {own}", "own": f"only {own}"}
                 forms.select("Who can see the photo", "readers", options, "both")
-            with elements.line(classes="beside decision"):
-                forms.submit_button("Review")
-                elements.button("Cancel", dialog.close)
+            forms.decision("Review", dialog.close)
 
 
 def _owner_if_open(view: View, alarm: RaisedAlarm) -> str:

@@ -164,9 +164,7 @@ class _Confirmation:
             elements.note(f"{error.message} ({error.code})")
             with forms.form(partial(ask, askable)):
                 forms.reason_area("Your reason, for those who are asked", required=True)
-                with elements.line(classes="beside decision"):
-                    forms.submit_button("Ask for approval")
-                    elements.button("Cancel", self.dialog.close)
+                forms.decision("Ask for approval", self.dialog.close)
 
     async def _sign(self, draft: Draft) -> None:
         if self._offered is not draft or not self.dialog.is_open:

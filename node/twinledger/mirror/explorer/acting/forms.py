@@ -87,6 +87,14 @@ def submit_button(words: str, classes: str = "button primary", **more: Any) -> T
     return Tag("button", classes, words, type="submit", **more)
 
 
+def decision(words: str, on_cancel: Callable[[], object] | None = None) -> None:
+    """Adds a form's last line: the button that submits it, and perhaps one that cancels."""
+    with elements.line(classes="beside decision"):
+        submit_button(words)
+        if on_cancel:
+            elements.button("Cancel", on_cancel)
+
+
 def one_line(text: str) -> str:
     """Returns the text of a text area as a reason, which has no line breaks."""
     return " ".join(text.split())

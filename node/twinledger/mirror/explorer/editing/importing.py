@@ -79,8 +79,7 @@ class _ImportPage:
                     self._mapping = FileField(visit, "Saved options", bytes_max=MAPPING_BYTES_MAX)
                     self._tags = FileField(visit, import_options.TAGS, bytes_max=_TAGS_BYTES_MAX)
                 self._others = elements.line()
-            with elements.line(classes="beside decision"):
-                forms.submit_button("Show the plan")
+            forms.decision("Show the plan")
         form.on("input", self._withdraw_plan, [], throttle=0.5, trailing_events=False)
         self._outcome = Tag("div", "region stack", tabindex=-1)
         self._status = Tag("div", "quiet", role="status")

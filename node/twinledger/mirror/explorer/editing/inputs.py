@@ -46,8 +46,7 @@ def dialog(visit: Visit, title: str) -> Iterator[Dialog]:
 
 def review_button() -> None:
     """Adds the button that leads from a form to its confirmation."""
-    with elements.line(classes="beside decision"):
-        forms.submit_button("Review")
+    forms.decision("Review")
 
 
 def chooser(

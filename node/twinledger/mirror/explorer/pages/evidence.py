@@ -66,8 +66,7 @@ async def _open(visit: Visit, twin_id: str) -> None:
             elements.note("One file for an outsider, with alarms, work orders and owners.")
             with forms.form(submit):
                 _fields(offered)
-                with elements.line(classes="beside decision"):
-                    forms.submit_button("Show what it discloses")
+                forms.decision("Show what it discloses")
             waiting = elements.line(classes="stack close")
         result = elements.line(classes="stack")
 

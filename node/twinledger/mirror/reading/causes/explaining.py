@@ -15,7 +15,6 @@ from twinledger.client.wire import from_message
 from twinledger.ledger import names
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema
-from twinledger.mirror.database.deriving.state_rows import own_inputs
 from twinledger.mirror.reading import history
 from twinledger.mirror.reading.answers import SERIES_PREFIX
 from twinledger.mirror.reading.causes import readings
@@ -86,7 +85,7 @@ class _Transaction:
     def explain(self, row: Row[Any]) -> ExplainedFiring:
         """Returns one of its rows of `firings`."""
         view, definition = self.view, self._definition(row)
-        rights.confirm(view, row.twin_id, own_inputs(definition))
+        rights.confirm(view, row.twin_id, definition.watched_paths)
         if row.related_id:
             rights.confirm(view, row.related_id)
         earlier = [each for each in self._earlier(row) if each.twin_id == row.twin_id]

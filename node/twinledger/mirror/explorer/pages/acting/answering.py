@@ -145,6 +145,4 @@ def _decline(visit: Visit, approval: ApprovalDetail) -> None:
         dialog.heading(title)
         with forms.form(submit):
             forms.reason_area(f"Your reason, for {words.authors(approval.asked.authors)}")
-            with elements.line(classes="beside decision"):
-                forms.submit_button("Review")
-                elements.button("Cancel", dialog.close)
+            forms.decision("Review", dialog.close)
