@@ -89,11 +89,6 @@ class Mirror:
         self.downloads = turns("downloads", 4, 2)
         self.streams = turns("live streams", 128, 32, waiting_s=0)
 
-    @property
-    def queries(self) -> int:
-        """The number of queries that are running or waiting."""
-        return self._threads.requests
-
     async def ask(
         self,
         identity: str,

@@ -24,8 +24,6 @@ from twinledger.ledger.names import MemberName
 
 logger = logging.getLogger(__name__)
 
-Own = Callable[[], Sequence[Credential]]
-
 
 class NodeRecords:
     """The current node records. Changed only on the event loop; any thread may read."""

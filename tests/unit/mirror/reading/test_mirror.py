@@ -97,7 +97,7 @@ def test_a_flood_of_one_identity_is_refused_and_leaves_a_thread_for_others(
             running.cancel()
             waiting.cancel()
             await asyncio.wait([running, waiting])
-            assert mirror.queries == 2 * THREADS - 1, "a running question keeps its turn"
+            assert mirror._threads.requests == 2 * THREADS - 1, "a running question keeps its turn"
         finally:
             release.set()
         assert await asyncio.gather(*flood) == [1] * len(flood)
