@@ -105,13 +105,8 @@ async def run(
         url = str(settings.public_url or port.url)
         status = stack.enter_context(StatusFile(folder, url, source.identity.member))
         access = stack.enter_context(AccessLog(access_file)) if access_file else None
-        database = Database.open(database_url)
-        stack.callback(database.close)
-        follower = Follower(database, source, folder)
-        stack.push_async_callback(follower.close)
-        await follower.open()
-        mirror = Mirror(database, follower)
-        stack.callback(mirror.close)
+        mirror = await _open_mirror(stack, source, folder, database_url)
+        database, follower = mirror.database, mirror.follower
         triggers = Triggers(database, follower) if sends_triggers else None
         signer = Signer(mirror, keys, folder) if keys else None
         webhooks = Dispatcher(mirror, folder, webhooks_file)
@@ -139,6 +134,17 @@ async def run(
         on_serving(port.url)
         await _until_one_ends(tasks)
     _logger.info("stopped")
+
+
+async def _open_mirror(stack: AsyncExitStack, source: Source, folder: Path, url: str) -> Mirror:
+    database = Database.open(url)
+    stack.callback(database.close)
+    follower = Follower(database, source, folder)
+    stack.push_async_callback(follower.close)
+    await follower.open()
+    mirror = Mirror(database, follower)
+    stack.callback(mirror.close)
+    return mirror
 
 
 def _stop_on_signals() -> asyncio.Event:

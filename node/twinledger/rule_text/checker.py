@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
+from functools import partial
 from types import MappingProxyType
 from typing import Final, TypeAlias
 
@@ -135,27 +136,20 @@ def check_rule(
     Raises:
         InvalidRule: for an error of syntax or form, as `parse_rule` does.
     """
-
-    def has_before(scope: RuleDefinition) -> bool:
-        if (model_id := scope.model or twin_model) in models:
-            return TwinModel(model_id, models).has("before")
-        return any(each.partition("/")[0] == "before" for each in (*series, *properties))
-
+    has_before = partial(_has_before, models, twin_model, (*series, *properties))
     definition, positions = parse_with_positions(text, default_edition, has_before)
     report = Report(text, positions)
     model_id = definition.model or twin_model
     checker = _Checker(definition, report, models, model_id, is_stored=is_stored)
     _resolve(definition, positions, checker.model, series)
     checker.check(positions, members)
-    if parents is None:
-        parents = {key: each.extends for key, each in models.items()}
+    parents = {key: it.extends for key, it in models.items()} if parents is None else parents
     others = list(others)
     traps = Traps(definition, positions, report, checker.model)
     traps.warn(series, properties)
     traps.warn_of_derived(neighbours(definition, twin_model, parents, others))
     if definition.second.subtypes:
-        versions = later_versions(definition.model, models)[:_VERSIONS_MAX]
-        traps.warn_of_versions({each: TwinModel(each, models) for each in versions})
+        traps.warn_of_versions(_later_versions(definition.model, models))
     _warn_of_scope(definition, report, parents, others)
     return Checked(
         definition,
@@ -168,6 +162,19 @@ def check_rule(
         positions.edition is not None,
         report.guesses(),
     )
+
+
+def _has_before(
+    models: Mapping[str, Model], twin_model: str, names: Iterable[str], scope: RuleDefinition
+) -> bool:
+    """Returns whether a rule's twins have a property or series that is named `before`."""
+    if (model_id := scope.model or twin_model) in models:
+        return TwinModel(model_id, models).has("before")
+    return any(each.partition("/")[0] == "before" for each in names)
+
+
+def _later_versions(model_id: str, models: Mapping[str, Model]) -> dict[str, TwinModel]:
+    return {it: TwinModel(it, models) for it in later_versions(model_id, models)[:_VERSIONS_MAX]}
 
 
 def _resolve(

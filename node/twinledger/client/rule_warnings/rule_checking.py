@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Collection, Iterable
+from functools import partial
 
 from twinledger import rule_text
 from twinledger.client.models import Models
@@ -56,13 +57,7 @@ async def check(
     if twin_model is None:
         twin_model = twins[0].model if parsed.twin_id else ""
     needed: dict[str, Model] = {}
-
-    async def read_models(model_ids: Iterable[str]) -> None:
-        for model_id in model_ids:
-            if model_id.startswith(CHECKED_PREFIX) and model_id not in needed:
-                records = await models.resolve(model_id, timeout_seconds=timeout_seconds)
-                needed.update({key: each.model for key, each in records.items()})
-
+    read_models = partial(_read_models, models, needed, timeout_seconds)
     await read_models(sorted({twin_model, *rule_text.models_named(parsed)}))
     await read_models(rule_text.further_models(parsed, needed, twin_model, parents))
     return await asyncio.to_thread(
@@ -88,3 +83,13 @@ async def all_rules(reads: Reads, timeout_seconds: float | None) -> list[RuleRec
         rules += versions
         if not request.after_name:
             return rules
+
+
+async def _read_models(
+    models: Models, known: dict[str, Model], timeout_seconds: float | None, model_ids: Iterable[str]
+) -> None:
+    """Adds models to the known ones, with all that they need."""
+    for model_id in model_ids:
+        if model_id.startswith(CHECKED_PREFIX) and model_id not in known:
+            records = await models.resolve(model_id, timeout_seconds=timeout_seconds)
+            known.update({key: each.model for key, each in records.items()})

@@ -100,25 +100,7 @@ def try_rule(
     for each in _twin_ids(view, definition, twin_id):
         if not replay.add_twin(view.twin(each)):
             break
-    return Trial(
-        text=print_rule(result.definition),
-        kind=definition.kind.value,
-        since_us=since_us,
-        until_us=until_us,
-        each_sample=each_sample,
-        twins=report.twins,
-        replayed=report.counts.replayed,
-        unseen_samples=report.unseen_samples,
-        in_dead_time=report.counts.in_dead_time,
-        count=report.count,
-        failures=report.failures,
-        outcomes=tuple(report.outcomes),
-        complete=not [*report.gaps()],
-        notes=(*report.remarks(), *report.gaps()),
-        height=view.height,
-        twins_by_own_times=report.by_own_times,
-        late_samples=report.counts.late,
-    )
+    return report.trial(print_rule(result.definition), since_us, until_us, view.height)
 
 
 def _models(view: View, definition: Definition) -> frozenset[str] | None:

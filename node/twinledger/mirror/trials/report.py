@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from twinledger.ledger.untrusted import shortened
-from twinledger.mirror.trials.answers import TrialOutcome
+from twinledger.mirror.trials.answers import Trial, TrialOutcome
 from twinledger.mirror.trials.backtest import Counts
 from twinledger.mirror.trials.second_backtest import input_paths
 from twinledger.proofs.wording.operations import describe
@@ -48,6 +48,28 @@ class Report:
     closed_to_rule: int = 0
     often_related: int = 0
     cut_at: str = ""
+
+    def trial(self, text: str, since_us: int, until_us: int | None, height: int) -> Trial:
+        """Returns the answer for a rule's text and period."""
+        return Trial(
+            text=text,
+            kind=self.definition.kind.value,
+            since_us=since_us,
+            until_us=until_us,
+            each_sample=self.each_sample,
+            twins=self.twins,
+            replayed=self.counts.replayed,
+            unseen_samples=self.unseen_samples,
+            in_dead_time=self.counts.in_dead_time,
+            count=self.count,
+            failures=self.failures,
+            outcomes=tuple(self.outcomes),
+            complete=not [*self.gaps()],
+            notes=(*self.remarks(), *self.gaps()),
+            height=height,
+            twins_by_own_times=self.by_own_times,
+            late_samples=self.counts.late,
+        )
 
     def remarks(self) -> Iterator[str]:
         """Yields the sentences that say what was replayed, and how."""
