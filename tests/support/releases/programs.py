@@ -104,7 +104,7 @@ def program(sources: Path, folder: Path, *, seconds_ago: int = 0) -> Iterator[Pr
     paths = [sources / each for each in SOURCES]
     if seconds_ago:
         paths.append(folder / "clock")
-        paths[-1].mkdir()
+        paths[-1].mkdir(exist_ok=True)
         (paths[-1] / "sitecustomize.py").write_text(_EARLIER_CLOCK.format(seconds=seconds_ago))
     variables = os.environ | {
         "PYTHONPATH": os.pathsep.join(map(str, paths)),
