@@ -43,7 +43,8 @@ class Port:
         if settings.sso:
             check_at_start(settings.sso, known.values())
         if settings.demands_login and not (known or settings.sso):
-            raise LedgerError(Code.MIRROR_EXPOSED, "it has no login yet")
+            detail = "it has no login yet, which --sign and --public-url demand on 127.0.0.1 too"
+            raise LedgerError(Code.MIRROR_EXPOSED, detail)
         self.tls = None
         host = settings.host
         self._name = socket.gethostname() if host.is_unspecified else str(host)

@@ -25,6 +25,11 @@ def test_any_other_address_needs_tls_and_a_login(host, path):
         Port(Settings(f"{host}:7480", path, *write_certificate(path.parent)))
 
 
+def test_a_mirror_on_loopback_without_a_login_names_the_options_that_demand_one(path):
+    with pytest.raises(LedgerError, match="no login yet, which --sign and --public-url demand"):
+        Port(Settings("127.0.0.1:7480", path, require_login=True))
+
+
 def test_the_name_localhost_is_not_loopback_if_it_resolves_to_another_address(monkeypatch):
     monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: [(0, 0, 0, "", ("192.0.2.1", 0))])
     with pytest.raises(LedgerError, match="MIRROR_EXPOSED"):
