@@ -176,7 +176,7 @@ def offer_pack(pilot: Pilot) -> None:
     for name, text in _RULES.items():
         rule = f'rule {name} for model "{PACK}" follows the twin {text}\n'
         (pilot.folder / f"{name}.rule").write_text(rule)
-    with pilot.crashes.meanwhile(FOLLOWER):
+    with pilot.crashes.meanwhile("sensors-1"):
         pilot.type("""
             rule add warranty.rule --accept
             rule add watchdog.rule --accept
@@ -215,7 +215,10 @@ def use_pack(pilot: Pilot, receiver: Receiving) -> None:
 
 
 def join(pilot: Pilot, terminal: Terminal) -> None:
-    """Types the page, but for its practice devnet. Four members need one more vote than three."""
+    """Types the page, but for its practice devnet. Four members need one more vote than three.
+
+    No node crashes meanwhile: until the newcomer's runs, it is the one of five that may be down.
+    """
     blocks = [each for each in blocks_of(OPERATIONS / "join.md") if each.language == COMMANDS]
     practice, *commands = blocks
     assert practice.text.startswith("twinledger devnet up")
@@ -244,7 +247,7 @@ def prove_old_capacity(pilot: Pilot) -> None:
         return {each["coverage"] for each in past} == {"covered"}
 
     until(has_replayed, "the mirror's replay")
-    with pilot.crashes.meanwhile(FOLLOWER):
+    with pilot.crashes.meanwhile("regulator-1"):
         pilot.type(
             f"twin prove pack-7 --property capacity --at {DISPUTED_AT.isoformat()}"
             " --out capacity.proof --dir mirror --as maintenance/admin"

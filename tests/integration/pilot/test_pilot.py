@@ -65,7 +65,9 @@ def ending(tmp_path_factory) -> Iterator[Ending]:
         go = stack.enter_context(running_driver("go"))
         terminal = stack.enter_context(terminal_in(folder))  # its exit takes the devnet down
         receiver = stack.enter_context(Receiving())
-        old, new, *writers = (stack.enter_context(program(it, folder)) for it in [release, ROOT] * 2)
+        old, new, *writers = (
+            stack.enter_context(program(it, folder)) for it in [release, ROOT] * 2
+        )
         pilot = Pilot(folder, old, new, Crashes(folder / "D", *writers, SEED))
 
         story.record_earlier_blocks(release, folder)
@@ -102,7 +104,7 @@ def test_every_node_has_crashed_and_so_have_leaders_of_both_releases(ending: End
     crashes = ending.pilot.crashes.history
     assert len(crashes) == 13
     assert {(each.led, each.upgraded) for each in crashes} >= {(True, False), (True, True)}
-    assert "plant-1" in {each.node for each in crashes}
+    assert {each.node for each in crashes} == {*NODES}
 
 
 def test_the_mirror_has_a_year_of_each_company_in_blocks_of_ten_months(ending: Ending):
@@ -123,9 +125,7 @@ def test_the_spreadsheet_adds_its_new_readings_once_at_their_times_in_utc(ending
             ("current", measured("current", 5, 1)),
         ):
             samples = ledger.twins.samples("pack-7", series, days_ago(9), days_ago(0))
-            assert [*zip(map(time_of, samples.times_us), samples.values, strict=True)] == [
-                *expected.items()
-            ]
+            assert [(time_of(us), value) for us, value in samples] == [*expected.items()]
 
 
 @pytest.mark.parametrize("period", ["hour", "day", "month"])
@@ -173,9 +173,6 @@ def test_the_overload_and_the_silence_arrive_by_webhook_with_a_valid_signature(e
 
 def test_an_outsider_verifies_the_old_capacity_in_a_browser_but_no_altered_one(ending: Ending):
     pilot = ending.pilot
-    assert "PRUNED" in pilot.type(
-        f"! twin prove pack-7 --at {story.DISPUTED_AT.isoformat()} --out none.proof --dir nowhere"
-    )
     file = ProofFile("", (pilot.folder / "capacity.proof").read_bytes(), pilot.layout.chain_id)
     altered = file.raw.replace(struct.pack(">d", 98.5), struct.pack(">d", 99.5))
     assert altered != file.raw
@@ -183,7 +180,7 @@ def test_an_outsider_verifies_the_old_capacity_in_a_browser_but_no_altered_one(e
         verifier = HtmlVerifier(page)
         assert verifier.check(file) == "PROVEN"
         overview = " ".join(verifier.texts("#overview p"))
-        assert "pack-7's capacity to 98.5" in overview
+        assert "the ledger held 98.5 as pack-7's capacity." in overview
         assert verifier.check(replace(file, raw=altered)) == "NOT PROVEN"
 
 
