@@ -158,6 +158,11 @@ def vote_for_protocol_2(pilot: Pilot) -> None:
         """)
 
 
+def admit_delegate(pilot: Pilot) -> None:
+    key = "mirror/keys/maintenance.ben.key"
+    pilot.type(f"identity add maintenance/ben --role delegate --out {key} --as maintenance/admin")
+
+
 def import_spreadsheet(pilot: Pilot) -> None:
     """The sheet has five new days and a new series. Its first two days are recorded already."""
     columns = {"temperature": measured("pack-7", 7, 1), "current": measured("current", 5, 1)}
@@ -186,8 +191,6 @@ def offer_pack(pilot: Pilot) -> None:
 
 def buy_pack(pilot: Pilot, mirror: MirrorRun) -> None:
     """Ben approves in the inbox, while the node of his mirror crashes."""
-    key = "mirror/keys/maintenance.ben.key"
-    pilot.type(f"identity add maintenance/ben --role delegate --out {key} --as maintenance/admin")
     pilot.await_mirror_now()
     with launched() as chromium, browser_of(chromium, mirror, "ben", LAPTOP) as ben:
         sale = ben.get_by_role("article").filter(has_text="Utility hands you pack-7.")

@@ -79,6 +79,7 @@ def ending(tmp_path_factory) -> Iterator[Ending]:
             pilot.await_mirror_now()
         mirror = stack.enter_context(story.upgraded_mirror(pilot))
         story.vote_for_protocol_2(pilot)
+        story.admit_delegate(pilot)
         story.import_spreadsheet(pilot)
         story.correct_reading(pilot)
         mirror.stop(signal.SIGKILL)
