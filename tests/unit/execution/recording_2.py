@@ -139,6 +139,10 @@ def run_edges_of_rules(chain: Chain) -> None:
         expect(chain, "COMMITTED", create(name, model="T"))
         for time_us in (START_US, START_US - 3 * gap_us, START_US - 2 * gap_us, START_US - gap_us):
             expect(chain, "COMMITTED", record(name, batch("t", [time_us], [2])))
+        expect(chain, "COMMITTED", create(backwards := f"{name}-backwards", model="T"))
+        for gaps, value in ((0, 0), (2, 2), (3, 2)):
+            samples = batch("t", [START_US - gaps * gap_us], [value])
+            expect(chain, "COMMITTED", record(backwards, samples))
 
 
 def run_a_fan_out(chain: Chain) -> None:
