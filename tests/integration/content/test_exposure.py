@@ -6,6 +6,7 @@ The nodes talk in plaintext here, so that the tests can search everything that c
 import asyncio
 import json
 import os
+import shutil
 import subprocess
 import sys
 from collections import defaultdict
@@ -56,8 +57,9 @@ PRIVATE = Code.PROPERTY_IS_PRIVATE
 OTHERS = MEMBERS[1:]
 
 
-@pytest.fixture(scope="module")
-def holders(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Holders]:
+@contextmanager
+def tapped_devnet(folder: Path, **options: Any) -> Iterator[Holders]:
+    """Yields four nodes that the caller starts."""
     carry = Link._carry
 
     async def tapped(link: Link, source: asyncio.StreamReader, sink: Any) -> None:
@@ -68,16 +70,21 @@ def holders(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Holders]:
 
         await carry(link, SimpleNamespace(read=read), sink)  # type: ignore[arg-type]
 
-    folder = tmp_path_factory.mktemp("exposure") / "devnet"
     settings = {"storage": {"min_free_mib": 1}, "content": {"margin_mib": 0}}
     with (
         pytest.MonkeyPatch.context() as patch,
-        new_devnet(folder, 4, settings=settings, insecure=True) as devnet,
+        new_devnet(folder, 4, settings=settings, insecure=True, **options) as devnet,
     ):
         patch.setattr(Link, "_carry", tapped)
         with Links(devnet.layout, clients=True) as links:
-            asyncio.run(devnet.up())
             yield Holders(devnet, links)
+
+
+@pytest.fixture(scope="module")
+def holders(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Holders]:
+    with tapped_devnet(tmp_path_factory.mktemp("exposure") / "devnet") as made:
+        asyncio.run(made.devnet.up())
+        yield made
     CARRIED.clear()
 
 
@@ -164,6 +171,10 @@ class Patient:
 
 @pytest.fixture
 def patient(holders: Holders) -> Patient:
+    return new_patient(holders)
+
+
+def new_patient(holders: Holders) -> Patient:
     twin_id, values = holders.new_twin(), {"vitals/pulse": 72}
     with holders.client(AUTHOR) as ledger:
         ledger.content.set(twin_id, values, desired=values)
@@ -398,28 +409,43 @@ def test_the_sdk_of_1_0_0_gets_the_same_code(patient: Patient, tmp_path: Path):
     patient.require_kept(*MEMBERS)
 
 
+_FOLDER_OF_1_0_0 = """
+import sys
+from pathlib import Path
+from twinledger.storage.folder.data_folder import DataFolder
+folder = Path(sys.argv[1])
+DataFolder.create(folder / "data", (folder / "../../genesis.json").read_bytes(), folder.name)
+"""
+
+
+@pytest.fixture
+def mixed(tmp_path: Path) -> Iterator[Holders]:
+    """A ledger of protocol 1, which THIRD follows with release 1.0.0 and a data folder of that."""
+    with tapped_devnet(tmp_path / "devnet", protocol=1) as made:
+        devnet, folder = made.devnet, made.folder(THIRD)
+        old = devnet.layout.node(f"{THIRD}-1")
+        for node in set(devnet.layout.nodes) - {old}:
+            devnet.process(node).start(process.PROGRAM)
+        until(lambda: leader_of(made))
+        shutil.rmtree(folder / "data")
+        with sources_of_1_0_0(tmp_path):  # with -P it is not forked from this release
+            subprocess.run([sys.executable, "-P", "-c", _FOLDER_OF_1_0_0, folder], check=True)
+            devnet.process(old).start(("-P", *process.PROGRAM))
+        asyncio.run(devnet.up())
+        yield made
+
+
 @pytest.mark.full
-def test_a_follower_of_1_0_0_gets_it_into_no_block_and_gives_up_when_it_expires(
-    patient: Patient, tmp_path: Path
-):
-    holders, leader = patient.holders, leader_of(patient.holders)
-    old = next(each for each in OTHERS if each != leader)
-    holders.kill(old)
-    with sources_of_1_0_0(tmp_path):  # with -P it is not forked from this release
-        node = holders.devnet.layout.node(f"{old}-1")
-        holders.devnet.process(node).start(("-P", *process.PROGRAM))
-    asyncio.run(holders.devnet.up())
-    try:
-        with patient.at(old, discover=False) as ledger:
-            ledger.twins.update(patient.id, set={"note": 1})
-            short = ledger.sign(patient.plain(), lifetime_seconds=10)
-            request = pb.SubmitRequest(transaction=short.raw, wait_for=pb.WAIT_FOR_NONE)
-            answer = patient.call(old, "Submit", request)
-            assert not isinstance(answer, LedgerError), answer
-            ledger.twins.update(patient.id, set={"note": 2})
-            until(lambda: ledger.transaction(short.id).stage is not Stage.PENDING)
-        assert "refused transactions that are valid here" in holders.log(old)
-        patient.require_unpublished()
-    finally:
-        holders.kill(old)
-        asyncio.run(holders.devnet.up())
+def test_a_follower_of_1_0_0_gets_it_into_no_block_and_gives_up_when_it_expires(mixed: Holders):
+    patient = new_patient(mixed)
+    with patient.at(THIRD, discover=False) as ledger:
+        ledger.twins.update(patient.id, set={"note": 1})
+        assert leader_of(mixed) != THIRD
+        short = ledger.sign(patient.plain(), lifetime_seconds=10)
+        request = pb.SubmitRequest(transaction=short.raw, wait_for=pb.WAIT_FOR_NONE)
+        answer = patient.call(THIRD, "Submit", request)
+        assert not isinstance(answer, LedgerError), answer
+        ledger.twins.update(patient.id, set={"note": 2})
+        until(lambda: ledger.transaction(short.id).stage is not Stage.PENDING)
+    assert "refused transactions that are valid here" in mixed.log(THIRD)
+    patient.require_unpublished()
