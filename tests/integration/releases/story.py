@@ -15,7 +15,7 @@ PASSWORD = "correct horse battery"
 FILE = bytes(range(256)) * 5000
 """More than one chunk."""
 
-_MARCH = "--from 2026-03-01T00:00Z --to 2026-03-04T00:00Z"
+MARCH = "--from 2026-03-01T00:00Z --to 2026-03-04T00:00Z"
 _READINGS = """2026-03-01T08:00Z,73.9
 2026-03-01T08:05Z,39.2
 2026-03-02T09:00Z,0.30000000000000004
@@ -122,7 +122,7 @@ def make_proofs(user: Program, age: str) -> None:
         twin prove {pump} --history --out {age}-history.proof
         twin prove {pump} --trace --out {age}-trace.proof
         twin prove nothing --absent --out {age}-absent.proof
-        twin totals {pump} temperature {_MARCH} --hourly --proof {age}-totals.proof
+        twin totals {pump} temperature {MARCH} --hourly --proof {age}-totals.proof
         model prove dtmi:utility:Pump;1 --out {age}-model.proof
     """)
     line = json.dumps({"operation": "create", "twin": f"{age}-receipt"})
@@ -151,7 +151,7 @@ def node_questions(height: int) -> list[str]:
             *(f"twin {verb} {age}-tank" for verb in ("get", "history", "files")),
             *(f"twin get {age}-{twin}" for twin in ("valve", "sold", "pump.forecast")),
             f"twin samples {age}-pump temperature",
-            f"twin totals {age}-pump temperature {_MARCH}",
+            f"twin totals {age}-pump temperature {MARCH}",
             f"twin get {age}-tank --as maintenance/admin --node maintenance-1",
             f"twin get {age}-tank --as maintenance/inspector",
             f"access list {age}-tank",

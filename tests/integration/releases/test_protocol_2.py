@@ -14,14 +14,14 @@ import pytest
 
 from tests.support.cli.user import printed
 from tests.support.nodes.accounts import same_head
-from tests.support.releases.programs import ROOT, Program, program
+from tests.support.releases.programs import OF_1_0_0, ROOT, Program, program
 from tests.support.releases.rolling import go_on, upgrade_node
 from twinledger.client import connect_sync, operations
 from twinledger.devnet.control import Devnet, take_down
 from twinledger.devnet.layout import Layout
 from twinledger.ledger.catalogue.steps import Step
 
-pytestmark = [pytest.mark.full, pytest.mark.timeout(1800)]
+pytestmark = [OF_1_0_0, pytest.mark.full, pytest.mark.timeout(1800)]
 
 CALLERS = ("count", "record")
 MARCH = "--from 2026-03-01T00:00Z --to 2026-03-02T00:00Z"

@@ -19,7 +19,7 @@ import psycopg
 import pytest
 import requests
 
-from tests.integration.releases import story
+from tests.integration.releases import story, story_of_protocol_2
 from tests.support.cli.user import WITHIN_S, until
 from tests.support.mirror.story import execute
 from tests.support.nodes.accounts import same_head
@@ -36,6 +36,8 @@ SNAPSHOT_HEIGHT = 1200
 """A node keeps the 1,024 blocks before its snapshot, so this leaves it none of the old twins'."""
 PRUNING = f'snapshot_every = {SNAPSHOT_HEIGHT}\nkeep_blocks = 1\narchive = "utility/admin"\n'
 NODES = ("utility-1", "maintenance-1")
+PROGRESS = {"mirror", "version_ranges", "replay_failures"}
+"""The tables that only say how far a mirror has come."""
 USERS_OWN = """CREATE SCHEMA own; CREATE VIEW own.means AS SELECT mean FROM v_totals;
     CREATE VIEW own.numbers AS SELECT number FROM samples;
     GRANT SELECT ON v_totals, samples TO pg_monitor"""
@@ -47,6 +49,7 @@ class Site:
 
     folder: Path
     databases: dict[str, str]
+    has_protocol_2: bool
     server: Postgres | None = None
     height: int = 0
     """The last block with a transaction."""
@@ -55,6 +58,21 @@ class Site:
     @property
     def layout(self) -> Layout:
         return Layout.load(self.folder / "D")
+
+    @property
+    def node_questions(self) -> list[str]:
+        further = story_of_protocol_2.NODE_QUESTIONS * self.has_protocol_2
+        return [*story.node_questions(self.height), *further]
+
+    @property
+    def rest_questions(self) -> list[str]:
+        further = story_of_protocol_2.REST_QUESTIONS * self.has_protocol_2
+        return [*story.rest_questions(self.height), *further]
+
+    def make_twins(self, user: Program, age: str) -> None:
+        story.make_twins(user, age)
+        if self.has_protocol_2:
+            story_of_protocol_2.make_twins(user, self.folder, age)
 
     def options(self, kind: str) -> str:
         return f"--dir {kind} --database {self.databases[kind]}"
@@ -77,9 +95,9 @@ class Site:
     def ask(self, user: Program, mirrors: dict[str, str]) -> dict[str, Any]:
         """Returns the answers of the nodes and the mirrors, by question."""
         self.catch_up(mirrors)
-        answers = {line: user.ask(line) for line in story.node_questions(self.height)}
+        answers = {line: user.ask(line) for line in self.node_questions}
         for kind, url in mirrors.items():
-            for path in story.rest_questions(self.height):
+            for path in self.rest_questions:
                 answers |= {f"{kind} {n} {path}": get(url + path, n) for n in story.LOGINS}
             line = f"prediction list old-pump {self.options(kind)}"
             answers[f"{kind} predictions"] = user.ask(line)
@@ -131,7 +149,7 @@ def structure(url: str) -> dict[str, Any]:
 
 def tables(url: str, height: int) -> dict[str, dict[str, list[str]]]:
     """Returns each column of each table and view, without the empty blocks of later starts."""
-    names = {name.partition(".")[0] for name in structure(url) if "." in name} - {"mirror"}
+    names = {name.partition(".")[0] for name in structure(url) if "." in name} - PROGRESS
     content = {}
     with connected(url) as database:
         for name in sorted(names):
@@ -165,7 +183,7 @@ def differences(old: Any, new: Any, newest: int, path: str = "") -> Iterator[str
 def fill(site: Site, release: Path) -> None:
     with program(release, site.folder, seconds_ago=7200) as user:
         story.found_consortium(user, site.folder)
-        story.make_twins(user, "old")
+        site.make_twins(user, "old")
         story.make_proofs(user, "old")
         user.run("node backup --node utility-1 first-backup\n devnet down")
     with program(release, site.folder) as user:
@@ -181,7 +199,7 @@ def fill(site: Site, release: Path) -> None:
                 start_pruning(site.folder / "D/nodes" / node / "node.toml")
                 user.run(f"devnet restart {node} --dir D")
             user.run("twin set counter --increment count=1\n" * 20)
-            story.make_twins(user, "new")
+            site.make_twins(user, "new")
             user.call("use_outbox", ["new-tank", "missing"], [*range(10)], {"line": 10}, True)
             story.make_proofs(user, "new")
             site.height = asyncio.run(same_head(site.layout))
@@ -205,7 +223,7 @@ def start_pruning(settings: Path) -> None:
 def site(release, tmp_path_factory) -> Iterator[Site]:
     """What the release left. Without PostgreSQL the tests of its mirror skip, and no others."""
     folder = tmp_path_factory.mktemp("site")
-    made = Site(folder, {"sqlite": str(folder / "sqlite/mirror.sqlite")})
+    made = Site(folder, {"sqlite": str(folder / "sqlite/mirror.sqlite")}, release.name != "1.0.0")
     with ExitStack() as stack:
         if programs := find_programs():
             made.server = stack.enter_context(closing(Postgres(programs)))
@@ -246,15 +264,17 @@ def require(site: Site, kind: str) -> None:
 
 
 def test_the_release_has_stored_something_of_every_kind(site):
+    genesis = (site.folder / "D/genesis.json").read_text()
+    assert f'"format": {1 + site.has_protocol_2},' in genesis
     stored = site.answers["sqlite tables"]
     assert [name for name, columns in stored.items() if not all(columns.values())] == []
     assert site.answers["block get 3"][1][0]["code"] == "PRUNED"
     assert site.answers["twin history old-tank"][1][0]["code"] == "PRUNED"
     assert site.answers["sqlite ana /api/v1/twins/old-tank/history"][0] == 200
     assert [*site.folder.glob("released/utility-1/data/snapshots/*")]
-    failures = [q for q in story.node_questions(site.height) if site.answers[q][0]]
+    failures = [q for q in site.node_questions if site.answers[q][0]]
     assert {site.answers[q][1][0]["code"] for q in failures} == {"PRUNED"}
-    assert {site.answers[f"sqlite ana {q}"][0] for q in story.rest_questions(site.height)} == {200}
+    assert {site.answers[f"sqlite ana {q}"][0] for q in site.rest_questions} == {200}
 
 
 @pytest.mark.parametrize("node", NODES)
@@ -266,7 +286,7 @@ def test_each_record_of_a_data_folder_is_what_this_code_derives_from_its_log(sit
 
 
 def test_the_nodes_give_the_same_answers(site, answers):
-    assert changed(site, answers, story.node_questions(site.height)) == []
+    assert changed(site, answers, site.node_questions) == []
 
 
 def test_private_values_and_files_are_still_held_by_each_member(site, user, answers):
@@ -352,6 +372,23 @@ def test_the_outbox_sends_what_waited_and_remembers_what_it_had(site, user, answ
     assert samples["values"] == [n / 4 for n in range(30)]
     Store(tmp_path / "new", site.layout.chain_id, "utility/admin", 1).close()
     assert structure(str(site.folder / "plant.outbox")) == structure(str(tmp_path / "new"))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("release", ["1.1.0"], indirect=True)
+def test_what_the_release_left_open_under_protocol_2_goes_on(site, user, answers):
+    _, (listed,) = user.ask("approval list --all")
+    statuses = [each["status"] for each in listed["approvals"]]
+    assert sorted(statuses) == sorted(["open", "executed", "declined", "withdrawn"] * 2)
+    user.run("""
+        approval approve 4 --as maintenance/lead
+        twin correct old-box temperature 2026-03-01T08:05Z 9.25 --reason 'once more'
+        twin record old-box temperature 9 --time 2026-03-01T09:40Z --as maintenance/admin
+    """)
+    assert user.ask("twin get old-offered")[1][0]["owner"] == "maintenance"
+    _, (totals,) = user.ask(f"twin totals old-box temperature {story.MARCH}")
+    assert [(each["sum"], each["corrections"]) for each in totals["totals"]] == [(45.5, 2)]
+    assert user.run("twin history old-box").count("excursion") == 3
 
 
 def test_backups_are_restored_and_extended(site, user, answers):

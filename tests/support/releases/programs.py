@@ -16,8 +16,10 @@ import pytest
 from tests.support.cli.user import WITHIN_S
 
 ROOT: Final = Path(__file__).parents[3]
-RELEASES: Final = {"1.0.0": "2134acd5"}
+RELEASES: Final = {"1.0.0": "2134acd5", "1.1.0": "35e2be79"}
 """Each release's commit."""
+OF_1_0_0: Final = pytest.mark.parametrize("release", ["1.0.0"], indirect=True)
+"""Marks a test that needs a release without protocol 2."""
 SOURCES: Final = ("node", "consensus", "proto")
 _EARLIER_CLOCK: Final = """import sys, time
 real_ns = time.time_ns
@@ -77,6 +79,11 @@ class Program:
             text = text[end:].strip()
         return code, documents
 
+    def execute(self, source: str) -> None:
+        """Runs Python that uses what only this release has."""
+        command = [sys.executable, "-P", "-c", source]
+        subprocess.run(command, cwd=self._folder, env=self._variables, check=True, timeout=WITHIN_S)
+
     @contextmanager
     def mirror(self, options: str) -> Iterator[str]:
         """Runs a mirror, and yields its address."""
@@ -99,7 +106,9 @@ class Program:
 
 
 @contextmanager
-def program(sources: Path, folder: Path, *, seconds_ago: int = 0) -> Iterator[Program]:
+def program(
+    sources: Path, folder: Path, *, seconds_ago: int = 0, passphrase: str = "correct horse"
+) -> Iterator[Program]:
     """Yields the program of a release, at work in a folder whose devnet is `D`."""
     paths = [sources / each for each in SOURCES]
     if seconds_ago:
@@ -109,7 +118,7 @@ def program(sources: Path, folder: Path, *, seconds_ago: int = 0) -> Iterator[Pr
     variables = os.environ | {
         "PYTHONPATH": os.pathsep.join(map(str, paths)),
         "TWINLEDGER_DEVNET": "D",
-        "TWINLEDGER_PASSPHRASE": "correct horse",
+        "TWINLEDGER_PASSPHRASE": passphrase,
         "GRPC_VERBOSITY": "NONE",
     }
     with subprocess.Popen(
