@@ -35,6 +35,10 @@ from twinledger.v1.rule_pb2 import Assignment, RuleAction, RuleDefinition
 _NO_MODELS: Final[Mapping[str, Model]] = MappingProxyType({})
 _VERSIONS_MAX: Final = 32
 _CHOSEN: Final = "The text names no edition, so the rule is of edition 2."
+_AS_BEFORE: Final = (
+    "Unlike in release 1.0.0, it needs no grant to read its twin or to raise events, and a require"
+    ' or a when sees every sample. For the old meaning write "edition 1" after its model or twin.'
+)
 
 _Reporting: TypeAlias = Callable[[object], AbstractContextManager[None]]
 
@@ -158,7 +162,7 @@ def check_rule(
         tuple(checker.inference.types.items()),
         explanation(definition),
         report.pitfalls(),
-        (_CHOSEN,) if definition.HasField("second") and not positions.edition else (),
+        _edition_notes(definition, positions),
         positions.edition is not None,
         report.guesses(),
     )
@@ -175,6 +179,12 @@ def _has_before(
 
 def _later_versions(model_id: str, models: Mapping[str, Model]) -> dict[str, TwinModel]:
     return {it: TwinModel(it, models) for it in later_versions(model_id, models)[:_VERSIONS_MAX]}
+
+
+def _edition_notes(definition: RuleDefinition, positions: Positions) -> tuple[str, ...]:
+    if positions.edition or not definition.HasField("second"):
+        return ()
+    return (_CHOSEN,) if positions.novelties else (_CHOSEN, _AS_BEFORE)
 
 
 def _resolve(

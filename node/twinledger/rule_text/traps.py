@@ -53,6 +53,8 @@ class Traps:
             self._of_when()
         self._of_several_targets()
         self._of_bare_names(series, properties)
+        if self._model is None and self._positions.edition is None:
+            self._of_before(properties)
         if self._is_second:
             self._of_several_series(series)
 
@@ -167,6 +169,19 @@ class Traps:
                 self._report.guess(read, f"{fault}; for a series write {as_series}")
             elif advice := previous_advice(read.read, is_second=self._is_second):
                 self._report.warn(read, f"this means the property {text}{advice}")
+
+    def _of_before(self, properties: Collection[str]) -> None:
+        """Warns of a ``before.NAME`` that may be a property, as it is in the first edition."""
+        reads = [*reads_of(self._definition)]
+        known = [*(each.read for each in reads), *(f"reported/{each}" for each in properties)]
+        for read in reads:
+            path = read.read.removeprefix(BEFORE)
+            if path.startswith("reported/") and not any(overlap(path, each) for each in known):
+                known.append(path)
+                own = print_read(path.replace("/", f"/{BEFORE}", 1))
+                fault = f"this means the previous value of {print_read(path)}"
+                advice = f'write {own} for a property, or "edition 2" if that is right'
+                self._report.guess(read, f"{fault}; {advice}")
 
     def _of_several_series(self, series: Collection[str]) -> None:
         known = series if self._model is None else self._model.series()

@@ -123,4 +123,8 @@ def test_a_ledger_whose_nodes_are_not_ready_is_not_stopped_and_a_devnet_is_upgra
     user.type("devnet", "restart", "utility-1", "--dir", devnet)
     status = answer(user, "node", "status", "--node", "utility-1", *access)
     assert (status["protocol_versions"], status["protocol"]) == ([1, 2], 2)
-    user.fail("cannot return to 1", "devnet", "up", "--protocol", 1, "--dir", devnet, "--detach")
+    back = ("devnet", "up", "--protocol", 1, "--dir", devnet, "--detach")
+    user.fail("cannot return to 1", *back)
+    assert answer(user, "devnet", "down", "--dir", devnet)["stopped"]
+    user.fail("cannot return to 1", *back)
+    assert not answer(user, "devnet", "down", "--dir", devnet)["stopped"]

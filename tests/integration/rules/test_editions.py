@@ -84,6 +84,11 @@ def test_under_protocol_2_a_text_without_an_edition_gets_the_second(world: World
     assert world.ledger.rules.check(first.text).definition == first.definition
 
 
+def test_a_text_that_release_1_0_read_otherwise_is_told_how_to_keep_that_meaning(world: World):
+    assert 'write "edition 1"' in world.type("add", OLD.replace("rule old", "rule same"))
+    assert "edition 1" not in " ".join(world.ledger.rules.check(SILENT).notes)
+
+
 def test_adding_the_text_of_a_version_of_the_first_edition_changes_nothing(world: World):
     assert not world.ledger.rules.add(PHOTO).added
     output = world.type("add", OLD)
@@ -111,6 +116,13 @@ def test_before_is_a_property_where_the_twins_of_a_label_have_one(world: World):
     assert "before.reported.size" in print_rule(world.ledger.rules.check(text).definition)
     world.ledger.twins.create("repair-1", model="Repair", set={"before": {"size": 3}})
     assert "reported.before.size" in print_rule(world.ledger.rules.check(text).definition)
+
+
+def test_adding_warns_where_before_may_be_a_property_that_no_twin_has_yet(world: World):
+    text = PHOTO.replace("photo", "dent").replace("Repair", "Dent")
+    assert world.type("add", text).count("write reported.before.size for a property") == 1
+    for clear in (text.replace(" require", " edition 2 require"), f"{text} || size > 0"):
+        assert not world.ledger.rules.check(clear).guesses
 
 
 def test_adding_warns_of_what_only_the_ledger_and_the_bare_names_show(world: World):

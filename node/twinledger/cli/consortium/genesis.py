@@ -40,7 +40,7 @@ from twinledger.maintenance.joining import read_join_file
 
 _NEW_PROTOCOL_NOTE = (
     "Nodes, clients and verifiers of release 1.0.0 cannot use a ledger that begins with protocol 2."
-    " For them, create the file with --protocol 1."
+    " For them, delete the file and create it again with --protocol 1."
 )
 _EXAMPLE = """
 twinledger genesis create genesis.json --name "water of Net3" utility.join.json maker.join.json
@@ -114,13 +114,19 @@ def create(
         Rules(**named_numbers(rules, RULE_RANGES)),
         protocol,
     )
-    if protocol > 1 and not wants_json():
-        click.echo(_NEW_PROTOCOL_NOTE, err=True)
-    if not join_files:
+    if join_files:
+        _create_with_founders(file, raw, join_files, key)
+    else:
         write_new_file(file, raw)
         adding = next_command(Step.ADD_FOUNDER, genesis_file=file)
         print_answer({"file": file, "name": name}, f"Began {file}. Next: {adding}")
-        return
+    if protocol > 1 and not wants_json():
+        click.echo(_NEW_PROTOCOL_NOTE, err=True)
+
+
+def _create_with_founders(
+    file: Path, raw: bytes, join_files: tuple[Path, ...], key: Path | None
+) -> None:
     added = set[bytes]()
     for each in join_files:
         with naming_file(each):

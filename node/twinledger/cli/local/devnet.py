@@ -146,9 +146,10 @@ def up(
     prints.
     """
     fresh = not (folder / FILE_NAME).exists()
-    wanted = 2 if preview else protocol
+    wanted = protocol or (2 if preview else None)
     net = _open_or_create(folder, nodes, members, insecure, wanted or NEWEST_VERSION)
     warnings = list[str]()
+    was_down = all(net.process(each).pid is None for each in net.layout.nodes)
     try:
         with spinner(f"Starting {len(net.layout.nodes)} nodes and waiting for a leader ..."):
             net, views = net.follow(asyncio.run(net.up()))
@@ -167,6 +168,10 @@ def up(
     except KeyboardInterrupt:
         _print_stopped(take_down(folder))
         raise
+    except click.UsageError:  # only running nodes can say which protocol is in force
+        if was_down:
+            take_down(folder)
+        raise
     # Print the table once to a pipe or file, where a live table would write control characters.
     live = not detach and not wants_json() and sys.stdout.isatty()
     if not live:
@@ -182,7 +187,7 @@ def _needs_upgrade(views: list[NodeView], wanted: int) -> bool:
     state = newest_state(views)
     in_force = state.protocol_in_force if state else 1
     if in_force > wanted:
-        detail = f"the devnet runs, under protocol {in_force}, and cannot return to {wanted}"
+        detail = f"the devnet has protocol {in_force}, and cannot return to {wanted}"
         raise click.UsageError(f"{detail}: omit --protocol, or choose another folder")
     return in_force < wanted
 
