@@ -27,13 +27,13 @@ _TRIP = """2026-03-01T08:00Z,5.0
 2026-03-01T08:05Z,95.0
 2026-03-01T08:20Z,9.0
 2026-03-01T08:25Z,4.5
-2026-03-01T09:00Z,8.75
 """
-"""One excursion is over, and another has begun."""
+"""Its excursion is over, so no trigger falls due while the test runs."""
 
 NODE_QUESTIONS = [
     "approval list --all",
-    *(f"approval show {number} --full" for number in range(1, 9)),
+    # An open approval is shown with a simulation, which differs each time.
+    *(f"approval show {number} --full" for number in range(1, 9) if number % 4),
     f"access list --model {_BOX}",
     "rule show utility/cold",
     *(

@@ -382,13 +382,14 @@ def test_what_the_release_left_open_under_protocol_2_goes_on(site, user, answers
     assert sorted(statuses) == sorted(["open", "executed", "declined", "withdrawn"] * 2)
     user.run("""
         approval approve 4 --as maintenance/lead
-        twin correct old-box temperature 2026-03-01T08:05Z 9.25 --reason 'once more'
+        twin correct old-box temperature 2026-03-01T08:05Z 9.25 --reason slip --as maintenance/admin
         twin record old-box temperature 9 --time 2026-03-01T09:40Z --as maintenance/admin
+        twin record old-box temperature 9 --time 2026-03-01T10:00Z --as maintenance/admin
     """)
     assert user.ask("twin get old-offered")[1][0]["owner"] == "maintenance"
     _, (totals,) = user.ask(f"twin totals old-box temperature {story.MARCH}")
-    assert [(each["sum"], each["corrections"]) for each in totals["totals"]] == [(45.5, 2)]
-    assert user.run("twin history old-box").count("excursion") == 3
+    assert [(each["sum"], each["corrections"]) for each in totals["totals"]] == [(45.75, 2)]
+    assert user.run("twin history old-box").count("raise the event excursion") == 2
 
 
 def test_backups_are_restored_and_extended(site, user, answers):
