@@ -6,6 +6,7 @@ from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Count, Seconds, Time
 from twinledger.arguments.names import KeyName, TwinName
 from twinledger.client import operations
+from twinledger.client.approvals.kept_policy import kept_content_warnings
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.models import Models
@@ -251,6 +252,7 @@ class AccessControl:
         operation = operations.transfer_twin(
             twin_id, new_owner, expected_version=expected_version, rules=rules
         )
+        warn(await kept_content_warnings(self._session, [operation]))
         return await self._sender.commit(operation, timeout_seconds, authors)
 
     async def policy(

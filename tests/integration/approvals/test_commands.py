@@ -272,3 +272,24 @@ def test_accepting_a_rule_names_the_approvals_that_it_voids_and_the_list_agrees(
     statuses = {row[0]: row[1] for row in rows}
     assert [statuses[str(each)] for each in numbers.values()] == ["outdated", "WAITS"]
     assert "not checked" not in buyer.type("approval", "approve", numbers["spared"])
+
+
+def test_both_sides_of_a_sale_learn_which_private_values_the_buyer_does_not_get(
+    seller: Person, buyer: Person, ben: Person
+):
+    seller.type("twin", "create", "meter-5")
+    seller.type("twin", "set", "meter-5", "cost=1", "old=2", "--for", "member:utility")
+    seller.type("twin", "set", "meter-5", "price=3", "--for", "member:maintenance")
+    seller.type("twin", "erase", "meter-5", "old", "--yes")
+    kept = (
+        "Private values and files keep their readers, so maintenance does not get reported/cost"
+        " with meter-5. To hand those over, share them before the transfer."
+    )
+    asked = seller.json("access", "transfer", "meter-5", "maintenance", *ASK)
+    show = "approval", "show", asked["number"]
+    assert asked["warnings"][:1] == buyer.json(*show)["warnings"] == [kept]
+    assert buyer.json("approval", "approve", asked["number"], "--dry-run")["warnings"] == [kept]
+    assert "rivate" not in ben.type(*show)  # he may not see the twin
+
+    seller.type("twin", "share", "meter-5", "cost", "member:maintenance")
+    assert "warnings" not in buyer.json("approval", "approve", asked["number"])

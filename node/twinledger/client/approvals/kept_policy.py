@@ -1,4 +1,4 @@
-"""Warns a buyer of the rights that others keep: a transfer leaves a twin's policy as it is."""
+"""Warns of what others keep: a transfer leaves a twin's policy and its readers as they are."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -7,6 +7,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
 from twinledger.client.reading.best_effort import best_effort, some
 from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import listing
@@ -34,6 +35,26 @@ async def kept_policy_warnings(session: Session, operations: Sequence[Operation]
             f"The policy of {some(unseen)} stays with a transfer, and could not be read in full."
             " Others may keep rights, so have an admin read it first."
         )
+    return warnings + await kept_content_warnings(session, operations)
+
+
+async def kept_content_warnings(session: Session, operations: Sequence[Operation]) -> list[str]:
+    """Names the private values and files that buyers do not hold, as far as the caller sees."""
+    transfers = [each.transfer_twin for each in operations if each.HasField("transfer_twin")]
+    warnings: list[str] = []
+    async with best_effort(session, None):
+        for transfer in transfers[:_TWINS_MAX]:
+            buyer = transfer.new_owner
+            with suppress_codes(Code.TWIN_NOT_FOUND):
+                twin = await PlainReads(session).twin(transfer.twin_id, None)
+                present = (each for each in twin.contents if not each.erased)
+                if kept := [each.path for each in present if buyer not in each.present_holders]:
+                    text = (
+                        f"Private values and files keep their readers, so {buyer} does not get"
+                        f" {some(kept)} with {transfer.twin_id}. To hand those over, share them"
+                        " before the transfer."
+                    )
+                    warnings.append(printable(text))
     return warnings
 
 
