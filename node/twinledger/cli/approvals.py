@@ -36,6 +36,8 @@ from twinledger.client import (
     RuleRecord,
     proofs,
 )
+from twinledger.client.approvals.asker import buyers_by_admin
+from twinledger.client.connection.warning import warn
 from twinledger.client.records.approvals import SIGNATURES_MISSING
 from twinledger.client.rule_warnings.terms import coming_with
 from twinledger.ledger.catalogue.steps import Step
@@ -165,8 +167,22 @@ async def _read(
     for version in dict.fromkeys(it for each in approval.operations for it in _agreed_to(each)):
         with suppress_codes(Code.UNKNOWN_RULE, Code.BAD_REQUEST):  # it may add that one first
             rules[version] = await ledger.rules.get(version)
-    is_open = approval.status is ApprovalStatus.OPEN
-    return approval, await ledger.approvals.preview(number) if is_open else None, rules
+    if approval.status is not ApprovalStatus.OPEN:
+        return approval, None, rules
+    own, parties = ledger.identity, [seat.party for seat in approval.seats]
+    if (
+        own
+        and own.member in buyers_by_admin(approval.operations, parties)
+        and f"member:{own.member}:admin" in approval.unanswered
+        and not (approval.waits_for_me or own.name == approval.asker)
+    ):
+        text = (
+            f"{own.name} cannot approve this sale: it asks the admins of {own.member}, and no"
+            " delegate, not even one who was admitted since. Have an admin approve it, or have"
+            f" {approval.asker} ask again once there is a delegate."
+        )
+        warn([printable(text)])
+    return approval, await ledger.approvals.preview(number), rules
 
 
 def _agreed_to(operation: Operation) -> Sequence[str]:

@@ -95,12 +95,14 @@ def test_a_buyer_reads_the_rule_that_comes_with_a_twin_and_ends_it_only_with_its
     assert "One rule comes with sold-1" in asked
     assert "member:maintenance:admin" in asked
     assert "ends the rule" not in asked
+    assert "Only an admin of maintenance can approve this sale" in asked
 
     number = asked.split()[asked.split().index("Approval") + 1]
     page = world.type("approval", "show", number, by=BUYER)
     assert "One rule comes with sold-1: utility/cycles@1." in page
     assert "require reported.n < 9" in page
     assert "would END" not in page
+    assert "cannot approve" not in page
     approved = User().follow(Step.APPROVE, page)
     assert approved.index("require reported.n < 9") < approved.index("It was executed.")
     assert world.bound("sold-1") == [("utility/cycles@1", True)]
@@ -301,17 +303,24 @@ def test_removing_the_last_party_of_a_rule_is_warned_of(world: World):
 def test_a_delegate_of_the_buyer_can_agree_to_the_rules_and_an_operator_cannot(world: World):
     dora = Identity.generate("maintenance/dora")
     dora.save(world.layout.key_file(dora.name))
+    world.utility.rules.add('rule lent for model "Lent" follows the twin require true', accept=True)
+    world.utility.twins.create("lent-1", model="Lent")
+    sale = ("access", "transfer", "lent-1", "maintenance")
+    early = world.json(*sale, *ASK)["number"]
     world.partner.identities.admit(dora.name, dora.public_key, Role.DELEGATE)
     try:
-        ledger = world.utility
-        ledger.rules.add('rule lent for model "Lent" follows the twin require true', accept=True)
-        ledger.twins.create("lent-1", model="Lent")
-        sale = ("access", "transfer", "lent-1", "maintenance")
+        for text in (
+            world.type("approval", "show", early, by=dora.name),
+            world.fail("NOT_AN_APPROVER", "approval", "approve", early, by=dora.name),
+        ):
+            assert "maintenance/dora cannot approve this sale" in text
+            assert "or have utility/admin ask again" in " ".join(text.split())
         key = world.layout.key_file("maintenance/ben")
         assert "--ask --reason" in world.fail("ACCESS_DENIED", *sale, "--also-sign", key)
         asked = world.json(*sale, *ASK)
         assert asked["parties"] == ["member:maintenance:admin", "member:maintenance:delegate"]
         assert asked["required"] == 1
+        assert "Only an admin" not in str(asked)
         output = world.type("approval", "approve", asked["number"], by=dora.name)
         assert output.index("require true") < output.index("It was executed.")
     finally:

@@ -1,6 +1,6 @@
 """Asks for an approval, after checking that it is needed and that its operations could succeed."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
@@ -32,6 +32,10 @@ from twinledger.v1 import consortium_service_pb2 as pb
 from twinledger.v1.operation_pb2 import AskApproval
 
 _PARTY_BYTES: Final = 144
+_ONLY_ADMINS: Final = (
+    "Only an admin of {} can approve this sale, and a mirror's inbox usually signs for none. A"
+    " delegate can approve it only if you ask after that delegate was admitted."
+)
 
 
 class _Checked(NamedTuple):
@@ -49,6 +53,16 @@ async def require_protocol_2(
     state = await session.read(read_consortium, timeout_seconds)
     if state.protocol_in_force == 1:
         raise LedgerError(Code.PROTOCOL_TOO_OLD, f"{things} need version 2")
+
+
+def buyers_by_admin(changes: Sequence[Operation], parties: Collection[str]) -> list[str]:
+    """Returns the buyers for whom a delegate could agree to rules, but only admins are asked."""
+    buyers = {each.transfer_twin.new_owner for each in changes if each.transfer_twin.rules}
+    return [
+        each
+        for each in sorted(buyers)
+        if f"member:{each}:admin" in parties and f"member:{each}:delegate" not in parties
+    ]
 
 
 class Asker:
@@ -85,6 +99,8 @@ class Asker:
         waiting, answer = _split(checked.operations)[1], checked.answer
         await sender.warn_before(waiting, (), seconds)
         warn(map(printable, _warnings(waiting, checked)))
+        buyers = [] if terms.approvers else buyers_by_admin(waiting, answer.parties)
+        warn(printable(_ONLY_ADMINS.format(each)) for each in buyers)
         transaction = [*recounts, build(waiting, answer.parties, required=answer.required)]
         number, receipt, time_us = None, None, self._session.time.now_us
         if not terms.dry_run:
