@@ -146,6 +146,19 @@ def test_many_changes_are_all_checked_before_the_first_is_sent(world: World) -> 
     assert world.samples(pack) == [SLIP[1], (SLIP[2][0], 7)]
 
 
+def test_a_series_whose_samples_were_all_withdrawn_is_not_called_unknown(world: World) -> None:
+    pack, twins = world.twin(SLIP[:1]), world.ledger.twins
+    twins.correct_many(pack, "soh", [SampleChange(NEW_YEAR, 20, withdrawn=True)], reason="r")
+    hour, text = (NEW_YEAR, NEW_YEAR + HOUR_US), f"^All samples of soh of {pack} were withdrawn.$"
+    with pytest.warns(LedgerWarning, match=text):
+        totals = twins.totals(pack, "soh", *hour)
+    assert (totals.count, totals.corrections) == (0, 1)
+    with pytest.warns(LedgerWarning, match=text):
+        assert world.samples(pack) == []
+    with pytest.warns(LedgerWarning, match="has no series sho"):
+        twins.totals(pack, "sho", *hour)
+
+
 def test_of_two_values_for_one_time_the_caller_names_the_wrong_one(world: World) -> None:
     with pytest.warns(LedgerWarning, match="both count"):
         pack = world.twin([(NEW_YEAR, 1), (NEW_YEAR, 2)])
