@@ -251,3 +251,13 @@ def test_another_value_for_a_recorded_time_stops_until_an_option_decides(run: Ru
         assert (answer["recorded"], answer["skipped"], answer["conflicts"]) == counts
     printed = run("twin", "samples", "meter", "kWh °").stdout.splitlines()
     assert printed[-1] == "2020-01-01T07:55:00Z,47.1"
+
+
+def test_a_conflict_shows_the_letters_of_both_texts(run: Run) -> None:
+    json_of(run, "twin", "create", "desk")
+    record = ("twin", "record", "desk", "clerk", "--csv", "a.csv")
+    Path("a.csv").write_text("2020-01-01T08:00Z,Müller\n", encoding="utf-8")
+    json_of(run, *record)
+    Path("a.csv").write_text("2020-01-01T08:00Z,Möller\n", encoding="utf-8")
+    stopped = " ".join(run(*record).stderr.split())
+    assert 'has "Möller" for 2020-01-01T08:00:00Z, where "Müller" is recorded' in stopped

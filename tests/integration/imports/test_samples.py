@@ -90,7 +90,7 @@ def test_another_value_for_a_recorded_time_stops_until_an_option_decides(
     words = "import", file(*table([1, 9, 3])), "--twin", twin, "--yes"
     stopped = command(*words)
     assert (stopped.exit_code, "IMPORT_CONFLICT" in stopped.stderr) == (1, True)
-    assert "is 2 and 9" in stopped.stdout
+    assert "is 2 in the ledger and 9 in the import" in stopped.stdout
     assert [row[1] for row in refused_rows()] == ["3"]
     assert ledger.twins.samples(twin, "flow").values == [1, 2]
     for _ in range(2):

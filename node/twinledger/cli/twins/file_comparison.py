@@ -8,9 +8,8 @@ from twinledger.cli.shell.sample_files import SampleFile
 from twinledger.client import Ledger, PropertyValue, SampleChange, Samples, Timestamp
 from twinledger.client.connection.warning import redirected
 from twinledger.client.reading.series.corrected_hours import FormerSamples, former_samples
-from twinledger.exchange.tables.cells import cell_text
+from twinledger.exchange.tables.cells import value_label
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.series.totals import sample_bytes
 
@@ -101,7 +100,7 @@ def conflict_error(file: SampleFile, conflicts: Mapping[int, str]) -> LedgerErro
 
 
 def _text(value: PropertyValue) -> str:
-    return printable(cell_text(value, True), 60)
+    return value_label(value, 60)
 
 
 def _identity(time_us: int, value: PropertyValue) -> bytes:

@@ -297,8 +297,9 @@ class SampleComparison:
             other = hour.values[next(each for each in indexes if each != missing[-1])]
         else:
             return missing
-        time = Timestamp(time_us).isoformat()
-        detail = f"{series} at {time} is {value_text(other)} and {value_text(value)}"
+        both = "{} in the ledger and {} in the import" if others else "{} and {}"
+        values = both.format(value_text(other), value_text(value))
+        detail = f"{series} at {Timestamp(time_us).isoformat()} is {values}"
         return missing if self._comparison.conflict(position, cause, detail) else []
 
     def _position(self, hour: Hour, index: int) -> Position:
