@@ -415,6 +415,41 @@ def test_an_old_file_undoes_a_correction_only_on_request(
     assert world.samples(pack) == SLIP
 
 
+@pytest.mark.parametrize("command_name", ["import", "record"])
+def test_undoing_a_correction_makes_no_other_time_count_twice(
+    world: World, tmp_path: Path, command_name: str
+) -> None:
+    with pytest.warns(LedgerWarning):
+        pack = world.twin([(NEW_YEAR, 18), (NEW_YEAR, 19), *SLIP[1:]])
+    world.ledger.twins.correct(pack, "soh", NEW_YEAR + QUARTER, 21, reason="mistaken")
+    command = *importing(command_name, pack, tmp_path), "--on-conflict", "write"
+    refusal = world.run(*command, "--correct", "--reason", "undo", text=WRONG, code=1)
+    assert "not clear which to correct" in refusal.output
+    assert [value for _, value in world.samples(pack)] == [18, 19, 21, 5]
+    world.ledger.twins.withdraw(pack, "soh", SLIP[2][0], reason="mistaken")
+    clear = WRONG.replace("2026-01-01T00:00Z,20\n", "")
+    world.run(*command, "--correct", "--reason", "undo", text=clear)
+    assert [value for _, value in world.samples(pack)] == [18, 19, 2100, 5]
+
+
+@pytest.mark.parametrize("command_name", ["import", "record"])
+@pytest.mark.parametrize(
+    ("old", "lines"),
+    [(-0.0, ["-0.0"]), (0.0, ["-0.0"]), (85, ["85", "21"])],
+    ids=["minus zero", "other zero", "beside the new value"],
+)
+@pytest.mark.full
+def test_no_form_of_a_replaced_value_comes_back_unasked(
+    world: World, tmp_path: Path, command_name: str, old: float, lines: list[str]
+) -> None:
+    pack = world.twin([(NEW_YEAR, old)])
+    world.ledger.twins.correct(pack, "soh", NEW_YEAR, 21, reason="slip")
+    text = "time,soh\n" + "".join(f"2026-01-01T00:00Z,{each}\n" for each in lines)
+    command = importing(command_name, pack, tmp_path)
+    world.run(*command, "--correct", "--reason", "nightly", text=text, code=1)
+    assert world.samples(pack) == [(NEW_YEAR, 21)]
+
+
 def test_an_export_has_the_corrected_samples_and_counts_the_corrections(
     world: World, tmp_path: Path
 ) -> None:

@@ -7,11 +7,14 @@ from typing import NamedTuple
 from twinledger.cli.shell.sample_files import SampleFile
 from twinledger.client import Ledger, PropertyValue, SampleChange, Samples, Timestamp
 from twinledger.client.connection.warning import redirected
-from twinledger.client.reading.series.corrected_hours import FormerSamples, former_samples
+from twinledger.client.reading.series.corrected_hours import (
+    FormerSamples,
+    former_samples,
+    sample_identity,
+)
 from twinledger.exchange.tables.cells import value_label
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.series.totals import sample_bytes
 
 
 class Compared(NamedTuple):
@@ -55,8 +58,8 @@ def compared(
     recorded, without any conflict. A value that a correction replaced is a conflict unless
     `may_undo`, because an old file would undo that correction.
     """
-    lines = [*map(_identity, file.times_us, file.values)]
-    counts, missing = Counter(_identity(*sample) for sample in known), []
+    lines = [*map(sample_identity, file.times_us, file.values)]
+    counts, missing = Counter(sample_identity(*sample) for sample in known), []
     for index, line in enumerate(lines):
         if counts.get(line):
             counts[line] -= 1
@@ -64,7 +67,7 @@ def compared(
             missing.append(index)
     in_file, others = set(lines), defaultdict[int, list[PropertyValue]](list)
     for time_us, value in known if missing else ():
-        if _identity(time_us, value) not in in_file:
+        if sample_identity(time_us, value) not in in_file:
             others[time_us].append(value)
     new_counts, result = Counter(file.times_us[each] for each in missing), Compared([], [], {})
     for index in missing:
@@ -76,15 +79,16 @@ def compared(
         result.indexes.append(index)
         if values and undoes:
             result.conflicts[index] = (
-                f"which a correction has replaced by {_text(values[-1])}. Only --correct with"
-                " --on-conflict write undoes that"
+                f"which a correction has replaced by {_text(values[-1])}. --correct with"
+                " --on-conflict write undoes that, but also brings back withdrawn samples"
             )
         elif values:
             doubt = "That time has several values, so it is not clear which to correct"
             outcome = doubt if corrects else "Both would count"
             result.conflicts[index] = f"where {_text(values[-1])} is recorded. {outcome}"
-        elif lines[index] in former.withdrawn:
-            result.conflicts[index] = "which a correction has withdrawn. It would count again"
+        elif lines[index] in former.every:
+            change = "withdrawn" if lines[index] in former.withdrawn else "replaced"
+            result.conflicts[index] = f"which a correction has {change}. It would count again"
     return result
 
 
@@ -101,8 +105,3 @@ def conflict_error(file: SampleFile, conflicts: Mapping[int, str]) -> LedgerErro
 
 def _text(value: PropertyValue) -> str:
     return value_label(value, 60)
-
-
-def _identity(time_us: int, value: PropertyValue) -> bytes:
-    """Returns what two equal samples share: 5 equals 5.0 and 0 equals -0.0, but 1 is not true."""
-    return sample_bytes(time_us, 0 if type(value) is float and not value else value)

@@ -363,15 +363,18 @@ async def _lacking(
     if not sending.force:
         known, former = await recorded_before(ledger, twin_id, series, file)
     file = with_recorded_words(file, source, known)
+    corrects = bool(sending.correction_reason)
+    may_undo = corrects and sending.on_conflict == "write"
     indexes, changes, conflicts = compared(
-        file,
-        known,
-        former,
-        corrects=bool(sending.correction_reason),
-        may_undo=sending.on_conflict == "write",
+        file, known, former, corrects=corrects, may_undo=may_undo
     )
-    if conflicts and sending.on_conflict == "stop":
+    if may_undo:  # whoever corrects does not want both values of a time to count
+        taken_us = set(known.times_us)
+        conflicts = {it: text for it, text in conflicts.items() if file.times_us[it] in taken_us}
+    if conflicts and (may_undo or sending.on_conflict == "stop"):
         conflict = conflict_error(file, conflicts)
+        if may_undo:
+            conflict.detail += ". --correct never adds a second sample, so remove such lines"
         if not sending.dry_run:
             raise conflict
         click.echo(f"Without --dry-run this would stop: {conflict.detail}.", err=True)

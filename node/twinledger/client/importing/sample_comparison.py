@@ -32,6 +32,7 @@ from twinledger.client.reading.series.corrected_hours import (
     corrections_of_hours,
     former_samples,
     hour_of,
+    sample_identity,
 )
 from twinledger.client.reading.series.recorded_samples import read_samples
 from twinledger.client.reading.verified_reads import Reads
@@ -44,7 +45,7 @@ from twinledger.ledger.escapes import path_name, twin_name
 from twinledger.ledger.limits import HOUR_US
 from twinledger.twins.series.corrections import SampleChange
 from twinledger.twins.series.range_totals import Totals
-from twinledger.twins.series.totals import chain_samples, sample_bytes
+from twinledger.twins.series.totals import chain_samples
 
 _Recorded: TypeAlias = Sequence[tuple[int, Any]]
 
@@ -53,8 +54,8 @@ _WINDOW_SAMPLES: Final = 100_000
 _PRUNED: Final = "the ledger has other samples in this hour, and no node keeps their blocks"
 _WITHDRAWN: Final = "the sample was withdrawn by a correction"
 _REPLACED: Final = (
-    "a correction has replaced this value; --on-conflict skip keeps the correction, and only"
-    " --correct with --on-conflict write undoes it"
+    "a correction has replaced this value; --on-conflict skip keeps the correction; --correct with"
+    " --on-conflict write undoes it, but also brings back withdrawn samples and replaces properties"
 )
 _UNCLEAR: Final = "the time has several values, so it is not clear which to correct"
 _TOO_MANY: Final = f"an import corrects at most {CORRECTIONS_MAX:,} samples; check zone and unit"
@@ -188,7 +189,7 @@ class SampleComparison:
             return hour
         kept = []
         for index, (time_us, value) in enumerate(zip(hour.times_us, hour.values, strict=True)):
-            if sample_bytes(time_us, value) in former.withdrawn:
+            if sample_identity(time_us, value) in former.withdrawn:
                 detail = f"{series} at {Timestamp(time_us).isoformat()} was {value_text(value)}"
                 if not self._comparison.conflict(self._position(hour, index), _WITHDRAWN, detail):
                     continue
@@ -281,12 +282,13 @@ class SampleComparison:
             return []
         time_us, value = hour.times_us[missing[-1]], hour.values[missing[-1]]
         position = self._position(hour, missing[-1])
+        planned = self._comparison.corrections
+        may_undo = bool(planned.reason) and self._comparison.on_conflict is OnConflict.WRITE
         if others := [each for each in recorded if unmatched[identity(each)]]:
             cause, other = "the time already has another value in the ledger", others[0]
-            is_written = self._comparison.on_conflict is OnConflict.WRITE
-            if not is_written and sample_bytes(time_us, value) in former.every:
+            if not may_undo and sample_identity(time_us, value) in former.every:
                 cause = _REPLACED
-            elif (planned := self._comparison.corrections).reason:
+            elif planned.reason:
                 is_clear = unmatched.total() == len(missing) == 1
                 if is_clear and planned.count < CORRECTIONS_MAX:
                     planned.add(series, position, SampleChange(time_us, other, value))
@@ -300,6 +302,9 @@ class SampleComparison:
         both = "{} in the ledger and {} in the import" if others else "{} and {}"
         values = both.format(value_text(other), value_text(value))
         detail = f"{series} at {Timestamp(time_us).isoformat()} is {values}"
+        if may_undo:  # whoever corrects does not want both values to count
+            self._comparison.refuse(position, cause, detail, count=len(missing))
+            return []
         return missing if self._comparison.conflict(position, cause, detail) else []
 
     def _position(self, hour: Hour, index: int) -> Position:

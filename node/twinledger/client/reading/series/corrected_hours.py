@@ -9,6 +9,7 @@ from contextlib import aclosing
 from typing import Final, NamedTuple, TypeAlias
 
 from twinledger.client.reading.verified_reads import Reads
+from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.names import TwinId
@@ -111,8 +112,13 @@ async def read_corrections(
                 yield correction_key(key, number), correction
 
 
+def sample_identity(time_us: int, value: CanonicalValue) -> bytes:
+    """Returns what two equal samples share: 5 equals 5.0 and 0 equals -0.0, but 1 is not true."""
+    return sample_bytes(time_us, 0 if type(value) is float and not value else value)
+
+
 class FormerSamples(NamedTuple):
-    """The samples that corrections have taken away, as `sample_bytes`.
+    """The samples that corrections have taken away, as `sample_identity`.
 
     Attributes:
         every: All of them.
@@ -127,6 +133,6 @@ def former_samples(corrections: Iterable[Correction]) -> FormerSamples:
     """Returns the old values of corrections, which an old file would bring back."""
     changes = [change for each in corrections for change in each.changes]
     times_us = {each.time_us for each in changes if each.withdrawn}
-    old = {sample_bytes(each.time_us, each.old): each.time_us for each in changes}
+    old = {sample_identity(each.time_us, each.old): each.time_us for each in changes}
     withdrawn = (sample for sample, time_us in old.items() if time_us in times_us)
     return FormerSamples(frozenset(old), frozenset(withdrawn))
