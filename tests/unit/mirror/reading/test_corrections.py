@@ -318,6 +318,24 @@ def test_an_alarm_and_a_ranking_say_that_a_reading_was_withdrawn(request, kind):
         assert warnings(by=GUEST) == []
 
 
+@pytest.mark.parametrize("kind", _DATABASES)
+def test_a_twin_that_is_ranked_is_not_called_withdrawn(request, kind):
+    with Correcting(empty_database(request, kind)) as ledger:
+        ledger.run(op.create_twin("pack"), op.create_twin("plate", [op.set_property("soh", 9)]))
+        ledger.record("pack", "soh", [(TIMES_US[0], 91.0), (TIMES_US[1], 58.0)])
+        ledger.record("plate", "soh", [(TIMES_US[1], 58.0)])
+        for name in ("pack", "plate"):
+            ledger.correct(name, "soh", SampleChange(TIMES_US[1], 58.0, withdrawn=True))
+        whole = ledger.ask(ranking.rank, "soh", limit=1)
+        ledger.writer.clear()
+        ledger.writer.append(pruned(*ledger.blocks))  # it has the totals, but not the samples
+        ledger.writer.replace_state(ledger.height, ledger.states[-1])
+        copied = ledger.ask(ranking.rank, "telemetry/soh")
+        assert [each.max for each in (*copied.twins, *whole.twins)] == [91, 91]
+        notes = [[it for it in each.warnings if "withdrawn" in it] for each in (copied, whole)]
+        assert notes == [[NOT_RANKED.replace("pack", "plate")], []]
+
+
 def test_a_trial_replays_the_corrected_values_and_says_so(fleet):
     text = f'rule low for model "{MODEL}" edition 1 {CLAIM}'
     trial = fleet.ask(replaying.try_rule, text, since_us=0)

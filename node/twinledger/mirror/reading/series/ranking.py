@@ -113,7 +113,7 @@ def rank(
         warnings += (f"{path} has values in this period, but no numbers or booleans to rank.",)
     if order.total and (twin_id := figures.twin_with_others()):
         warnings += (samples.others_warning(twin_id, path, boolean=boolean),)
-    warnings += _withdrawn_warning(view, path, where, period)
+    warnings += _withdrawn_warning(figures, path, where, order)
     bounds = (each for each in (from_us, to_us) if each is not None)
     if by is Statistic.INCREASE or boolean or any(each % HOUR_US for each in bounds):
         warnings += arrivals.missing_in(view, period)
@@ -122,8 +122,11 @@ def rank(
     return Ranking(ranked, order.total, view.height, "" if len(named) > 1 else min(named), warnings)
 
 
-def _withdrawn_warning(view: View, path: str, where: Filter, period: Period) -> tuple[str, ...]:
+def _withdrawn_warning(
+    figures: "_Figures", path: str, where: Filter, order: _Order
+) -> tuple[str, ...]:
     """Names the twins that are not ranked because all their samples in a period were withdrawn."""
+    view, period = figures.view, figures.period
     key = next(filter(is_series, keys_of(path)), None)
     if key is None or not sample_values.corrected_height(view):
         return ()
@@ -141,7 +144,18 @@ def _withdrawn_warning(view: View, path: str, where: Filter, period: Period) -> 
             remaining.scalar_subquery().is_(None),
         )
     )
-    twin_ids = [each for (each,) in view.rows(query.distinct().limit(CONVERTED_MAX))]
+    twin_ids = {each for (each,) in view.rows(query.distinct().limit(CONVERTED_MAX))}
+    if twin_ids:  # a twin may be ranked by a property, or by totals whose samples the mirror lacks
+        withdrawn = select(query.cte())
+        holders = {
+            each: ids.where(ids.selected_columns[0].in_(withdrawn))
+            for each, ids in figures.holders.items()
+        }
+        narrowed = figures._replace(holders=holders)
+        counted = narrowed.first(Statistic.COUNT, CONVERTED_MAX, ascending=True)
+        twin_ids -= {each.twin_id for each in (*counted.entries, *order.entries)}
+    for twin_id in sorted(twin_ids)[:RANKED_MAX]:  # more than are named
+        rights.confirm(view, twin_id, [key])
     text = f"Not ranked, since all samples of this period were withdrawn: {some_of(twin_ids)}."
     return (text,) if twin_ids else ()
 
