@@ -43,8 +43,6 @@ _SWITCH_INTERVAL_S: Final = 0.0005
 _GC_THRESHOLDS: Final = 5_000, 0, 80
 """With a few hundred transactions in flight, their objects are gone before a collection is due."""
 
-"""Cancelled calls end within moments; this only keeps a faulty one from holding up the stop."""
-
 EX_DATAERR: Final = 65
 EX_SOFTWARE: Final = 70
 EX_TEMPFAIL: Final = 75

@@ -25,6 +25,7 @@ from twinledger.storage.disk.failure import OutOfFiles
 from twinledger.storage.folder.data_folder import DataFolder
 
 _CALLS_END_S: Final = 5.0
+"""Cancelled calls end within moments; this only keeps a faulty one from holding up the stop."""
 _LOOK_FOR_KEYS_S: Final = 1.0
 _SAVE_MEMORY_EVERY_S: Final = 5.0
 """The peer memory guards against operators, not crashes."""

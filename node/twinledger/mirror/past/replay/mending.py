@@ -85,10 +85,8 @@ def has_past(connection: Connection) -> bool:
 def oldest_body(connection: Connection) -> int:
     """Returns the first block that a node must have, to give all stored transactions again."""
     newest, blocks = read_position(connection).next_height - 1, schema.blocks.c
-    queries = (
-        select(func.min(blocks.height)).where(
-            blocks.transactions > 0
-        ),  # an empty one needs no body
+    queries = (  # an empty block needs no body
+        select(func.min(blocks.height)).where(blocks.transactions > 0),
         select(func.min(schema.transactions.c.height)),
     )
     return min(connection.scalar(each) or newest for each in queries)
