@@ -349,6 +349,14 @@ def test_without_a_wheel_plyvel_is_compiled(checkout: Checkout) -> None:
     assert "compiling" in out
 
 
+@pytest.mark.parametrize(("wheel", "is_isolated"), [("true", False), ("false", True)])
+def test_packages_without_a_wheel_get_their_own_build_tools(checkout, wheel, is_isolated) -> None:
+    checkout.installs('echo "$*" >arguments', wheel=wheel)
+    checkout.have_programs("g++")
+    assert checkout.run()[0] == 0
+    assert ("--no-build-isolation" not in (checkout.root / "arguments").read_text()) == is_isolated
+
+
 @pytest.mark.parametrize(
     "command",
     [
