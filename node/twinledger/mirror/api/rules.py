@@ -126,7 +126,7 @@ async def list_alarms(
 ) -> Response:
     """Returns the raised events that nobody has closed, those of the newest block first.
 
-    You get those whose path `event/NAME` you may read. To close some, post a `close_alarm`.
+    You get those whose path `event/NAME` you may read. A twin's `alarms/close` closes some.
     """
     page = await asker.ask(alarms.page, where, limit=limit, after=after)
     return await page_answer(asker.request, page)

@@ -219,6 +219,17 @@ def test_a_node_that_sees_the_leader_hold_back_block_time_calls_for_another() ->
     run_story(story)
 
 
+def test_a_newcomer_that_catches_up_slowly_does_not_accuse_the_leader_of_old_blocks() -> None:
+    def story(node: Led, watching: LeaderWatch, _: list[float]) -> None:
+        node.take_block(b"one")
+        watching.node_id = NodeId("newcomer")
+        for height, arrived_s in ((1, 1_000), (2, 1_010)):
+            watching.executed(executed(node, height, arrived_s, arrived_s - 60, b"one"))
+        assert watching.warnings() == []
+
+    run_story(story)
+
+
 def test_a_node_that_withholds_the_leaders_blocks_reports_that_and_not_a_stalled_leader(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
