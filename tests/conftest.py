@@ -13,7 +13,7 @@ from typing import TypeVar
 
 import nacl.bindings
 import pytest
-from hypothesis import settings
+from hypothesis import given, settings, strategies
 
 from twinledger.compiled import FORM
 
@@ -95,6 +95,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 def pytest_collection_finish() -> None:
     """Keeps the modules and the thousands of tests out of all later garbage collections."""
+    # Hypothesis looks for its generator's owner at the first use, and would not see a frozen one.
+    settings(database=None)(given(strategies.none())(lambda _: None))()
     gc.collect()
     gc.freeze()
 

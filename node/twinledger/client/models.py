@@ -45,6 +45,8 @@ Document: TypeAlias = str | os.PathLike[str] | Mapping[str, Any] | Sequence[Mapp
 """The path of a DTDL file or of a folder of them, or a document as `json.load` returns it."""
 
 _NAMED_MAX: Final = 5
+Interfaces: TypeAlias = list[dict[str, Any]]
+"""DTDL as JSON. In a class with a method `list`, Python 3.14 would take that for the type."""
 
 
 class InvalidDocuments(LedgerError):  # noqa: N818 - it is a finding about the documents
@@ -151,7 +153,7 @@ class Models:
 
     async def export(
         self, *model_ids: str, prefix: str | None = None, timeout_seconds: Seconds | None = None
-    ) -> list[dict[str, Any]]:
+    ) -> Interfaces:
         """Returns models as DTDL interfaces that `add` registers as the same models.
 
         These are the named models and those whose ids begin with `prefix`, or else all. Each comes

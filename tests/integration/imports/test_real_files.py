@@ -107,16 +107,22 @@ def test_an_explorers_spreadsheet_loads_with_its_models(command, ledger, name):
 
 
 @pytest.mark.usefixtures("granted")
-def test_an_import_job_loads_and_names_the_properties_of_relationships_as_lost(command, ledger):
-    (path,) = REAL.glob("adt-ndjson/*.ndjson")
-    plan = load(command, path)
-    assert any("properties of relationships" in each for each in plan["losses"])
+def test_an_import_job_loads_once_its_models_spell_properties_as_its_relationships_do(
+    command, ledger, tmp_path
+):
+    (original,) = REAL.glob("adt-ndjson/*.ndjson")
+    stopped = command("import", original, "--yes")
+    assert stopped.exit_code == 1
+    assert "has/relationshipProperty1 is not defined" in stopped.stderr
+    path = tmp_path / original.name
+    path.write_text(original.read_text().replace("relationshipproperty", "relationshipProperty"))
+    assert load(command, path)["losses"] == {}
     for line in map(json.loads, path.read_text().splitlines()):
+        values = {key: value for key, value in line.items() if key[0] != "$"}
         if "$targetId" in line:
-            targets = [each.target_id for each in ledger.twins.get(line["$dtId"]).relationships]
-            assert targets == [line["$targetId"]]
+            (edge,) = ledger.twins.get(line["$dtId"]).relationships
+            assert (edge.target_id, edge.properties) == (line["$targetId"], values)
         elif "$dtId" in line:
-            values = {key: value for key, value in line.items() if key[0] != "$"}
             assert ledger.twins.get(line["$dtId"]).reported == values
 
 

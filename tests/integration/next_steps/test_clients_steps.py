@@ -178,11 +178,13 @@ def test_another_members_rule_acts_once_it_is_accepted_and_granted_its_rights(
     user: User, devnet: Path
 ):
     user.type("twin", "create", "boiler-1", "heat=50", "--devnet", devnet)
-    Path("too hot").write_text('rule hot for twin "boiler-1" when heat > 90 then set due = true')
+    rule = 'rule hot for twin "boiler-1" when heat > 90 then set due = true set level = 2'
+    Path("too hot").write_text(rule)
     output = user.type("rule", "add", "too hot", "--devnet", devnet, "--as", "maintenance/admin")
     output = user.follow(Step.ACCEPT_RULE, output, member="utility")
     assert "utility has accepted maintenance/hot@1" in output
-    for path in ("reported/heat", "reported/due"):
+    assert "--path reported/heat" not in output  # it reads without a grant
+    for path in ("reported/due", "reported/level"):
         assert f"--path {path} " in output
         user.follow(Step.GRANT_ACCESS, output)
         output = user.type("rule", "accept", "maintenance/hot", "--devnet", devnet)

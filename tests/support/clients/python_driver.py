@@ -6,7 +6,7 @@ import itertools
 import json
 import os
 import sys
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, aclosing
 from datetime import datetime, timedelta, timezone
 from typing import Any
@@ -94,10 +94,10 @@ class Calls:
         await self.ledger.twins.answer(request, value, error=error)
         return {"name": request.name, "value": to_json(request.value)}
 
-    async def submit(self, operations: list[str], certified: bool = False) -> Any:
+    async def submit(self, operations: Sequence[str], certified: bool = False) -> Any:
         return receipt_json(await self.ledger.submit(*parsed(operations), certified=certified))
 
-    async def submit_many(self, operations: list[str]) -> Any:
+    async def submit_many(self, operations: Sequence[str]) -> Any:
         """Streams one transaction for each operation; returns their receipts or errors in order."""
         results = [each async for each in self.ledger.submit_many(parsed(operations))]
         return [
@@ -116,7 +116,7 @@ class Calls:
             if result.error:
                 raise result.error
 
-    async def sign(self, operations: list[str], **options: Any) -> Any:
+    async def sign(self, operations: Sequence[str], **options: Any) -> Any:
         transaction = self.ledger.sign(*parsed(operations), **options)
         self.signed[transaction.id.hex()] = transaction
         return {"id": transaction.id.hex(), "raw": transaction.raw.hex()}
@@ -149,7 +149,7 @@ class Calls:
         return [twin_json(each) async for each in self.ledger.twins.list(prefix=prefix)]
 
 
-def parsed(messages: list[str]) -> list[Operation]:
+def parsed(messages: Sequence[str]) -> list[Operation]:
     return [Operation.FromString(bytes.fromhex(each)) for each in messages]
 
 

@@ -89,7 +89,7 @@ class Process:
     def is_running(self) -> bool:
         return self._unshare.poll() is None
 
-    def signal(self, number: signal.Signals) -> None:
+    def signal(self, number: int) -> None:
         """Signals process 1, or for SIGSTOP all the container's processes."""
         parent = psutil.Process(self._unshare.pid)
         until(lambda: not self.is_running or parent.children(), "the container's start")

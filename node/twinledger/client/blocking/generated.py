@@ -43,7 +43,7 @@ from twinledger.client.identities import Identities
 from twinledger.client.importing.imports import Imports
 from twinledger.client.importing.plan import ImportPlan, ImportResult, ProgressCallback
 from twinledger.client.ledger import WINDOW, Ledger
-from twinledger.client.models import AddedModels, Document, Models
+from twinledger.client.models import AddedModels, Document, Interfaces, Models
 from twinledger.client.operated_node import Leadership, OperatedNode, ShutOut
 from twinledger.client.operations import Change, Operation
 from twinledger.client.predictions import InputSamples, Predictions
@@ -1147,7 +1147,7 @@ class SyncModels:
 
     def export(
         self, *model_ids: str, prefix: str | None = None, timeout_seconds: Seconds | None = None
-    ) -> list[dict[str, Any]]:
+    ) -> Interfaces:
         """Returns models as DTDL interfaces that `add` registers as the same models.
 
         See `Models.export`.

@@ -243,14 +243,15 @@ class LeaderWatch:
     def executed(self, execution: Execution) -> None:
         """Compares the time of an executed block of the leader's term with its arrival time.
 
-        Only executed blocks count: a leader may send, and later replace, blocks with any time. A node
-        that does not vote yet is catching up, perhaps hardly faster than the blocks were made.
+        Only executed blocks count: a leader may send, and later replace, blocks with any time. A
+        node that does not vote yet is catching up, perhaps hardly faster than the blocks were made.
         """
         header, leadership = execution.header, self._leader_elsewhere()
         came_us = self.replica.arrivals.take(header.height)
         if leadership is None or came_us is None or not execution.transactions:
             return
-        if header.term == leadership[0] and self.replica.core.configuration.is_voter(self.node_id):
+        is_voter = self.replica.core.configuration.is_voter(self.node_id)
+        if header.term == leadership[0] and is_voter:
             max_lag_us = self.replica.limits().max_clock_lead_us
             if self.clock.look(came_us, leadership, header.time_us, max_lag_us):
                 logger.warning(
