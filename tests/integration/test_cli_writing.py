@@ -228,13 +228,13 @@ def test_a_retired_twin_is_marked_where_another_leads_to_it(run: Run) -> None:
         assert run("twin", "trace", "fan", *options).stdout == "fan\n  duct  retired\n"
 
 
-def test_a_model_with_properties_of_a_relationship_is_told_that_they_are_not_stored(run: Run):
+def test_only_an_offline_check_says_that_properties_of_relationships_need_protocol_2(run: Run):
     medium = {"@type": "Property", "name": "medium", "schema": "string"}
     feeds = {"@type": "Relationship", "name": "feeds", "properties": [medium]}
     model = {"@context": "dtmi:dtdl:context;3", "@id": "dtmi:utility:Duct;1", "@type": "Interface"}
     file = write_lines("duct.json", {**model, "contents": [feeds]})
-    for verb in ("check", "add"):
-        assert "under protocol 2: feeds.medium" in run("model", verb, file).stderr
+    assert "under protocol 2: feeds.medium" in run("model", "check", file).stderr
+    assert run("model", "add", file).stderr == ""
 
 
 def test_another_value_for_a_recorded_time_stops_until_an_option_decides(run: Run) -> None:

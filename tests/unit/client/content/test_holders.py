@@ -13,6 +13,7 @@ from twinledger.client import (
     Consortium,
     ConsortiumState,
     Content,
+    Cursor,
     Holder,
     HolderState,
     Identity,
@@ -203,7 +204,7 @@ async def test_a_history_is_opened_in_one_call_and_keeps_the_updates_before_a_fa
 
     async def history(_request: Any) -> Any:
         for version, operation in enumerate([put, operations.retire_twin("pump-7"), put]):
-            yield TwinUpdate("pump-7", version, operation, 0, content.origin, Mock())
+            yield TwinUpdate("pump-7", version, operation, 0, content.origin, Cursor(version, 0))
         raise LedgerError(Code.PRUNED)
 
     world = World((), {"utility": held})
