@@ -108,14 +108,18 @@ def _zip_members(path: Path, name: str) -> Generator[tuple[str, IO[bytes]], None
 
 
 class _SmallReads:
-    """A stream that refuses a huge read: tarfile reads a header of any size that it declares."""
+    """A stream that refuses a huge header, which tarfile would read, at once or in pieces."""
 
     def __init__(self, stream: Any, name: str) -> None:
         self._stream, self._name = stream, name
         self.seek, self.tell = stream.seek, stream.tell
+        self.header_bytes: int | None = 0
+        """How much was read since the last member; None while a member's content is read."""
 
     def read(self, size: int) -> bytes:
-        if not 0 <= size <= _READ_BYTES_MAX:
+        if self.header_bytes is not None:
+            self.header_bytes += size
+        if size < 0 or max(size, self.header_bytes or 0) > _READ_BYTES_MAX:
             detail = f"{self._name} has a header of more than {_READ_BYTES_MAX >> 20} MiB"
             raise LedgerError(Code.FILE_TOO_LARGE, detail)
         content: bytes = self._stream.read(size)
@@ -133,7 +137,9 @@ def _tar_members(path: Path, name: str) -> Generator[tuple[str, IO[bytes]], None
                 _check_size(path, name, count, member.offset_data + member.size)
                 _check_name(name, member.name)
                 if member.isfile() and (content := package.extractfile(member)):
+                    reads.header_bytes = None
                     yield member.name, content
+                reads.header_bytes = 0
             end = stream.seek(package.offset)
         # tarfile takes a damaged header for the end, and never reaches the stream's checksum.
         while padding := stream.read(_READ_BYTES_MAX):

@@ -184,11 +184,19 @@ def ana(request, chromium, company, axe) -> Iterator[Person]:  # noqa: F811
         yield Person(page, company, axe)
 
 
-def test_a_value_is_changed_and_a_note_added_under_protocol_1(served, tab, tmp_path):  # noqa: F811
-    with MirrorRun(served.layout, tmp_path / "mirror", "--sign") as mirror:
+@pytest.fixture
+def first(tmp_path):
+    """A devnet under protocol 1. It starts in a thread, since the browser runs a loop in this one."""
+    with ThreadPoolExecutor(1) as thread, ExitStack() as stack:
+        devnet = running_devnet(tmp_path / "D", protocol=1)
+        yield thread.submit(stack.enter_context, devnet).result().layout
+
+
+def test_a_value_is_changed_and_a_note_added_under_protocol_1(first, tab, tmp_path):  # noqa: F811
+    with MirrorRun(first, tmp_path / "mirror", "--sign") as mirror:
         with ThreadPoolExecutor(1) as thread:
             creation = operations.create_twin("edited", set={"flow": 1.5})
-            mirror.wait_for(thread.submit(submit, served.layout, creation).result().height)
+            mirror.wait_for(thread.submit(submit, first, creation).result().height)
         visit(tab, f"{mirror.url}/twins/edited")
         toolbar = tab.get_by_role("group", name="Change this twin").get_by_role("button")
         expect(toolbar).to_have_text(["Add a note or a photo", "Add a value", "Send a command"])

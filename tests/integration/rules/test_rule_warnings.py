@@ -33,7 +33,7 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
     folder = tmp_path_factory.mktemp("warnings") / "D"
     with ExitStack() as stack:
         stack.callback(User().type, "devnet", "down", "--dir", folder)
-        User().type("devnet", "up", "--nodes", 2, "--dir", folder, "--detach")
+        User().type("devnet", "up", "--nodes", 2, "--dir", folder, "--detach", "--protocol", 1)
         layout = Layout.load(folder)
         both = [layout.identity(f"{each}/admin") for each in ("utility", "maintenance")]
         ledgers = [connect_sync(profile=layout.profile, identity=each) for each in both]
@@ -97,7 +97,7 @@ def test_a_sale_names_the_rule_that_ends_by_every_way(world: World, tmp_path: Pa
 
 def test_a_missing_right_is_named_on_accepting_buying_and_rejecting(world: World):
     ledger, lack = world.utility, "lacks the permission read at reported/soh of"
-    world.partner.rules.add('rule plausible for model "Cell" edition 1 require soh <= 100')
+    world.partner.rules.add('rule plausible for model "Cell" require soh <= 100')
     world.partner.twins.create("cell-2", model="Cell", set={"soh": 1})
     ledger.catch_up()
     ledger.twins.create("cell-1", model="Cell")
@@ -143,7 +143,7 @@ def test_samples_that_a_require_misses_warn_without_a_read_for_each_call(
         return warned(ledger.twins.record, "tank", {"level": samples})
 
     ledger.twins.create("tank")
-    rule = 'rule floor for twin "tank" edition 1 require telemetry.level > 20'
+    rule = 'rule floor for twin "tank" require telemetry.level > 20'
     assert "a backdated sample" in warned(ledger.rules.add, rule, accept=True)
     assert not record(5)
     assert "These samples are older" in record(1)

@@ -98,4 +98,5 @@ def test_a_package_that_unpacks_to_too_much_is_refused_with_the_limit(read, pack
 def test_a_huge_header_is_refused_before_it_is_read(read):
     header = tarfile.TarInfo("long")
     header.type, header.size = tarfile.XHDTYPE, 2**31
-    assert refusal(read, gzip.compress(header.tobuf())).code is Code.FILE_TOO_LARGE
+    start = header.tobuf() + bytes(packages._READ_BYTES_MAX + 1)
+    assert refusal(read, gzip.compress(start, 1)).code is Code.FILE_TOO_LARGE

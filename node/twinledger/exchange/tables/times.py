@@ -354,7 +354,8 @@ def _check_pattern(pattern: str) -> None:
     # Without a year, strptime takes 1900; %Z is parsed and then dropped; %I needs %p.
     is_valid = bool(re.search("%[YyG]", pattern)) and "%Z" not in pattern
     try:
-        datetime.strptime(EPOCH.replace(tzinfo=UTC).strftime(pattern), pattern)  # noqa: DTZ007
+        if is_valid:  # Python 3.13 warns of a pattern without a year
+            datetime.strptime(EPOCH.replace(tzinfo=UTC).strftime(pattern), pattern)  # noqa: DTZ007
     except (ValueError, re.error):
         is_valid = False
     if not is_valid or ("%I" in pattern) != ("%p" in pattern):
