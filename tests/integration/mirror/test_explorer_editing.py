@@ -186,7 +186,7 @@ def ana(request, chromium, company, axe) -> Iterator[Person]:  # noqa: F811
 
 @pytest.fixture
 def first(tmp_path):
-    """A devnet under protocol 1. It starts in a thread, since the browser runs a loop in this one."""
+    """A devnet under protocol 1. It starts in a thread, since the browser has a loop here."""
     with ThreadPoolExecutor(1) as thread, ExitStack() as stack:
         devnet = running_devnet(tmp_path / "D", protocol=1)
         yield thread.submit(stack.enter_context, devnet).result().layout
