@@ -1,15 +1,20 @@
 """The IDTA's aas-test-engines judges the server, and docs/aas.md lists its results."""
 
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from aas_test_engines import api, config, http
 from aas_test_engines.result import AasTestResult, Level
 
 from tests.integration.mirror.aas.plant import Plant
 from tests.support.cli.pages import DOCS
 from twinledger.mirror.aas.routes import PROFILES
+
+if sys.version_info >= (3, 14):
+    pytest.skip("aas_test_engines.api cannot be imported on Python 3.14", allow_module_level=True)
+
+from aas_test_engines import api, config, http
 
 CASES = Path(__file__).with_name("engine_cases.txt")
 WITHOUT_THE_SLOWEST = "*~GetSubmodelElementByPath:GetSubmodelElementByPath-ValueOnly"
