@@ -16,7 +16,7 @@ PORTS = range(10_000, 32_000)
 LASTING = frozenset({"plant", "rig", "served"})
 """The fixtures whose nodes serve many files."""
 LONGEST = ("test_pages.py", "test_walks.py", "test_hostile_member.py")
-"""The files that take longest with --full. Their tests share no nodes."""
+"""The files that take longest with --full."""
 FAILURES = pytest.StashKey[Path]()
 """The file that tells how the nodes of the current test file have failed."""
 
@@ -33,15 +33,6 @@ class Folder(pytest.Package):
 
 def pytest_collect_directory(path: Path, parent: pytest.Collector) -> Folder:
     return Folder.from_parent(parent, path=path)
-
-
-def pytest_itemcollected(item: pytest.Function) -> None:
-    """Names the tests that one worker should run, because they share nodes; for long runs."""
-    variant = item.callspec.params if hasattr(item, "callspec") else {}
-    if lasting := LASTING.intersection(variant):  # each change of database starts a new mirror
-        item.add_marker(pytest.mark.xdist_group(f"{min(lasting)}.{variant[min(lasting)]}"))
-    elif item.path.name not in LONGEST:
-        item.add_marker(pytest.mark.xdist_group(f"{item.path.parent.name}.{item.path.stem}"))
 
 
 @pytest.hookimpl(trylast=True)

@@ -20,7 +20,7 @@ from tests.support.containers.runtime import Container, Machine
 from twinledger.credentials.certificates import fingerprint
 from twinledger.credentials.profile import Profile
 
-pytestmark = [pytest.mark.full, pytest.mark.timeout(3600), pytest.mark.xdist_group("image")]
+pytestmark = [pytest.mark.full, pytest.mark.timeout(3600)]
 
 REQUIRED = {"image": "x:1", "ledgerConfigMap": "ledger", "node.id": "a-1", "node.keysSecret": "k"}
 EVERYTHING = REQUIRED | {
