@@ -25,6 +25,8 @@ from twinledger.storage.chain.records import (
     OLDEST_KEY,
     PAGE_PREFIX,
     RECEIPTS_FROM_KEY,
+    block_updates_key,
+    decode_block_updates,
     decode_receipts,
     encode_height,
     header_key,
@@ -68,7 +70,21 @@ class Tolerance:
                 for each in (value, record)
             )
             return expected == stored
-        return key == OLDEST_KEY or (old and value is None and kind == b"t")
+        return key == OLDEST_KEY or (
+            old
+            and kind == b"t"
+            and (value is None or (record is None and self._may_be_effect(key[1:], height or 0)))
+        )
+
+    def _may_be_effect(self, history_id: bytes, height: int) -> bool:
+        """Returns whether an id may be an effect's, which a snapshot takes for a transaction's.
+
+        The first update of an approval or a trigger is an effect, and so follows an operation.
+        """
+        record = self.expected.get(block_updates_key(height))
+        updates = decode_block_updates(height, record) if record else ()
+        positions = [at.operation_index for _, at in updates if at.history_id == history_id]
+        return min(positions, default=0) > 0
 
     def replaced(self, key: bytes, record: bytes) -> tuple[bytes, object]:
         """Returns a record of the journal `replaced` in the form in which it is compared."""

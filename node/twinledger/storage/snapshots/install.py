@@ -305,7 +305,8 @@ class _Installation:
             previous = -1
             for twin_id, location in updates:
                 yield update_change(twin_id, location)
-                # A transaction's first update is signed; later ones may have the ids of effects.
+                # Later updates may have the ids of effects. So may the first, of an approval or a
+                # trigger, which does no harm: no transaction has such an id.
                 if location.transaction_index != previous:
                     previous = location.transaction_index
                     yield _location_change(location.history_id, height, previous)
