@@ -6,6 +6,7 @@ The release itself writes everything, answers the questions, and stops. Then thi
 import asyncio
 import hashlib
 import json
+import math
 import shutil
 import sqlite3
 from collections.abc import Iterator
@@ -176,6 +177,8 @@ def differences(old: Any, new: Any, newest: int, path: str = "") -> Iterator[str
     elif isinstance(old, list | tuple) and isinstance(new, list | tuple) and len(old) == len(new):
         for index, pair in enumerate(zip(old, new, strict=True)):
             yield from differences(*pair, newest, f"{path}[{index}]")
+    elif "/ranking/" in path and type(old) is type(new) is float and math.isclose(old, new):
+        return  # a database adds in any order
     elif repr(old) != repr(new) and not (".summary[" in path and new.startswith(f"{old} ")):
         yield f"{path}: {old!r:.200} became {new!r:.200}"
 
@@ -380,9 +383,10 @@ def test_what_the_release_left_open_under_protocol_2_goes_on(site, user, answers
     _, (listed,) = user.ask("approval list --all")
     statuses = [each["status"] for each in listed["approvals"]]
     assert sorted(statuses) == sorted(["open", "executed", "declined", "withdrawn"] * 2)
-    user.run("""
+    pruned = "--samples trip.csv --reason slip --as maintenance/admin"
+    user.run(f"""
         approval approve 4 --as maintenance/lead
-        twin correct old-box temperature 2026-03-01T08:05Z 9.25 --reason slip --as maintenance/admin
+        twin correct old-box temperature 2026-03-01T08:05Z 9.25 {pruned}
         twin record old-box temperature 9 --time 2026-03-01T09:40Z --as maintenance/admin
         twin record old-box temperature 9 --time 2026-03-01T10:00Z --as maintenance/admin
     """)
