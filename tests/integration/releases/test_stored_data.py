@@ -383,12 +383,12 @@ def test_what_the_release_left_open_under_protocol_2_goes_on(site, user, answers
     _, (listed,) = user.ask("approval list --all")
     statuses = [each["status"] for each in listed["approvals"]]
     assert sorted(statuses) == sorted(["open", "executed", "declined", "withdrawn"] * 2)
+    (site.folder / "warm.csv").write_text("2026-03-01T09:40Z,9.0\n2026-03-01T10:00Z,9.0\n")
     pruned = "--samples trip.csv --reason slip --as maintenance/admin"
     user.run(f"""
         approval approve 4 --as maintenance/lead
         twin correct old-box temperature 2026-03-01T08:05Z 9.25 {pruned}
-        twin record old-box temperature 9 --time 2026-03-01T09:40Z --as maintenance/admin
-        twin record old-box temperature 9 --time 2026-03-01T10:00Z --as maintenance/admin
+        twin record old-box temperature --csv warm.csv --as maintenance/admin
     """)
     assert user.ask("twin get old-offered")[1][0]["owner"] == "maintenance"
     _, (totals,) = user.ask(f"twin totals old-box temperature {story.MARCH}")

@@ -28,12 +28,16 @@ pytestmark = [
 ]
 
 CRASHED_IMPORT = """
+import asyncio
 from twinledger.client import Identity, connect_sync, operations
 from twinledger.client.importing.journal import Journal
 admin = Identity.load("D/keys/utility.admin.key")
 with connect_sync(profile="D/profile.toml", identity=admin) as ledger:
     signed = ledger.sign(operations.record("logged", {"flow": [(1_773_388_500_000_000, 4.75)]}))
-    Journal(ledger.chain_id).add(signed)
+    async def note(journal):
+        async with journal.locked(print):
+            journal.add(signed)
+    asyncio.run(note(Journal(ledger.chain_id)))
     ledger.send(signed)
 """
 """Leaves what an import leaves that is killed before it gets a receipt."""
@@ -160,11 +164,12 @@ def test_an_import_goes_on_with_the_releases_journal_and_mapping(site: Site):
 
 
 def test_an_archive_is_imported_into_a_new_ledger(site: Site, tmp_path: Path):
+    (site.folder / "level.csv").write_text("2026-03-01T08:00Z,0.25\n")
     site.old.run("""
         twin create kept-1 flow=12.5 starts=3
         twin create kept-2
         twin relate kept-1 feeds kept-2 metres=3
-        twin record kept-1 level 0.25 --time 2026-03-01T08:00Z
+        twin record kept-1 level --csv level.csv
         export kept.zip --prefix kept- --history --samples
     """)
     with program(ROOT, tmp_path) as user:
@@ -183,10 +188,11 @@ def test_an_archive_is_imported_into_a_new_ledger(site: Site, tmp_path: Path):
 
 
 def test_a_case_and_an_approval_verify_alike(site: Site):
+    (site.folder / "heat.csv").write_text("2026-03-01T08:00Z,2100\n")
     site.old.run("""
         identity add utility/lead --role delegate
         twin create disputed soh=100
-        twin record disputed heat 2100 --time 2026-03-01T08:00Z
+        twin record disputed heat --csv heat.csv
         twin correct disputed heat 2026-03-01T08:00Z 21 --reason 'decimal slip'
         twin set disputed soh=83 --approver identity:utility/lead --reason measured
         approval approve 1 --as utility/lead
