@@ -133,7 +133,12 @@ async def outcome(
         _require_active(twin)
         left_us = request.deadline_us - session.time.now_us
         if left_us <= 0:
-            left_us = request.deadline_us - await _cause_block(sender, request)
+            try:
+                left_us = request.deadline_us - await _cause_block(sender, request)
+            except LedgerError as error:
+                # A test ledger may be advanced past the transaction's lifetime while it travels.
+                if not (session.time.may_jump and error.code is Code.EXPIRED):
+                    raise
         if left_us > 0:
             reread_seconds = _JUMP_POLL_SECONDS if session.time.may_jump else REREAD_SECONDS
             await _until_changed(reads, twin, min(left_us / 1e6, reread_seconds))

@@ -1,5 +1,6 @@
 """Advancing a test ledger: all that is due happens, at its time, and the SDK follows."""
 
+import asyncio
 import logging
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -21,6 +22,7 @@ from twinledger.client import (
     connect_sync,
     operations,
 )
+from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import microseconds
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
 from twinledger.testing import TestLedger, triggers
@@ -104,6 +106,27 @@ def test_a_command_expires_for_a_caller_that_waits_in_another_thread(alone):
         outcome = thread.submit(maker.twins.outcome, "valve", sent.number)
         alone.advance(hours=2)
         assert outcome.result(120).status is CommandStatus.EXPIRED
+
+
+def test_a_command_expires_though_the_clock_jumps_while_its_caller_causes_a_block(
+    alone, monkeypatch
+):
+    maker, submit, jumps = alone.client(), Sender.submit, []
+    maker.twins.create("gate")
+    sent = maker.twins.command("gate", "close", within_seconds=3600, wait=False)
+
+    def jump(hours: int) -> None:
+        alone._thread.run(alone._nodes.skip_to(microseconds(alone.now) + hours * HOUR_US))
+
+    async def submit_after_a_jump(self, transaction, **options):
+        if not jumps:
+            jumps.append(await asyncio.to_thread(jump, 1))
+        return await submit(self, transaction, **options)
+
+    jump(2)  # as in the middle of `advance`, without a block
+    monkeypatch.setattr(Sender, "submit", submit_after_a_jump)
+    assert maker.twins.outcome("gate", sent.number).status is CommandStatus.EXPIRED
+    assert len(jumps) == 1
 
 
 def test_an_identity_ends_at_its_time(alone):
