@@ -388,12 +388,12 @@ def test_what_the_release_left_open_under_protocol_2_goes_on(site, user, answers
     user.run(f"""
         approval approve 4 --as maintenance/lead
         twin correct old-box temperature 2026-03-01T08:05Z 9.25 {pruned}
-        twin record old-box temperature --csv warm.csv --as maintenance/admin
     """)
+    recorded = user.run("twin record old-box temperature --csv warm.csv --as maintenance/admin")
     assert user.ask("twin get old-offered")[1][0]["owner"] == "maintenance"
     _, (totals,) = user.ask(f"twin totals old-box temperature {story.MARCH}")
     assert [(each["sum"], each["corrections"]) for each in totals["totals"]] == [(45.75, 2)]
-    assert user.run("twin history old-box").count("raise the event excursion") == 2
+    assert "utility/cold fired" in recorded
 
 
 def test_backups_are_restored_and_extended(site, user, answers):

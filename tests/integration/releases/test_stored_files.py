@@ -194,7 +194,7 @@ def test_a_case_and_an_approval_verify_alike(site: Site):
         twin create disputed soh=100
         twin record disputed heat --csv heat.csv
         twin correct disputed heat 2026-03-01T08:00Z 21 --reason 'decimal slip'
-        twin set disputed soh=83 --approver identity:utility/lead --reason measured
+        twin set disputed soh=83 --ask --approver identity:utility/lead --reason measured
         approval approve 1 --as utility/lead
         approval prove 1 --out approval.proof
     """)
