@@ -26,6 +26,7 @@ from tests.support.mirror.story import execute
 from tests.support.nodes.accounts import same_head
 from tests.support.releases.programs import ROOT, Program, program
 from tests.support.servers.postgres import DATABASES, Postgres, find_programs
+from twinledger.client import Cursor
 from twinledger.connectors.store import Store
 from twinledger.devnet.control import take_down
 from twinledger.devnet.layout import Layout
@@ -167,7 +168,8 @@ def differences(old: Any, new: Any, newest: int, path: str = "") -> Iterator[str
     """Yields what the new answer lacks or says otherwise.
 
     It may have further fields, other words in an error, and a greater height: a start adds a block.
-    A sentence of a summary may be followed by further ones.
+    A sentence of a summary may be followed by further ones. A cursor in a history may lie earlier,
+    so that a stream from it drops nothing of its transaction.
     """
     if isinstance(old, dict) and isinstance(new, dict):
         for key in old.keys() - {"message", "next_step"}:
@@ -177,6 +179,8 @@ def differences(old: Any, new: Any, newest: int, path: str = "") -> Iterator[str
     elif isinstance(old, list | tuple) and isinstance(new, list | tuple) and len(old) == len(new):
         for index, pair in enumerate(zip(old, new, strict=True)):
             yield from differences(*pair, newest, f"{path}[{index}]")
+    elif "/history" in path and path.endswith(".cursor") and Cursor.parse(new) < Cursor.parse(old):
+        return
     elif "/ranking/" in path and type(old) is type(new) is float and math.isclose(old, new):
         return  # a database adds in any order
     elif repr(old) != repr(new) and not (".summary[" in path and new.startswith(f"{old} ")):

@@ -134,17 +134,18 @@ async def resumable(history: AsyncGenerator[TwinUpdate, None]) -> AsyncGenerator
         async with aclosing(history):
             async for update in history:
                 if held:
-                    yield _before_its_transaction(held) if held.cursor == update.cursor else held
+                    yield before_its_transaction(held) if held.cursor == update.cursor else held
                 held = update
     except LedgerError:
         if held:
-            yield _before_its_transaction(held)
+            yield before_its_transaction(held)
         raise
     if held:
         yield held
 
 
-def _before_its_transaction(update: TwinUpdate) -> TwinUpdate:
+def before_its_transaction(update: TwinUpdate) -> TwinUpdate:
+    """Returns an update with a cursor from which a watch repeats its whole transaction."""
     height, index = update.cursor.height, update.cursor.index
     before = Cursor(height, index - 1) if index else after_block(max(height - 1, 0))
     return replace(update, cursor=before)

@@ -332,7 +332,7 @@ class TwinUpdate:
         origin: The authors, the time and the position in the chain.
         cursor: Where a watch resumes after this update. If more updates of the same transaction
             follow, it lies before that transaction, so that resuming repeats updates rather than
-            drops them. In a mirror's history it always lies after the whole transaction.
+            drops them. Among a firing's effects it always lies after the whole transaction.
         withheld: Whether this identity may not read the whole operation, which is then partly or
             entirely omitted. Proven reads omit it entirely, and the update's version and position
             are not proven.

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from sqlalchemy import BigInteger, Row, Select, bindparam, func, literal, or_, select, true, tuple_
 
+from twinledger.client.reading.streams import before_its_transaction
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate, updates_of_block
 from twinledger.ledger import names
@@ -94,7 +95,19 @@ def of_twin(
     query = query.where(_may_be_until(view, until_us)).order_by(_UPDATES.version.desc())
     rows = view.rows(query.limit(examined + 1))
     updates, last = _first_updates(view, rows, examined, limit, until_us)
-    return paging.page(_entries(view, twin.twin_id, updates), last and [last.version])
+    entries = _entries(view, twin.twin_id, _resumable(view, twin_id, updates))
+    return paging.page(entries, last and [last.version])
+
+
+def _resumable(view: View, twin_id: str, updates: Sequence[TwinUpdate]) -> list[TwinUpdate]:
+    """Returns a twin's updates with cursors from which a stream drops none of its later ones."""
+    following = _UPDATES.version.in_([each.version + 1 for each in updates])
+    rows = view.rows(_locations().where(_UPDATES.twin_id == twin_id, following))
+    cursors = {row.version: _cursor_of(row) for row in rows}
+    return [
+        before_its_transaction(each) if cursors.get(each.version + 1) == each.cursor else each
+        for each in updates
+    ]
 
 
 @dataclass(frozen=True, slots=True)
@@ -242,7 +255,7 @@ def of_version(view: View, twin_id: str, version: int) -> HistoryEntry:
     if not rows:
         raise LedgerError(Code.PRUNED, "the mirror lacks the block of that update")
     updates = [TwinUpdate.from_message(view.visibility.update(each)) for each in _read(view, rows)]
-    return _entries(view, twin.twin_id, updates)[0]
+    return _entries(view, twin.twin_id, _resumable(view, twin_id, updates))[0]
 
 
 def require_version(twin: TwinRecord, version: int) -> None:

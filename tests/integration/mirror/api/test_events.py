@@ -50,6 +50,19 @@ def test_a_stream_continues_a_receipt_or_the_height_of_a_list(rig: Rig):
             assert versions(next(stream)) == [2]
 
 
+def test_a_stream_continues_any_update_of_a_history_without_a_gap(rig: Rig):
+    step = op.update_twin("e-history", increment={"n": 1})
+    rig.write(op.create_twin("e-history", set={"n": 0}))
+    rig.write(step, step)
+    rig.write(step)
+    listed = rig.get("/twins/e-history/history")["items"]
+    for version, following in ((1, [2, 3]), (2, [2, 3]), (3, [4])):
+        update = rig.get(f"/twins/e-history/history/{version}")["update"]
+        assert update == listed[-version]["update"]
+        with rig.stream(params={"twin": "e-history", "after": update["cursor"]}) as stream:
+            assert versions(next(stream)) == following
+
+
 def test_a_silent_stream_has_heartbeats_whose_ids_move_on(rig: Rig, monkeypatch):
     monkeypatch.setattr(events, "HEARTBEAT_S", 0.01)
     with rig.stream(params={"twin": "e-never"}) as stream:

@@ -6,8 +6,9 @@ moved an order, a count, a page's end or a menu.
 
 import random
 from collections import Counter
+from dataclasses import replace
 from functools import partial
-from itertools import cycle, product
+from itertools import cycle, product, zip_longest
 from typing import Any
 
 import pytest
@@ -220,7 +221,11 @@ def test_a_history_is_redacted_as_by_the_node_and_has_the_readable_old_and_new_v
         own = [
             u for u in world.updates if u.twin_id == twin_id and u.origin.cursor.height <= height
         ]
-        assert [e.update for e in entries] == [TwinUpdate.from_message(node.update(u)) for u in own]
+        expected = [TwinUpdate.from_message(node.update(u)) for u in own]
+        for entry, update, following in zip_longest(entries, expected, expected[1:]):
+            assert replace(entry.update, cursor=update.cursor) == update
+            goes_on = following is not None and following.cursor == update.cursor
+            assert (entry.update.cursor < update.cursor) == goes_on
         held: dict[str, Any] = {}
         for change in (each for entry in entries for each in entry.changes if "/" in each.key):
             assert (change.had_value, change.old) == (
