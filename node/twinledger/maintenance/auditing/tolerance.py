@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.header import BlockHeader
-from twinledger.ledger.receipt import decode_refusals, receipts_match
+from twinledger.ledger.receipt import Receipt, decode_refusals, receipts_match
 from twinledger.ledger.trees.state_tree_page import (
     HEIGHT_SIZE,
     decode_page,
@@ -30,6 +30,7 @@ from twinledger.storage.chain.records import (
     decode_receipts,
     encode_height,
     header_key,
+    receipts_key,
 )
 from twinledger.storage.disk.database import View
 
@@ -79,8 +80,13 @@ class Tolerance:
     def _may_be_effect(self, history_id: bytes, height: int) -> bool:
         """Returns whether an id may be an effect's, which a snapshot takes for a transaction's.
 
-        The first update of an approval or a trigger is an effect, and so follows an operation.
+        The first update of an approval or a trigger is an effect, and so follows an operation. An
+        id that a receipt has is a transaction's, and its record keeps that from being repeated.
         """
+        record = self.expected.get(receipts_key(height))
+        receipts = decode_receipts(record)[0] if record else ()
+        if any(Receipt.decode(each).transaction_id == history_id for each in receipts):
+            return False
         record = self.expected.get(block_updates_key(height))
         updates = decode_block_updates(height, record) if record else ()
         positions = [at.operation_index for _, at in updates if at.history_id == history_id]

@@ -6,15 +6,32 @@ from pathlib import Path
 
 import pytest
 
-from scripts.benchmark.chain import Chain
+from scripts.benchmark.chain import BLOCK_US, TIME_US, Chain
 from tests.support.storage.journals import forge
-from tests.support.storage.snapshots import LIFETIME_US, joined, pruned, snapshot_of
+from tests.support.storage.snapshots import (
+    LIFETIME_US,
+    joined,
+    joined_by_snapshot,
+    pruned,
+    snapshot_of,
+)
+from tests.support.twins.build import model
 from tests.unit.maintenance.auditing.damage import edit, first_finding, flipped
+from twinledger.client import operations as op
+from twinledger.consensus import EntryKind
+from twinledger.ledger.block import encode_body
 from twinledger.maintenance.auditing.audit import audit_folder
+from twinledger.maintenance.auditing.tolerance import Tolerance
+from twinledger.proofs.building.sources import UpdateLocation
 from twinledger.storage.chain.records import (
     RECEIPTS_FROM_KEY,
+    Location,
+    block_updates_key,
+    encode_block_updates,
+    encode_location,
     header_key,
     receipts_key,
+    transaction_key,
     update_key,
 )
 from twinledger.storage.log.records import entry_key
@@ -54,6 +71,26 @@ def test_damage_is_still_found(folder: Path, key: bytes, height: int | None) -> 
     first = first_finding(audit_folder(folder))
     assert first.key == key
     assert height is None or first.height == height
+
+
+def test_a_lost_id_is_found_if_its_transaction_could_still_be_repeated(tmp_path: Path) -> None:
+    chain, folder = Chain.create(tmp_path / "other"), tmp_path / "data"
+    signed = chain.sign(1, op.register_model(model("dtmi:utility:M;1")), op.create_twin("pump"))
+    (block,) = chain.extend([(EntryKind.BLOCK, encode_body(TIME_US + BLOCK_US, [signed]))])
+    joined_by_snapshot(folder, chain).close()
+    chain.close()
+    assert [each.operation_index for each in block.updates] == [1], "as that of an effect"
+    key = transaction_key(block.consumed[0].transaction_id)
+    edit(folder, "chain", key, lambda _: None)
+    assert first_finding(audit_folder(folder)).key == key
+
+
+@pytest.mark.parametrize(("operation_index", "may_lack"), [(0, False), (1, True)])
+def test_a_node_may_lack_the_id_of_an_effect(operation_index: int, may_lack: bool) -> None:
+    update = UpdateLocation(2, 5, 0, operation_index, bytes(32))
+    expected = {block_updates_key(5): encode_block_updates([("pump", update)])}
+    key, location = transaction_key(update.history_id), encode_location(Location(5, 0))
+    assert Tolerance(expected, start=9).allows(key, location, None) is may_lack
 
 
 def test_a_page_that_the_newest_state_needs_is_found(folder: Path) -> None:
