@@ -89,7 +89,11 @@ def files_in(
     """
     files, total = [], 0
     members = _zip_members if zipfile.is_zipfile(path) else _tar_members
-    with _damage_reported(name), closing(members(path, name)) as streams:
+    # tarfile follows a chain of headers by recursion, and trusts the numbers of sparse files.
+    with (
+        _damage_reported(name, RecursionError, ValueError),
+        closing(members(path, name)) as streams,
+    ):
         for member, stream in streams:
             if is_wanted(member):
                 files.append((member, stream.read(bytes_max + 1)))
@@ -169,10 +173,10 @@ def _check_name(name: str, member: str) -> None:
 
 
 @contextmanager
-def _damage_reported(name: str) -> Iterator[None]:
+def _damage_reported(name: str, *more: type[Exception]) -> Iterator[None]:
     try:
         yield
-    except _DAMAGE as error:
+    except _DAMAGE + more as error:
         reason = str(error).partition("\n")[0].rstrip(":") or "it ends early"
         detail = f"{name} is truncated or damaged ({reason})"
         raise LedgerError(Code.FILE_UNREADABLE, detail) from None

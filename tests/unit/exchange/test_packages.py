@@ -100,3 +100,10 @@ def test_a_huge_header_is_refused_before_it_is_read(read):
     header.type, header.size = tarfile.XHDTYPE, 2**31
     start = header.tobuf() + bytes(packages._READ_BYTES_MAX + 1)
     assert refusal(read, gzip.compress(start, 1)).code is Code.FILE_TOO_LARGE
+
+
+def test_headers_that_tarfile_stumbles_over_count_as_damage(read):
+    long_name, sparse = tarfile.TarInfo("long"), tarfile.TarInfo("sparse")
+    long_name.type, sparse.pax_headers = tarfile.GNUTYPE_LONGNAME, {"GNU.sparse.map": "a,b"}
+    for start in (long_name.tobuf() * 2_000, sparse.tobuf()):
+        assert refusal(read, gzip.compress(start + tar_of(FILES), 1)).code is Code.FILE_UNREADABLE
