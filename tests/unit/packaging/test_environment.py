@@ -357,6 +357,14 @@ def test_packages_without_a_wheel_get_their_own_build_tools(checkout, wheel, is_
     assert ("--no-build-isolation" not in (checkout.root / "arguments").read_text()) == is_isolated
 
 
+def test_a_plyvel_that_was_compiled_earlier_is_not_taken_for_a_wheel(checkout: Checkout) -> None:
+    satisfied = 'case "$*" in *--ignore-installed*) false ;; esac'
+    checkout.installs('echo "$*" >arguments', wheel=satisfied)
+    checkout.have_programs("g++")
+    assert checkout.run()[0] == 0
+    assert "--no-build-isolation" not in (checkout.root / "arguments").read_text()
+
+
 @pytest.mark.parametrize(
     "command",
     [
