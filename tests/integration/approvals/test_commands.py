@@ -228,9 +228,12 @@ def test_a_member_cannot_flood_the_others(seller: Person, buyer: Person):
     words = ("twin", "retire", "flood-1", *ASK, "--approver", "member:utility")
     buyer.fail("TOO_MANY_APPROVALS", *words)
     listed = seller.json("approval", "list")["approvals"]
-    assert sum(each["reason"] == "flood" for each in listed) == 256
-    for each in listed[:8]:  # other tests of this member need room
-        buyer.type("approval", "withdraw", each["number"])
+    flood = [each for each in listed if each["reason"] == "flood"]
+    assert len(flood) == 256
+    # Other tests need room, and few enough open approvals to be warned of each.
+    ends = [{"operation": "decline", "approval": it["number"], "hash": it["hash"]} for it in flood]
+    buyer.type("tx", "submit", "-", text="\n".join(map(json.dumps, ends)))
+    assert "flood" not in str(seller.json("approval", "list")["approvals"])
 
 
 @pytest.mark.full
