@@ -52,7 +52,7 @@ PAGES = {
     "/blocks/{deferring}": "Approval 3 was tried, and changed nothing",
     "/members": "under protocol 2",
     "/proposals": MARKUP,
-    "/proposals/2": "The limit of signers of a transaction changes from",
+    "/proposals/1": "The limit of signers of a transaction changes from",
 }
 
 
