@@ -24,6 +24,7 @@ COMMANDS: Final = {
     "import": "cluster.imports",
     "connectors": "cluster.connectors",
     "steady": "cluster.steady",
+    "memory": "cluster.memory",
     "content": "cluster.content",
     "fixture": "cluster.fixture",
     "clients": "cluster.clients",

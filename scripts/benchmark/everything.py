@@ -11,6 +11,7 @@ import click
 from scripts.benchmark.__main__ import COMMANDS
 
 _MEASURE_NOTHING: Final = ("all", "prepare", "report")
+_LONG: Final = ("steady", "memory")
 _ARGUMENTS: Final = {
     "speed": "--twins=10000,100000,1000000 --rounds=3 --json={folder}/speed.json",
     "targets": "--json={folder}/targets.json",
@@ -24,10 +25,10 @@ _ARGUMENTS: Final = {
 @click.command()
 @click.argument("folder", type=click.Path(file_okay=False, resolve_path=True, path_type=Path))
 def main(folder: Path) -> None:
-    """Runs all benchmarks but `steady`, and writes the output of each into FOLDER."""
+    """Runs all benchmarks but `steady` and `memory`, and writes the output of each into FOLDER."""
     folder.mkdir(parents=True, exist_ok=True)
     failed = []
-    for name in (name for name in COMMANDS if name not in (*_MEASURE_NOTHING, "steady")):
+    for name in (name for name in COMMANDS if name not in (*_MEASURE_NOTHING, *_LONG)):
         arguments = [each.format(folder=folder) for each in _ARGUMENTS.get(name, "").split()]
         started, file = time.monotonic(), folder / f"{name}.txt"
         with file.open("w") as output:

@@ -101,8 +101,17 @@ def test_a_steady_load_ends_with_every_write_in_the_ledger_and_the_mirror():
     find_program()
     outcome = CliRunner().invoke(main, ["steady", "--minutes=0.2"], catch_exceptions=False)
     assert outcome.exit_code == 0 or "Error: not level" in outcome.output, outcome.output
-    assert "yes 120 samples are in the ledger once" in outcome.output
+    assert "yes 120 samples are in the mirror once" in outcome.output
+    assert "yes a node proves the same for 4 twins" in outcome.output
     assert "| connector | files |" in outcome.output
+
+
+@pytest.mark.full
+def test_a_nodes_memory_is_followed_through_the_steady_load():
+    outcome = CliRunner().invoke(main, ["memory", "--hours=0.01"], catch_exceptions=False)
+    hours, *sizes = map(float, outcome.output.splitlines()[-1].strip("|").split("|"))
+    assert (hours, sizes) == (0.01, sorted(sizes))
+    assert sizes[0] > 20
 
 
 @pytest.mark.full

@@ -37,9 +37,11 @@ from twinledger.ledger.errors import LedgerError
 from twinledger.rule_text import parse_rule
 
 _TWINS: Final = [twin_name(number) for number in range(100)]
-_TICK_S, _HOT_EVERY = 4, 499
+_PROVEN: Final = _TWINS[::25]
+"""The twins whose histories are also read with proofs. All would take a quarter of the run."""
+RATE, TICK_S, _HOT_EVERY = 20, 4, 499
 _RULE: Final = 'rule hot for model "Pump" when telemetry.heat > 90 for 1s then raise hot'
-_PATIENCE_S: Final = 300
+PATIENCE_S: Final = 300
 _GROWTH: Final = {"MB": (1.1, 0), "files": (1.0, 5), "threads": (1.0, 5), "CPU us": (1.25, 0)}
 """The factor and the amount by which each figure of a process may grow."""
 
@@ -60,25 +62,29 @@ class Load:
         """Offers so many updates and as many samples each second, and waits for the answers."""
         start_s, start_us = time.monotonic(), time.time_ns() // 1000
         async with asyncio.TaskGroup() as tasks:
-            for second in range(0, seconds, _TICK_S):
-                numbers = range(self.offered, self.offered + each_second * _TICK_S)
+            for second in range(0, seconds, TICK_S):
+                numbers = range(self.offered, self.offered + each_second * TICK_S)
                 self.offered = numbers.stop
                 for n in numbers:
                     time_us = start_us + n * 1_000_000 // each_second
                     sample = {"t": time_us, "v": 20.5 if n % _HOT_EVERY else 95.5}
-                    self.mqtt.publish(f"plant/{_twin(n)}", json.dumps(sample), qos=1)
-                twin = _twin(second // _TICK_S)
-                for call in self._update(numbers), self.ledger.twins.get(twin), self._get(twin):
+                    self.mqtt.publish(f"plant/{twin(n)}", json.dumps(sample), qos=1)
+                twin_id = twin(second // TICK_S)
+                for call in (
+                    self._update(numbers),
+                    self.ledger.twins.get(twin_id),
+                    self._get(twin_id),
+                ):
                     tasks.create_task(self._count(call))
-                await asyncio.sleep(start_s + second + _TICK_S - time.monotonic())
+                await asyncio.sleep(start_s + second + TICK_S - time.monotonic())
 
     async def _update(self, numbers: range) -> None:
-        await self.ledger.submit(*(operations.update_twin(_twin(n), set={"n": n}) for n in numbers))
+        await self.ledger.submit(*(operations.update_twin(twin(n), set={"n": n}) for n in numbers))
         self.updates.append(numbers)
         self.counts["updates"] += len(numbers)
 
-    async def _get(self, twin: str) -> None:
-        (await self.rest.get(f"twins/{twin}")).raise_for_status()
+    async def _get(self, twin_id: str) -> None:
+        (await self.rest.get(f"twins/{twin_id}")).raise_for_status()
 
     async def _count(self, call: Awaitable[object]) -> None:
         started_s = time.monotonic()
@@ -89,19 +95,25 @@ class Load:
         self.counts["slow"] += time.monotonic() - started_s > 1
 
 
-def _twin(number: int) -> str:
+def twin(number: int) -> str:
+    """Returns the twin that gets an update or a sample."""
     return _TWINS[number % len(_TWINS)]
+
+
+async def create_twins(ledger: Ledger) -> None:
+    """Creates the twins, under a rule that sees each sample."""
+    rule = operations.add_rule(parse_rule(_RULE)), operations.accept_rule("utility/hot", 1)
+    await ledger.submit(*rule, *(operations.create_twin(it, model="Pump") for it in _TWINS))
 
 
 async def _start(stack: AsyncExitStack, devnet: Devnet, url: str) -> tuple[Load, dict[str, int]]:
     """Starts everything, and returns the load and the ids of the processes."""
     layout, folder = devnet.layout, devnet.layout.path.parent
     stack.callback(devnet.down)
-    await devnet.up(_PATIENCE_S)
+    await devnet.up(PATIENCE_S)
     client = connect(profile=layout.profile, identity=layout.identity(), timeout_seconds=60)
     ledger = await stack.enter_async_context(client)
-    rule = operations.add_rule(parse_rule(_RULE)), operations.accept_rule("utility/hot", 1)
-    await ledger.submit(*rule, *(operations.create_twin(it, model="Pump") for it in _TWINS))
+    await create_twins(ledger)
     devnet.mirror.folder.mkdir(mode=0o700)
     write_webhooks(devnet.mirror.folder / "webhooks.toml", {"url": url})
     devnet.mirror.start(layout)
@@ -110,7 +122,7 @@ async def _start(stack: AsyncExitStack, devnet: Devnet, url: str) -> tuple[Load,
     (folder / "plant.toml").write_text(
         f'ledger = {{profile = "{profile_path(layout.path)}", key = "{key}"}}\n'
         f'broker = {{address = "{HOST}:{port}", client_id = "steady", tls = false}}\n'
-        f"outbox.max_age_seconds = {_TICK_S}\n"
+        f"outbox.max_age_seconds = {TICK_S}\n"
         '[[readings]]\ntopic = "plant/{twin}"\ntwin = "{twin}"\nseries = "heat"\n'
         'value_at = "v"\ntime_at = "t"\ntime_unit = "us"\n'
     )
@@ -119,10 +131,10 @@ async def _start(stack: AsyncExitStack, devnet: Devnet, url: str) -> tuple[Load,
         connector = psutil.Popen(command, cwd=folder, stdout=log, stderr=log)
     stack.callback(connector.wait)
     stack.callback(connector.terminate)
-    async with asyncio.timeout(_PATIENCE_S):
+    async with asyncio.timeout(PATIENCE_S):
         while "Subscribed" not in (folder / "connector.log").read_text():  # noqa: ASYNC110
             await asyncio.sleep(0.2)
-    mirror = await asyncio.to_thread(devnet.mirror.wait, _PATIENCE_S, caught_up=True)
+    mirror = await asyncio.to_thread(devnet.mirror.wait, PATIENCE_S, caught_up=True)
     rest = httpx2.AsyncClient(base_url=f"{mirror}/api/v1/", timeout=60, trust_env=False)
     mqtt = paho.Client(CallbackAPIVersion.VERSION2)
     mqtt.connect(HOST, port)
@@ -143,7 +155,7 @@ async def _watch(load: Load, pids: dict[str, int], period_s: float, rows: list[F
     for number in itertools.count(1):
         cpu_s, since_s = {name: cpu_seconds(pid) for name, pid in pids.items()}, time.monotonic()
         before = load.counts["updates"] + load.counts["samples"]
-        await asyncio.sleep(start_s + number * period_s - _TICK_S / 8 - time.monotonic())
+        await asyncio.sleep(start_s + number * period_s - TICK_S / 8 - time.monotonic())
         writes = max(1, load.counts["updates"] + load.counts["samples"] - before)
         row: Figures = {("all", "writes a second"): writes / (time.monotonic() - since_s)}
         for name, pid in pids.items():
@@ -167,7 +179,7 @@ async def _watch(load: Load, pids: dict[str, int], period_s: float, rows: list[F
 async def _losses(load: Load, file: Path, receiver: Receiving) -> list[str]:
     """Waits for what is under way, and returns what the ledger, mirror or receiver lacks."""
     alarms: set[str] = set()
-    hot, deadline_s = len(range(0, load.offered, _HOT_EVERY)), time.monotonic() + _PATIENCE_S
+    hot, deadline_s = len(range(0, load.offered, _HOT_EVERY)), time.monotonic() + PATIENCE_S
     with closing(sqlite3.connect(f"{file.as_uri()}?mode=ro", uri=True, timeout=60)) as mirror:
         while time.monotonic() < deadline_s:
             await asyncio.sleep(2)
@@ -182,20 +194,23 @@ async def _losses(load: Load, file: Path, receiver: Receiving) -> list[str]:
                 break
     await load.ledger.catch_up()
     proven_samples, proven_updates = list[tuple[str, int]](), Counter[object]()
-    for twin in _TWINS:
-        proven_samples += [(twin, at) for at, _ in await load.ledger.twins.samples(twin, "heat")]
-        async for update in load.ledger.twins.history(twin):
+    for twin_id in _PROVEN:
+        series = await load.ledger.twins.samples(twin_id, "heat")
+        proven_samples += [(twin_id, at) for at, _ in series]
+        async for update in load.ledger.twins.history(twin_id):
             proven_updates.update(change.value for change in update.changes)
     updates, acknowledged = Counter(n for (n,) in rows), [*itertools.chain(*load.updates)]
     checks = {
-        f"{len(acknowledged):,} updates are in the ledger once": all(
-            proven_updates[n] == 1 for n in acknowledged
+        f"{len(acknowledged):,} updates are in the mirror once": all(
+            updates[n] == 1 for n in acknowledged
         ),
-        "the updates are in the mirror once": all(updates[n] == 1 for n in acknowledged),
-        f"{load.offered:,} samples are in the ledger once": len(set(proven_samples))
-        == len(proven_samples)
+        f"{load.offered:,} samples are in the mirror once": len(set(samples))
+        == len(samples)
         == load.offered,
-        "the samples are in the mirror once": sorted(samples) == sorted(proven_samples),
+        f"a node proves the same for {len(_PROVEN)} twins": all(
+            proven_updates[n] == 1 for n in acknowledged if twin(n) in _PROVEN
+        )
+        and sorted(proven_samples) == sorted(each for each in samples if each[0] in _PROVEN),
         f"{hot:,} alarms reached the webhook": len(alarms) == hot,
     }
     click.echo("\n".join(f"{'yes' if holds else 'NO':4}{claim}" for claim, holds in checks.items()))
@@ -231,9 +246,12 @@ async def _run(folder: Path, seconds: int, rate: int) -> tuple[list[str], list[s
 
 @click.command(context_settings={"show_default": True})
 @click.option("--minutes", default=120.0, type=click.FloatRange(min=0.1), help="How long it runs.")
-@click.option("--rate", default=20, type=click.IntRange(2, 400), help="Writes a second.")
+@click.option("--rate", default=RATE, type=click.IntRange(2, 400), help="Writes a second.")
 def main(minutes: float, rate: int) -> None:
-    """Runs a steady load; fails if a write is lost, or if rate, CPU, memory or files drift."""
+    """Runs a steady load; fails if a write is lost, or if rate, CPU, memory or files drift.
+
+    New nodes fill their buffers during the first six hours, which counts as a drift: see `memory`.
+    """
     if mosquitto() is None:
         raise click.ClickException("it needs a broker: sudo apt-get install mosquitto")
     click.echo(f"{rate} writes a second to {len(_TWINS)} twins, on {machine()}")
