@@ -17,10 +17,10 @@ from twinledger.demos.runner import load_story, played, print_ending
 from twinledger.devnet.control import Devnet
 
 HEIGHTS: dict[str, int] = {
-    "machine": 862,
+    "machine": 1446,
     "parts": 1060,
-    "patient": 772,
-    "building": 1004,
+    "patient": 840,
+    "building": 1056,
 }
 """The height in pixels of each picture, so that it ends below the card that tells the story."""
 
