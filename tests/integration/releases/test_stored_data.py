@@ -397,7 +397,7 @@ def test_what_the_release_left_open_under_protocol_2_goes_on(site, user, answers
     assert user.ask("twin get old-offered")[1][0]["owner"] == "maintenance"
     _, (totals,) = user.ask(f"twin totals old-box temperature {story.MARCH}")
     assert [(each["sum"], each["corrections"]) for each in totals["totals"]] == [(45.75, 2)]
-    assert "utility/cold fired" in recorded
+    assert "utility/cold@1 fired 1 time" in recorded
 
 
 def test_backups_are_restored_and_extended(site, user, answers):

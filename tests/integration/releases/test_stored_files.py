@@ -200,9 +200,8 @@ def test_a_case_and_an_approval_verify_alike(site: Site):
     """)
     with site.old.mirror("--dir cases") as url:
         until_served(f"{url}/api/v1/twins/disputed/history/4")
-        site.old.run("""
-            twin evidence disputed --from 2026-03-01 --to now --dir cases --out case.proof --yes
-        """)
+        period = "--from 2026-03-01T00:00Z --to now"
+        site.old.run(f"twin evidence disputed {period} --dir cases --out case.proof --yes")
     chain = f"--chain-id {Layout.load(site.folder / 'D').chain_id.hex()}"
     for name, words in (("approval", ("measured", "utility/lead")), ("case", ("83", "slip"))):
         statement = site.new.run(f"verify {name}.proof {chain}")
