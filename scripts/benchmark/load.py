@@ -82,8 +82,8 @@ class Run:
         """Returns the time at which the next request is due; None once the run is over."""
         rate = self.load.rate
         due = self._clock() if rate is None else self._started + self._next / rate
-        over = self._next >= self._count or due >= self._started + self.load.seconds
-        return None if over else due
+        is_late = self._next > 0 and due >= self._started + self.load.seconds
+        return None if is_late or self._next >= self._count else due
 
     def take(self) -> int:
         """Returns the number of the next request, which the caller must send."""

@@ -48,6 +48,13 @@ def test_an_open_loop_hands_out_no_request_early_and_drops_no_late_one():
     assert run.next_due() is None
 
 
+def test_a_run_sends_its_first_request_however_late_it_begins():
+    clock = Clock()
+    run = Run(Load(in_flight=8, seconds=0.002), clock=clock)
+    clock.now += 1
+    assert run.take_due(8) == {0: 101.0}
+
+
 def test_the_rate_counts_the_time_until_the_last_answer():
     clock = Clock()
 
