@@ -65,6 +65,7 @@ def run_docs(folder: Path, option: str, addition: str = "") -> subprocess.Comple
     """Runs scripts/docs on a copy of the manual, in the environment of these tests."""
     for name in ("docs", "scripts"):
         shutil.copytree(ROOT / name, folder / name)
+    (folder / "proto").symlink_to(ROOT / "proto")  # the clients' pages
     (folder / "scripts/environment").write_text("")
     with (folder / "docs/tour.md").open("a") as page:
         page.write(addition)
