@@ -112,8 +112,8 @@ def test_a_command_expires_though_the_clock_jumps_while_its_caller_causes_a_bloc
     alone, monkeypatch
 ):
     maker, submit, jumps = alone.client(), Sender.submit, []
-    maker.twins.create("gate")
-    sent = maker.twins.command("gate", "close", within_seconds=3600, wait=False)
+    maker.twins.create("sluice")
+    sent = maker.twins.command("sluice", "close", within_seconds=3600, wait=False)
 
     def jump(hours: int) -> None:
         alone._thread.run(alone._nodes.skip_to(microseconds(alone.now) + hours * HOUR_US))
@@ -125,7 +125,7 @@ def test_a_command_expires_though_the_clock_jumps_while_its_caller_causes_a_bloc
 
     jump(2)  # as in the middle of `advance`, without a block
     monkeypatch.setattr(Sender, "submit", submit_after_a_jump)
-    assert maker.twins.outcome("gate", sent.number).status is CommandStatus.EXPIRED
+    assert maker.twins.outcome("sluice", sent.number).status is CommandStatus.EXPIRED
     assert len(jumps) == 1
 
 
