@@ -13,7 +13,7 @@ from scripts.benchmark.__main__ import COMMANDS
 _MEASURE_NOTHING: Final = ("all", "prepare", "report")
 _LONG: Final = ("steady", "memory")
 _ARGUMENTS: Final = {
-    "speed": "--twins=10000,100000,1000000 --rounds=3 --json={folder}/speed.json",
+    "speed": "--twins=10000 --rounds=3 --json={folder}/speed.json",
     "targets": "--json={folder}/targets.json",
     "reads": "--json={folder}/reads.json",
     "overload": "--json={folder}/overload.json",
