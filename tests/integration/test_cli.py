@@ -204,10 +204,11 @@ def test_a_private_value_is_never_sent_in_public_even_without_for(run: Run, devn
         run, "twin", "set", "offer-1", "terms/price=secret-2", "note=plain", "--expected-version", 2
     )
     json_of(run, "twin", "set", "offer-1", "terms/price=secret-3", "--dry-run")
+    amount = "42" * 9  # so long that no hash or time of a block has it by chance
     for mistake in (
         ("set", "offer-1", 'terms={"price": "secret-4"}'),
         ("set", "offer-1", "terms/price/net=secret-5"),
-        ("set", "offer-1", "--increment", "terms/price=424242"),
+        ("set", "offer-1", "--increment", f"terms/price={amount}"),
         ("migrate", "offer-1", "dtmi:utility:Offer;1", "terms/price=secret-6"),
     ):
         assert code_of(run, "twin", *mistake) in {"PROPERTY_IS_PRIVATE", "PATH_CONFLICT"}
@@ -218,7 +219,8 @@ def test_a_private_value_is_never_sent_in_public_even_without_for(run: Run, devn
     last = json_of(run, "twin", "set", "offer-1", "note=last")
     heights = range(first["height"], last["height"] + 1)
     blocks = "".join(run("block", "get", height, "--json").stdout for height in heights)
-    assert ("plain" in blocks, "secret" in blocks, "424242" in blocks) == (True, False, False)
+    assert "plain" in blocks
+    assert not [each for each in ("secret", "increment", amount) if each in blocks], blocks
 
     reader, other = (("offer-1", "--as", f"{each}/admin") for each in ("maintenance", "sensors"))
     assert '"secret-2" utility/admin' in row_of(run("twin", "get", *reader).stdout, "terms/price")

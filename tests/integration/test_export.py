@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 import zipfile
 from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass, replace
@@ -196,7 +197,8 @@ def test_a_history_has_authors_and_times_but_no_samples(world: World, tmp_path: 
     assert [each["version"] for each in updates] == [*range(1, result.updates + 1)]
     assert {author for each in updates for author in each["authors"]} == {"utility/admin"}
     assert updates[-1]["block_time_us"] <= result.block_time_us
-    assert "7777" not in json.dumps([each["operation"].get("batches") for each in updates])
+    batches = json.dumps([each["operation"].get("batches") for each in updates])
+    assert not re.search(r"\b7777\b", batches)
     assert (left_out(result)["unasked_samples"], "samples.csv" in members(path)) == (7, False)
 
 

@@ -1,6 +1,7 @@
 """Generated classes write what a ledger accepts, and read values of the declared types."""
 
 import asyncio
+import re
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import UTC, date, datetime, time, timedelta, timezone
@@ -240,7 +241,7 @@ def test_a_private_value_is_read_only_on_request_and_neither_printed_nor_publish
     assert ledger.twins.get("copy").reported == {"flow": 1.0}
     pump = ledger.typed.get("private", plant.Pump, private=True)
     assert (repr(pump.reported.price), len(pump.twin.properties)) == ("4200.0", 1)
-    assert "4200" not in repr(pump) + pump._repr_html_()
+    assert not re.search(r"\b4200\b", repr(pump) + pump._repr_html_())
     with refused(Code.PROPERTY_IS_PRIVATE):
         ledger.typed.update("private", replace(pump.reported, flow=2.0))
 

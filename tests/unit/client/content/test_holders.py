@@ -1,5 +1,6 @@
 """Which member's node the client asks about content, and what it makes of the answers."""
 
+import re
 from dataclasses import dataclass, field, replace
 from typing import Any
 from unittest.mock import AsyncMock, Mock
@@ -126,7 +127,7 @@ async def test_a_value_comes_from_the_own_node_and_no_other_is_asked():
     world = World((content,), dict.fromkeys(MEMBERS, held))
     twin = await world.ledger.twins.get("pump-7")
     assert (twin.reported, twin.desired, world.asked) == ({"price": 4200}, {}, ["utility"])
-    assert "4200" not in repr(twin.opened)
+    assert not re.search(r"\b4200\b", repr(twin.opened))
 
 
 @pytest.mark.parametrize(("has_content", "own"), [(False, "utility"), (True, "city")])
