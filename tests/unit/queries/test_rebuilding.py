@@ -11,6 +11,7 @@ import pytest
 
 from tests.support.execution.chain import MAKER, START_US, UTILITY, Chain, replace_effect
 from tests.support.execution.protocol_2 import correcting, upgraded
+from tests.support.execution.second_edition_traffic import SecondEditionTraffic
 from tests.support.execution.twin_traffic import (
     LIMITS,
     VERSIONS,
@@ -66,7 +67,8 @@ class RecordingChain(Chain):
         done = super().execute(payload, term, kind)
         block = StoredBlock(done.header.encode(), kind, payload, tuple(done.receipts), ())
         for each in map(TwinUpdate.from_message, stored_updates(block)):
-            update = Update(each.version, each.operation, each.operation_index, each.origin)
+            where = each.operation_index, each.origin, each.effect_id or b""
+            update = Update(each.version, each.operation, *where)
             self.updates.append((TwinId(each.twin_id), update))
         return done
 
@@ -87,47 +89,66 @@ TRAFFIC = {
     ModelTraffic: (15, 10),
     MigrationTraffic: (25, 3),
     ContentTraffic: (25, 5),
+    SecondEditionTraffic: (20, None),
 }
 """The number of blocks, and of transactions in each."""
 
 
-def compare_at_every_height(kind: type[TwinTraffic], seed: int) -> Iterator[str]:
-    """Yields the kind of every update that was replayed."""
-    chain, traffic, (blocks, transactions) = RecordingChain(), kind(seed), TRAFFIC[kind]
+def payloads(chain: Chain, kind: Any, seed: int) -> Iterator[bytes]:
+    traffic, (blocks, transactions) = kind(seed), TRAFFIC[kind]
+    if kind is SecondEditionTraffic:
+        yield from traffic.blocks(upgraded(chain), blocks)
+        return
     populated(chain)
     sign_off = {"path": "reported", "permissions": [2], "required": 1, "parties": ["member:maker"]}
     fields: Any = {"twin_id": "t0", "sign_off": sign_off}  # the traffic seldom finds one to delete
     assert chain.submit(op.Operation(put_sign_off=fields)).committed
     if kind is MigrationTraffic:
         assert chain.submit(*map(op.register_model, VERSIONS)).committed
-    rebuilt: dict[TwinId, ByBlockTime] = {}
     for _ in range(blocks):
-        chain.newest = chain.execute(traffic.block(chain, transactions))
+        yield traffic.block(chain, transactions)
+
+
+def compare_at_every_height(kind: Any, seed: int) -> Iterator[str]:
+    """Yields the kind of every update that was replayed."""
+    chain, rebuilt, count = RecordingChain(), dict[TwinId, ByBlockTime](), 0
+
+    def add(twin_id: TwinId, updates: list[tuple[TwinId, Update]]) -> None:
+        rebuilt[twin_id].models.update(chain.state.scan(COMPILED_MODELS))
+        for each, update in updates:
+            if each == twin_id:
+                rebuilt[twin_id].add(update)
+
+    for payload in payloads(chain, kind, seed):
+        chain.newest = chain.execute(payload)
         chain.state.take(chain.newest)
-        for twin_id, update in chain.updates:
-            fold = rebuilt.setdefault(twin_id, ByBlockTime(twin_id))
-            fold.models.update(chain.state.scan(COMPILED_MODELS))
-            fold.add(update)
-            yield str(update.operation.WhichOneof("kind"))
-        chain.updates.clear()
+        new, count = chain.updates[count:], len(chain.updates)
+        yield from (str(update.operation.WhichOneof("kind")) for _, update in new)
+        for twin_id in dict(new):
+            rebuilt.setdefault(twin_id, ByBlockTime(twin_id))
+            add(twin_id, new)
+            try:
+                rebuilt[twin_id].check_corrections()
+            except SecondPassNeededError as needed:
+                rebuilt[twin_id] = ByBlockTime(twin_id, needed.corrected)
+                add(twin_id, chain.updates)
         for twin_id, each in rebuilt.items():
             assert comparable(each.twin()) == comparable(chain.stored(twin_id))
 
 
 @pytest.mark.parametrize("kind", TRAFFIC)
-def test_the_updates_rebuild_what_execution_stored_at_every_height(kind: type[TwinTraffic]) -> None:
+def test_the_updates_rebuild_what_execution_stored_at_every_height(kind: Any) -> None:
     assert len(list(compare_at_every_height(kind, 0))) > 10
 
 
 @pytest.mark.full
 def test_every_kind_of_update_rebuilds_what_execution_stored() -> None:
     missing = {name for name, kind in KINDS.items() if isinstance(kind, TwinOperationKind)}
-    missing.remove("correct_samples")  # it has its own comparison
     for seed in range(1, 100):
         missing -= {name for kind in TRAFFIC for name in compare_at_every_height(kind, seed)}
         if seed >= 20 and not missing:
             break
-    assert not missing, "twin_traffic.py never commits these"
+    assert not missing, "the traffic never commits these"
 
 
 def corrected_traffic(seed: int) -> Iterator[tuple[RecordingChain, list[tuple[int, Any]]]]:
