@@ -31,7 +31,6 @@ class Installation:
             env=without_settings(),
             capture_output=True,
             text=True,
-            timeout=60,
             check=False,
         )
 

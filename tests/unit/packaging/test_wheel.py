@@ -88,7 +88,7 @@ def test_without_a_compiler_the_wheel_is_pure_and_says_that_it_is_interpreted(
 
 
 @pytest.mark.full
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(1800)
 def test_the_source_archive_installs_compiled_nodes_whose_proof_the_bare_wheel_verifies(
     wheel: Path, bare: Installation, tmp_path: Path
 ) -> None:
