@@ -1,4 +1,4 @@
-"""Single sign-on with a mock provider. `test_behind_a_proxy.py` has a real one."""
+"""Single sign-on with a mock provider. `test_keycloak.py` has a real one."""
 
 import html
 import json
@@ -26,7 +26,7 @@ from twinledger.mirror.access_log import AccessLog
 from twinledger.mirror.web import logins
 from twinledger.mirror.web.principals import principal_of
 from twinledger.mirror.web.public_url import PublicUrl
-from twinledger.mirror.web.sso import flow
+from twinledger.mirror.web.sso import configuration, flow
 from twinledger.mirror.web.sso import provider as asking
 
 DISCOVERY = "/.well-known/openid-configuration"
@@ -265,6 +265,51 @@ def test_claims_beside_the_token_count_only_for_its_subject_and_its_address(brow
     assert browser.who() == ["sso:ana@utility.example", "utility/ana", True]
 
 
+def test_a_thin_token_is_completed_by_userinfo_and_xms_edov_verifies_an_address(browser, provider):
+    provider.answers["/userinfo"] = ANA
+    assert browser.sign_on(email_verified=None).status_code == 303
+    provider.answers["/userinfo"] = b"not asked"
+    assert browser.sign_on(email_verified=None, xms_edov=True).status_code == 303
+    assert browser.who() == ["sso:ana@utility.example", "utility/ana", True]
+
+
+def test_somebody_whose_groups_are_withheld_does_not_get_what_all_others_get(
+    browser, served, provider
+):
+    rewrite(served, provider, 'group = "guests"', 'domain = "utility.example"')
+    withheld = {"groups": None, "_claim_names": {"groups": "src1"}}
+    assert "too many groups" in browser.refusal(browser.sign_on(**withheld))
+    browser.sign_on(groups=None)
+    assert browser.who() == ["sso:ana@utility.example", "utility/guest", False]
+
+
+@pytest.mark.parametrize(
+    ("path", "setting", "scope"),
+    [
+        ("/oauth2/v1/authorize", "", "openid email profile groups"),
+        ("/oauth2/v1/authorize", 'scopes = ["email"]', "openid email"),
+        ("/protocol/openid-connect/auth", "", "openid email profile"),
+    ],
+)
+def test_only_okta_is_asked_for_groups_by_default(browser, served, provider, path, setting, scope):
+    described = {"authorization_endpoint": provider.issuer + path, "scopes_supported": ["groups"]}
+    provider.answers[DISCOVERY] = described
+    rewrite(served, provider, "label", f"{setting}\nlabel")
+    assert parse_qs(urlsplit(browser.ask("/login/sso").headers["Location"]).query)["scope"] == [
+        scope
+    ]
+
+
+def test_google_refuses_a_private_account_and_then_offers_the_others(
+    browser, provider, monkeypatch
+):
+    monkeypatch.setattr(configuration, "GOOGLE", provider.issuer)
+    assert "private Google account" in browser.refusal(browser.sign_on())
+    assert "prompt=select_account" in browser.ask("/login/sso").headers["Location"]
+    browser.sign_on(hd="utility.example")
+    assert browser.who() == ["sso:ana@utility.example", "utility/ana", True]
+
+
 def test_the_providers_error_is_text_and_only_shown_to_the_browser_that_asked(browser):
     error = {"error": "access_denied", "error_description": MARKUP}
     assert MARKUP not in browser.refusal(browser.come_back(error | {"state": "\u00e4"}))
@@ -284,6 +329,7 @@ def test_a_sign_on_leads_to_no_other_site(browser, target):
         ("boss@", "ana@"),
         (f'"{CLIENT_ID}"', '"other"'),
         ("label", "no TOML"),
+        ("label", 'hosted_domains = ["utility.example"]\nlabel'),
     ],
 )
 def test_a_change_of_the_mapping_ends_its_sessions(browser, served, provider, old, new):

@@ -25,20 +25,31 @@ from twinledger.mirror.web.public_url import is_loopback_name
 
 NAME_LENGTH_MAX: Final = 255
 MAPPINGS_MAX: Final = 1000
+GOOGLE: Final = "https://accounts.google.com"
 _PLACEHOLDER: Final = "{name}"
 _IDENTITY: Final = re.compile(IDENTITY_PATTERN)
 _DISPLAY_CLAIMS: Final = ("name", "given_name", "family_name", "middle_name", "nickname")
 _TRUSTED_CLAIMS: Final = ("sub", "email")
 """OpenID Connect makes `sub` unique and stable, and an `email` counts only if it is verified."""
 _Text = Annotated[str, Field(min_length=1, max_length=NAME_LENGTH_MAX)]
+_Domain = Annotated[_Text, Field(pattern=r"^[^@*\s]+$")]
 
 
 @dataclass(frozen=True, slots=True)
 class Person:
-    """Somebody for whom the provider has vouched."""
+    """Somebody for whom the provider has vouched.
+
+    Attributes:
+        name: Their name.
+        groups: The groups that they are known to be in.
+        groups_unknown_because: Why they may be in others too; empty if they are not.
+        has_private_account: Whether the owner of their address has no say over their account.
+    """
 
     name: str
     groups: frozenset[str]
+    groups_unknown_because: str = ""
+    has_private_account: bool = False
 
 
 class Taken(NamedTuple):
@@ -70,13 +81,15 @@ class Mapping(Section):
         domain: The end of their names, after `@`. It is no part of `{name}`.
         identity: An identity, or a template that ends in `{name}`.
         sign: Whether they may have the mirror sign as that identity.
+        allow_private_account: Whether a private Google account with such an address will do.
     """
 
     name: _Text | None = None
     group: _Text | None = None
-    domain: Annotated[_Text, Field(pattern=r"^[^@*\s]+$")] | None = None
+    domain: _Domain | None = None
     identity: str
     sign: StrictBool = False
+    allow_private_account: StrictBool = False
 
     @model_validator(mode="after")
     def _check(self) -> Self:
@@ -101,13 +114,17 @@ class Mapping(Section):
         return self.identity.removesuffix(_PLACEHOLDER)
 
     def fits(self, person: Person) -> bool:
-        """Returns whether a person meets its conditions."""
+        """Returns whether a person meets its conditions, or might if their groups were known."""
         _, at, domain = person.name.partition("@")
         return (
             self.name in (None, person.name)
-            and (self.group is None or self.group in person.groups)
+            and (self.admits_groups(person) or bool(person.groups_unknown_because))
             and (self.domain is None or (at, domain) == ("@", self.domain))
         )
+
+    def admits_groups(self, person: Person) -> bool:
+        """Returns whether a person is known to be in its group, if it has one."""
+        return self.group is None or self.group in person.groups
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,6 +153,8 @@ class Configuration(Section):
     name_claim: _Text = "email"
     name_claim_is_unique_and_stable: StrictBool = False
     groups_claim: _Text = "groups"
+    groups_required: StrictBool = False
+    hosted_domains: tuple[_Domain, ...] = ()
     scopes: tuple[Annotated[str, Field(pattern=r"^[!-~]+$")], ...] = ("email", "profile")
     mapping: tuple[Mapping, ...] = Field(default=(), max_length=MAPPINGS_MAX)
 
@@ -183,6 +202,16 @@ class Configuration(Section):
             )
         return self
 
+    @property
+    def is_google(self) -> bool:
+        """Whether the provider is Google, at which anybody can have an account."""
+        return self.issuer.rstrip("/") == GOOGLE
+
+    @property
+    def uses_groups(self) -> bool:
+        """Whether a mapping depends on a group."""
+        return any(each.group for each in self.mapping)
+
     def client_secret(self) -> str:
         """Reads the client's secret, or raises CONFIG_INVALID."""
         if secret := secret_text(self.client_secret_file, self.client_secret_variable):
@@ -199,11 +228,7 @@ class Configuration(Section):
         Raises:
             LedgerError: SSO_NOT_MAPPED.
         """
-        mapping = next((each for each in self.mapping if each.fits(person)), None)
-        if mapping is None:
-            lacks_groups = not person.groups and any(each.group for each in self.mapping)
-            hint = f", and has no groups in the claim {self.groups_claim!a}" if lacks_groups else ""
-            raise not_mapped(person.name, f"fits no mapping{hint}")
+        mapping = self._mapping_of(person)
         identity = mapping.stem
         if mapping.is_template:
             own_part = person.name.partition("@")[0] if mapping.domain else person.name
@@ -228,12 +253,34 @@ class Configuration(Section):
             return None
         return grant if grant.credential == credential else None
 
+    def _mapping_of(self, person: Person) -> Mapping:
+        """Returns the first that fits. None is passed over in doubt: a later one may give more."""
+        mapping = next((each for each in self.mapping if each.fits(person)), None)
+        if mapping is None:
+            lacks_groups = not person.groups and self.uses_groups
+            hint = f", and has no groups in the claim {self.groups_claim!a}" if lacks_groups else ""
+            raise not_mapped(person.name, f"fits no mapping{hint}")
+        if not mapping.admits_groups(person):
+            reason = (
+                f"has unknown groups: {person.groups_unknown_because}. Have the provider send them,"
+                " or put a mapping with this name before those with a group"
+            )
+            raise not_mapped(person.name, reason)
+        if person.has_private_account and not mapping.allow_private_account:
+            reason = (
+                "is a private Google account, which no company manages (it has no claim hd)."
+                " A mapping admits it only with allow_private_account = true"
+            )
+            raise not_mapped(person.name, reason)
+        return mapping
+
     @cached_property
     def _by_credential(self) -> dict[bytes, Mapping]:
         return {self._credential_of(each): each for each in self.mapping}
 
     def _credential_of(self, mapping: Mapping) -> bytes:
-        terms = (self.issuer, self.client_id, self.name_claim, self.groups_claim, mapping)
+        claims = (self.name_claim, self.groups_claim, self.groups_required, self.hosted_domains)
+        terms = (self.issuer, self.client_id, claims, mapping)
         return hashlib.sha256(ascii(terms).encode()).digest()
 
 

@@ -2,7 +2,7 @@
 
 Authlib does the discovery, PKCE and the exchange of the code. It checks the ID token's signature,
 algorithm, issuer, audience, expiry and nonce, and fetches the keys again for one that it lacks.
-This module bounds its requests, and takes the person from the claims.
+This module bounds its requests.
 """
 
 import asyncio
@@ -20,14 +20,8 @@ from authlib.integrations.starlette_client import StarletteIntegration, Starlett
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.web.public_url import is_loopback_name
-from twinledger.mirror.web.sso.configuration import (
-    NAME_LENGTH_MAX,
-    Configuration,
-    Person,
-    Secrets,
-    is_safe_address,
-    not_mapped,
-)
+from twinledger.mirror.web.sso.claims import needs_userinfo, person_of
+from twinledger.mirror.web.sso.configuration import Configuration, Person, Secrets, is_safe_address
 
 PATIENCE_S: Final = 10.0
 """How long all requests for one step of a login may take together."""
@@ -37,6 +31,7 @@ _KEPT_S: Final = 600.0
 """How long the provider's addresses and keys are used, and so a key that it has withdrawn."""
 _LEEWAY_S: Final = 60
 _REASON_LENGTH_MAX: Final = 300
+_OKTAS_LOGIN_PATH: Final = "/oauth2/v1/authorize"
 
 logger = logging.getLogger(__name__)
 
@@ -58,7 +53,8 @@ class Provider:
         Raises:
             LedgerError: SSO_UNAVAILABLE, SSO_FAILED or OVERLOADED.
         """
-        parameters = secrets._asdict() | ({"prompt": "login"} if ask_again else {})
+        prompt = "select_account" if configuration.is_google else "login"  # Google has no `login`
+        parameters = secrets._asdict() | ({"prompt": prompt} if ask_again else {})
         async with self._asking(configuration) as client:
             answer = await client.create_authorization_url(self._redirect_address, **parameters)
             _require_safe(answer["url"], configuration.issuer)
@@ -70,8 +66,6 @@ class Provider:
         Raises:
             LedgerError: SSO_UNAVAILABLE, SSO_FAILED, SSO_NOT_MAPPED or OVERLOADED.
         """
-        wanted = {configuration.name_claim}
-        wanted |= {configuration.groups_claim for each in configuration.mapping if each.group}
         async with self._asking(configuration) as client:
             client.client_secret = configuration.client_secret()
             token = await client.fetch_access_token(
@@ -81,9 +75,10 @@ class Provider:
             if claims is None:
                 raise LedgerError(Code.SSO_FAILED, "the provider sent no ID token")
             sources, token["userinfo"] = [claims], claims  # Authlib compares the two subjects
-            if wanted - claims.keys() and "userinfo_endpoint" in client.server_metadata:
+            has_userinfo = "userinfo_endpoint" in client.server_metadata
+            if has_userinfo and needs_userinfo(configuration, claims):
                 sources.append(await client.userinfo(token=token))
-        return _person(configuration, sources)
+        return person_of(configuration, sources)
 
     @asynccontextmanager
     async def _asking(self, configuration: Configuration) -> AsyncIterator[StarletteOAuth2App]:
@@ -122,7 +117,6 @@ class Provider:
             issuer=issuer,
             server_metadata_url=f"{issuer.rstrip('/')}/.well-known/openid-configuration",
             client_kwargs={
-                "scope": " ".join(dict.fromkeys(["openid", *configuration.scopes])),
                 "code_challenge_method": "S256",
                 "event_hooks": {"request": [check_request], "response": [_bound]},
                 "timeout": None,
@@ -131,7 +125,9 @@ class Provider:
             },
         )
         client.jwks_refresh_interval = 0  # only the provider itself can name an unknown key
-        methods = (await client.load_server_metadata()).get("token_endpoint_auth_methods_supported")
+        metadata = await client.load_server_metadata()
+        client.client_kwargs["scope"] = _scope(configuration, metadata)
+        methods = metadata.get("token_endpoint_auth_methods_supported")
         is_basic = not methods or "client_secret_basic" in methods
         method = "client_secret_basic" if is_basic else "client_secret_post"
         client.client_kwargs["token_endpoint_auth_method"] = method
@@ -139,22 +135,20 @@ class Provider:
         return client
 
 
-def _person(configuration: Configuration, sources: list[Any]) -> Person:
-    """Takes each claim from the first source that has it."""
+def _scope(configuration: Configuration, metadata: Mapping[str, Any]) -> str:
+    """Adds `groups` to the default scopes for Okta, which otherwise keeps silent about them.
 
-    def having(claim: str) -> Mapping[str, Any]:
-        return next((each for each in sources if claim in each), {})
-
-    claim = configuration.name_claim
-    name = having(claim).get(claim)
-    if not (isinstance(name, str) and 0 < len(name) <= NAME_LENGTH_MAX and name.isprintable()):
-        raise LedgerError(Code.SSO_NOT_MAPPED, f"the provider sent no usable claim {claim!a}")
-    is_verified = having(claim).get("email_verified")
-    if claim == "email" and is_verified is not True and is_verified != "true":
-        raise not_mapped(name, "is not an address that the provider has verified")
-    groups = having(configuration.groups_claim).get(configuration.groups_claim)
-    listed = groups if isinstance(groups, list) else [groups]
-    return Person(name, frozenset(each for each in listed if isinstance(each, str)))
+    Other providers, such as Keycloak, list scopes for which they would refuse this client.
+    """
+    scopes = ["openid", *configuration.scopes]
+    if (
+        configuration.uses_groups
+        and "scopes" not in configuration.model_fields_set
+        and "groups" in (metadata.get("scopes_supported") or ())
+        and metadata["authorization_endpoint"].endswith(_OKTAS_LOGIN_PATH)
+    ):
+        scopes.append("groups")
+    return " ".join(dict.fromkeys(scopes))
 
 
 def _require_safe(address: str, issuer: str) -> None:
