@@ -18,6 +18,7 @@ from twinledger.exchange.records import Loss, ModelDocument, Note, Record
 from twinledger.exchange.tables.exported import read_exported
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.reading import read_arrow, read_table
+from twinledger.files.extras import needing_extra
 from twinledger.files.user_files import errors_naming, is_model_file, read_model_files
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -135,7 +136,8 @@ def _arrow_table(source: Any) -> Any:
     if not any(hasattr(source, each) for each in ("reset_index", "__arrow_c_stream__")):
         detail = f"a source is a path, a binary file or a DataFrame, not {type(source).__name__}"
         raise LedgerError(Code.BAD_REQUEST, detail)
-    import pyarrow as pa  # noqa: PLC0415 - part of an extra
+    with needing_extra("exchange"):
+        import pyarrow as pa  # noqa: PLC0415
 
     try:
         if not hasattr(source, "reset_index"):

@@ -7,5 +7,6 @@ Read in this order: ``durable`` (the writing and syncing; raises OSError), then 
 same for files that a user names; raises LedgerError), and ``paths`` (whether a file is there).
 ``text`` undoes what editors and mail do to a file, and ``signed_files`` reads with it.
 ``settings`` reads a TOML file into a model, and needs pydantic. ``html_verifier`` writes the one
-file whose content the package itself ships.
+file whose content the package itself ships. ``extras`` tells how to install a library that a
+format, a key or a command needs.
 """

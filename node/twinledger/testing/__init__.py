@@ -26,7 +26,7 @@ else:
         try:
             from twinledger.testing.ledger import TestLedger
         except ModuleNotFoundError as error:
-            from twinledger.cli.shell.lazy_group import missing_extra
+            from twinledger.files.extras import missing_extra
 
             raise missing_extra("node", error) from None
         return TestLedger

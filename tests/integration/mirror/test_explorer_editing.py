@@ -2,12 +2,14 @@
 
 import base64
 import os
+import subprocess
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from datetime import UTC, datetime
 from itertools import count
 
+import openpyxl
 import pytest
 from playwright.sync_api import Page, expect
 
@@ -190,6 +192,29 @@ def first(tmp_path):
     with ThreadPoolExecutor(1) as thread, ExitStack() as stack:
         devnet = running_devnet(tmp_path / "D", protocol=1)
         yield thread.submit(stack.enter_context, devnet).result().layout
+
+
+@full
+def test_a_mirror_without_the_extra_does_not_offer_xlsx_and_names_the_extra(
+    first,
+    tab,  # noqa: F811
+    tmp_path,
+    monkeypatch,
+):
+    hiding = "import sys; sys.modules.update(python_calamine=None, pyarrow=None, basyx=None)"
+    (tmp_path / "sitecustomize.py").write_text(hiding)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=os.pathsep)
+    monkeypatch.setattr(MirrorRun, "popen", subprocess.Popen)
+    (book := openpyxl.Workbook()).active.append(["id", "flow"])
+    book.save(tmp_path / "pumps.xlsx")
+    with MirrorRun(first, tmp_path / "mirror", "--sign") as mirror:
+        mirror.wait_for(1)
+        visit(tab, f"{mirror.url}/import")
+        expect(tab.locator("main")).to_contain_text("A table (CSV), DTDL")
+        expect(tab.locator("main")).to_contain_text("can add other formats (xlsx, Parquet, AAS)")
+        tab.get_by_label("File", exact=True).set_input_files(tmp_path / "pumps.xlsx")
+        tab.get_by_role("button", name="Show the plan").click()
+        expect(tab.get_by_role("alert")).to_contain_text("this file needs the extra exchange")
 
 
 def test_a_value_is_changed_and_a_note_added_under_protocol_1(first, tab, tmp_path):  # noqa: F811

@@ -9,8 +9,8 @@ import pytest
 from tests.support.cli.running import Run
 from tests.unit.cli.written_commands import ALL, LEAVES, commands_of, understand
 from twinledger.cli.root import COMMANDS
-from twinledger.cli.shell import lazy_group
 from twinledger.cli.shell.examples import ExampledCommand, ExampledGroup
+from twinledger.files import extras
 
 WITHOUT_JSON = {("node", "run"), ("mirror", "run")}
 """Runs until it is stopped and logs JSON lines anyway."""
@@ -159,5 +159,5 @@ def test_a_checkout_is_advised_to_add_an_extra_with_its_own_script(tmp_path, mon
     (environment.parent / "scripts").mkdir()
     (environment.parent / "scripts" / "environment").write_text("echo $TWINLEDGER_EXTRAS")
     monkeypatch.setattr(sys, "prefix", str(environment))
-    advice = ["bash", "-c", lazy_group._install_command("demo")]
+    advice = ["bash", "-c", extras._install_command("demo")]
     assert subprocess.check_output(advice, text=True) == "demo\n"

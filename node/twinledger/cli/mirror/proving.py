@@ -13,9 +13,9 @@ import click
 
 from twinledger.cli.mirror.options import Files
 from twinledger.cli.shell.connection import Connection
-from twinledger.cli.shell.lazy_group import missing_extra
 from twinledger.client import Code, LedgerError, Proof, Question, TrustedHead, proofs
 from twinledger.client.content.opening import proven_content, with_opened
+from twinledger.files.extras import missing_extra
 
 Ask = Callable[[Question], Proof]
 Answer = Callable[[Question, Ask], Proof]

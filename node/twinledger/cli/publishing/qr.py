@@ -9,8 +9,8 @@ from twinledger.cli.shell.arguments import escaping
 from twinledger.cli.shell.completion import complete_twin_id
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.lazy_group import missing_extra
 from twinledger.cli.shell.options import FILE
+from twinledger.files.extras import missing_extra
 from twinledger.ledger.escapes import escape_prefix, escape_twin_id
 
 

@@ -1,13 +1,10 @@
 """A group of commands whose modules are imported when they run, not when they are listed."""
 
 import errno
-import shlex
-import sys
 from collections.abc import Callable
 from dataclasses import dataclass
 from importlib import import_module
 from itertools import groupby
-from pathlib import Path
 from typing import Any, Final
 
 import click
@@ -16,6 +13,7 @@ from click.shell_completion import CompletionItem
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.failures import report
 from twinledger.cli.shell.output import sdk_warnings_printed, use_json, wants_json
+from twinledger.files.extras import missing_extra
 from twinledger.ledger.errors import Code, LedgerError
 
 _OUTPUT_ERRORS: Final = {
@@ -24,14 +22,6 @@ _OUTPUT_ERRORS: Final = {
     errno.EIO: Code.DISK_FAILED,
 }
 """The codes for errors in writing the output, which may be redirected to a file."""
-
-_EXCHANGE_LIBRARIES: Final = frozenset(
-    {"basyx", "charset_normalizer", "lxml", "pyarrow", "python_calamine", "xlsxwriter"}
-)
-_NODE_LIBRARIES: Final = frozenset(
-    {"grpc_health", "grpc_reflection", "plyvel", "psutil", "pydantic"}
-)
-"""The libraries of the extra `node`. Some client commands need them only for a node's folder."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,45 +130,3 @@ class LazyGroup(ExampledGroup):
             # Some commands import slow or optional parts only when they run.
             entry = self._lazy_commands.get(ctx.invoked_subcommand or "")
             raise missing_extra(entry.extra if entry else "client", error) from error
-
-
-def missing_extra(extra: str, error: ModuleNotFoundError) -> Exception:
-    """Returns the error that names the extra to install; a missing module of ours stays a bug."""
-    library = (error.name or "").partition(".")[0]
-    if library == "twinledger":
-        return error
-    if extra == "client" and library in _NODE_LIBRARIES:
-        extra = "node"
-    if extra == "client" and library in _EXCHANGE_LIBRARIES:
-        extra = "exchange"
-    if library == "pkcs11":  # any command may meet a key file that needs it
-        extra = "pkcs11"
-    detail = (
-        f"no module named {error.name}; run `{_install_command(extra)}` to add the {extra} extra"
-    )
-    return LedgerError(Code.MISSING_EXTRA, detail)
-
-
-def _install_command(extra: str) -> str:
-    """Returns the command that adds an extra to this installation.
-
-    For pip it names the extra's libraries, never twinledger itself: on a package index that name is
-    not ours, and the wheel or checkout that this copy came from may be gone or have changed.
-    """
-    from importlib import metadata
-
-    environment = Path(sys.prefix)
-    if environment.name == ".venv" and (environment / "ready").exists():  # scripts/environment's
-        checkout = shlex.quote(str(environment.parent))
-        return f"(cd {checkout} && TWINLEDGER_EXTRAS={extra} source scripts/environment)"
-    try:
-        installed = metadata.distribution("twinledger")
-    except metadata.PackageNotFoundError:  # run from the folders of a checkout
-        return "source scripts/environment"
-    marker = f"; extra == '{extra}'"
-    libraries = [
-        each.removesuffix(marker) for each in installed.requires or () if each.endswith(marker)
-    ]
-    if (installed.read_text("INSTALLER") or "").strip() == "uv":  # its environments have no pip
-        return shlex.join(["uv", "pip", "install", "--python", sys.executable, *libraries])
-    return shlex.join([sys.executable, "-m", "pip", "install", *libraries])

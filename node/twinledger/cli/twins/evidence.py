@@ -17,10 +17,10 @@ from twinledger.cli.shell.arguments import time_of
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.lazy_group import missing_extra
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import confirm, print_json, wants_json
 from twinledger.cli.shell.proving import save_proof
+from twinledger.files.extras import missing_extra
 from twinledger.files.user_files import write_new_file
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.catalogue.steps import Step

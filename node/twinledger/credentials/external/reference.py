@@ -10,6 +10,7 @@ from twinledger.credentials.external import ssh_agent
 from twinledger.credentials.external.key import ExternalKey
 from twinledger.credentials.external.pkcs11_uri import Pkcs11Uri
 from twinledger.credentials.key_files import AskPassphrase, KeyFile, unusable, write_key_text
+from twinledger.files.extras import needing_extra
 from twinledger.files.text import plain_text
 from twinledger.ledger import names
 from twinledger.ledger.errors import LedgerError
@@ -86,7 +87,8 @@ class KeyReference:
         try:
             if self.location == ssh_agent.LOCATION:
                 return ssh_agent.open_key(self.public_key)
-            from twinledger.credentials.external import pkcs11_token  # noqa: PLC0415 - an extra
+            with needing_extra("pkcs11"):
+                from twinledger.credentials.external import pkcs11_token  # noqa: PLC0415
 
             uri = Pkcs11Uri.parse(self.location)
             return pkcs11_token.open_key(uri, lambda: ask(path), self.public_key)

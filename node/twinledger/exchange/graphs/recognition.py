@@ -13,6 +13,7 @@ from twinledger.exchange.graphs.documents import begins_like_json, check_size, j
 from twinledger.exchange.packages import open_zip
 from twinledger.exchange.records import Note, Position, Record
 from twinledger.exchange.tables.sheets import sheet_rows
+from twinledger.files.extras import needing_extra
 from twinledger.files.user_files import errors_naming, read_file
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
@@ -55,7 +56,8 @@ def read_graph(path: Path, name: str, sheet: str | None = None) -> Iterator[Reco
     if begins_like_json(start, name):
         return _read_json(path, name)
     if _AAS_XML.match(start):
-        from twinledger.exchange.graphs import aas_files  # noqa: PLC0415 - it needs the extra
+        with needing_extra("exchange"):
+            from twinledger.exchange.graphs import aas_files  # noqa: PLC0415
 
         check_size(path.stat().st_size, name)
         text = read_file(path, Code.FILE_UNREADABLE)
@@ -76,7 +78,8 @@ def _read_zip(path: Path, name: str, sheet: str | None) -> Iterator[Record] | No
         is_aasx = _is_aasx(package)
         may_be_graph = azure_sheets.may_be_graph(package)
     if is_aasx:
-        from twinledger.exchange.graphs import aas_files  # noqa: PLC0415 - it needs the extra
+        with needing_extra("exchange"):
+            from twinledger.exchange.graphs import aas_files  # noqa: PLC0415
 
         return _noted(name, "an AASX package", aas_files.read_package(path, name))
     if may_be_graph and (records := azure_sheets.read_sheet(sheet_rows(path, name, sheet), name)):
@@ -111,7 +114,8 @@ def _read_json(path: Path, name: str) -> Iterator[Record]:
     elif "thingId" in keys or ("policyId" in keys and {"attributes", "features"} & keys.keys()):
         what, records = "things of Eclipse Ditto", ditto.read_things(items)
     elif _OF_AAS & keys.keys():
-        from twinledger.exchange.graphs import aas_files  # noqa: PLC0415 - it needs the extra
+        with needing_extra("exchange"):
+            from twinledger.exchange.graphs import aas_files  # noqa: PLC0415
 
         what, records = "an AAS environment in JSON", aas_files.read_json(items, name)
     else:

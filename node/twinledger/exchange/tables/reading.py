@@ -21,6 +21,7 @@ from twinledger.exchange.tables.registers import (
 from twinledger.exchange.tables.samples import SampleReader
 from twinledger.exchange.tables.sheets import open_sheet
 from twinledger.exchange.tables.table import Table
+from twinledger.files.extras import needing_extra
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -54,7 +55,8 @@ def read_table(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]
 
 def read_arrow(table: "pa.Table", name: str, mapping: TableMapping) -> Iterator[Record]:
     """Yields the records of a table in memory, as `read_table` does. Its rows count from 1."""
-    from twinledger.exchange.tables.parquet import open_arrow  # noqa: PLC0415
+    with needing_extra("exchange"):
+        from twinledger.exchange.tables.parquet import open_arrow  # noqa: PLC0415
 
     yield from _records(open_arrow(table, name), mapping)
 
@@ -70,7 +72,8 @@ def open_table(path: Path, name: str, mapping: TableMapping) -> Table:
         if start.startswith(b"PK\x03\x04"):
             return open_sheet(path, name, mapping)
         if start.startswith(b"PAR1") and not start[4:].decode("latin-1").isprintable():
-            from twinledger.exchange.tables.parquet import open_parquet  # noqa: PLC0415
+            with needing_extra("exchange"):
+                from twinledger.exchange.tables.parquet import open_parquet  # noqa: PLC0415
 
             return open_parquet(path, name)
         return open_delimited(path, name, mapping)

@@ -32,6 +32,7 @@ from twinledger.exchange.tables.table import (
     listed,
     quoted,
 )
+from twinledger.files.extras import needing_extra
 from twinledger.ledger.errors import Code, LedgerError
 
 CELLS_MAX: Final = 12_000_000
@@ -256,7 +257,8 @@ class _Sheet:
     """One sheet, in memory."""
 
     def __init__(self, path: Path, name: str, parts: dict[str, _Part], wanted: str | None) -> None:
-        from python_calamine import CalamineWorkbook  # noqa: PLC0415
+        with needing_extra("exchange"):
+            from python_calamine import CalamineWorkbook  # noqa: PLC0415
 
         self._file_name = name
         filled = [each for each, part in parts.items() if part.cells]

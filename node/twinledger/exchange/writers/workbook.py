@@ -9,6 +9,7 @@ from typing import Any, Final
 from twinledger.exchange.archive.manifest import Omission, Source
 from twinledger.exchange.tables.cells import LEFT_OUT, sheet_value
 from twinledger.exchange.writers.tables import Cell, TableWriter, Value
+from twinledger.files.extras import needing_extra
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.json_form import value_to_json
@@ -32,7 +33,8 @@ class WorkbookWriter(TableWriter):
     """Writes a sheet for each table, and `about`. A long table goes on in `samples 2` and so on."""
 
     def __init__(self, path: Path, source: Source) -> None:
-        import xlsxwriter  # noqa: PLC0415 - only in the extra `exchange`
+        with needing_extra("exchange"):
+            import xlsxwriter  # noqa: PLC0415
 
         super().__init__(path, source)
         options = {"constant_memory": True, "tmpdir": str(path.parent), "use_zip64": True}

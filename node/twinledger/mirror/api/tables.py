@@ -130,7 +130,10 @@ class Parquet:
             import pyarrow as pa  # noqa: PLC0415
             import pyarrow.parquet as pq  # noqa: PLC0415
         except ModuleNotFoundError as error:
-            detail = "Parquet needs the package pyarrow in the mirror's environment; CSV does not"
+            detail = (
+                "Parquet needs pyarrow, which the mirror's operator can add with the extra"
+                " `mirror`; CSV does not"
+            )
             raise LedgerError(Code.MISSING_EXTRA, detail) from error
 
         types: dict[Kind, pa.DataType] = {

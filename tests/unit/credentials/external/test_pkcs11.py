@@ -16,6 +16,7 @@ from twinledger.client import Identity
 from twinledger.credentials import external
 from twinledger.credentials.external import key, pkcs11_token
 from twinledger.credentials.external.pkcs11_uri import MODULE_VARIABLE, Pkcs11Uri
+from twinledger.credentials.external.reference import KeyReference
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.keys import verify
 
@@ -147,3 +148,6 @@ def test_a_missing_extra_is_named(monkeypatch):
     monkeypatch.delitem(sys.modules, pkcs11_token.__name__)
     monkeypatch.delattr(external, "pkcs11_token")
     assert "add the pkcs11 extra" in invoke(*KEYGEN, f"pkcs11:?module-path={SOFTHSM}").stderr
+    reference = KeyReference("utility/ada", bytes(32), f"pkcs11:?module-path={SOFTHSM}")
+    with pytest.raises(LedgerError, match="add the pkcs11 extra"):
+        reference.open(FILE, lambda _: PIN.encode())

@@ -66,6 +66,6 @@ def test_parquet_loses_no_value_although_later_parts_have_other_types():
 
 def test_parquet_without_its_library_is_refused_with_the_reason(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setitem(sys.modules, "pyarrow", None)
-    with pytest.raises(LedgerError, match="pyarrow") as refusal:
+    with pytest.raises(LedgerError, match=r"pyarrow.* the extra `mirror`") as refusal:
         Parquet([VALUE])
     assert refusal.value.code is Code.MISSING_EXTRA

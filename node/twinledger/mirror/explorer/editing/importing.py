@@ -6,6 +6,7 @@ import time
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial
+from importlib.util import find_spec
 from typing import Final
 
 from nicegui import ui
@@ -29,7 +30,9 @@ FILE_BYTES_MAX: Final = 50_000_000
 _TAGS_BYTES_MAX: Final = 10_000_000
 _LINES_MAX: Final = 200
 _REPORTING_S: Final = 0.3
+_LIBRARIES: Final = {"xlsx": "python_calamine", "Parquet": "pyarrow", "AAS": "basyx"}
 _ADVICE: Final = {
+    Code.MISSING_EXTRA: "Ask the mirror's operator to install it, or save a table as CSV.",
     Code.FILE_AMBIGUOUS: "Fill in the fields above, and show the plan again.",
     Code.IMPORT_REFUSED: "Correct these rows in the file, or set “Skip refused rows”.",
     Code.IMPORT_CONFLICT: "Check the time zone and the twin, or set “On a conflict”.",
@@ -68,10 +71,7 @@ class _ImportPage:
             form = forms.form(self._plan)
         with form, Tag("fieldset", "stack plain") as self._fields:
             self._file = FileField(visit, "File", bytes_max=FILE_BYTES_MAX, required=True)
-            elements.note(
-                "A table (CSV, xlsx, Parquet), DTDL, a file of Azure Digital Twins, Ditto or"
-                f" AAS, or an export, of up to {words.size(FILE_BYTES_MAX)}."
-            )
+            elements.note(_formats())
             self._questions = elements.line(classes="region")
             with Tag("details") as self._more:
                 Tag("summary", text="More options")
@@ -231,8 +231,23 @@ def _source(upload: Upload) -> Source:
     return Source(upload.name, upload.content)
 
 
+def _formats() -> str:
+    """Returns the formats that this installation reads, and how to get the others."""
+    missing = [name for name, library in _LIBRARIES.items() if find_spec(library) is None]
+    tables = ", ".join(each for each in ("CSV", "xlsx", "Parquet") if each not in missing)
+    others = " or Ditto" if "AAS" in missing else ", Ditto or AAS"
+    offer = (
+        f"A table ({tables}), DTDL, a file of Azure Digital Twins{others}, or an export, of up to"
+        f" {words.size(FILE_BYTES_MAX)}."
+    )
+    hint = f" The mirror's operator can add other formats ({', '.join(missing)})"
+    return f"{offer}{hint} with the extra exchange." if missing else offer
+
+
 def _problem(error: LedgerError) -> None:
     step = _ADVICE.get(error.code) or advice.next_step(error)
+    if error.code is Code.MISSING_EXTRA:  # its message has a command for the operator's machine
+        error = LedgerError(error.code, "this file needs the extra exchange")
     if error.code is not Code.FILE_AMBIGUOUS:
         elements.alarm(in_words(error.message), f"{step} ({error.code})")
         return
