@@ -28,6 +28,8 @@ node:
   # Each private value or file takes up to two inodes, and ext4 has 65,536 for each GiB.
   contentKeysStorage: 10Gi
   # Their external addresses and ports must be those that the ledger records for this node.
+  # The type of each Service in this file is ClusterIP, NodePort or LoadBalancer. It also takes
+  # nodePort, loadBalancerClass, loadBalancerIP and externalTrafficPolicy, which is Local by default.
   peerService: { type: LoadBalancer, port: 7201, annotations: {}, loadBalancerSourceRanges: [] }
   clientService: { type: LoadBalancer, port: 7101, annotations: {}, loadBalancerSourceRanges: [] }
   # Settings, such as TWINLEDGER_STORAGE__KEEP_BLOCKS: "100000". Keep passwords out of them.
@@ -36,7 +38,12 @@ node:
     requests: { cpu: "1", memory: 1Gi }
   nodeSelector: {}
   tolerations: []
+  affinity: {}
   podAnnotations: {}
+  # Further volumes and their mounts, as in a pod. The container `setup` gets them too.
+  # Give a Secret `defaultMode: 0440`, because keys and passwords that all may read are refused.
+  extraVolumes: []
+  extraVolumeMounts: []
 
 mirror:
   enabled: false
@@ -45,10 +52,20 @@ mirror:
   # A Secret whose `url` is postgresql://...; without it the mirror uses SQLite on its volume.
   databaseSecret: ""
   # A Secret of the type kubernetes.io/tls, and one with the logins.json of `mirror login add`.
-  # Without the two, the mirror has no Service, and `kubectl port-forward` reaches it.
+  # The first needs the second, or ssoSecret. Without it the mirror has no Service, and
+  # `kubectl port-forward` reaches it.
   # The mirror reads the certificate at its start, so restart it after a renewal.
   tlsSecret: ""
   loginsSecret: ""
+  # The address at which people reach the mirror, such as https://ledger.example.com.
+  publicUrl: ""
+  # The mirror follows changes of the next three Secrets without a restart.
+  # One with sso.toml and the files that it names (docs/operations/sso.md). It needs publicUrl.
+  ssoSecret: ""
+  # One with webhooks.toml and the files that it names (docs/webhooks.md).
+  webhooksSecret: ""
+  # One with the keys MEMBER.NAME.key, with which the mirror then signs (docs/operations/signing.md).
+  signingKeysSecret: ""
   service: { type: ClusterIP, port: 7443, annotations: {}, loadBalancerSourceRanges: [] }
   # A Secret of the type kubernetes.io/tls for the public product pages (docs/publishing.md). Only
   # with it do they get a port and a Service. `helm get notes` then shows how to publish.
@@ -60,7 +77,10 @@ mirror:
     requests: { cpu: 500m, memory: 512Mi }
   nodeSelector: {}
   tolerations: []
+  affinity: {}
   podAnnotations: {}
+  extraVolumes: []
+  extraVolumeMounts: []
 
 connector:
   enabled: false
@@ -76,4 +96,7 @@ connector:
     requests: { cpu: 250m, memory: 256Mi }
   nodeSelector: {}
   tolerations: []
+  affinity: {}
   podAnnotations: {}
+  extraVolumes: []
+  extraVolumeMounts: []

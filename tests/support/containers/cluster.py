@@ -26,6 +26,23 @@ def rendered(release: str, *options: str) -> dict[tuple[str, str], Any]:
     return {(each["kind"], each["metadata"]["name"]): each for each in objects}
 
 
+def project(folder: Path, files: dict[str, bytes], mode: int, group: int) -> None:
+    """Writes a volume as the kubelet does: its files are links through one link that is swapped."""
+    version = Path(mkdtemp(prefix="..", dir=folder))
+    version.chmod(0o755)
+    for key, content in files.items():
+        (version / key).write_bytes(content)
+        os.chown(version / key, -1, group)
+        (version / key).chmod(mode | 0o440)
+    (folder / "..next").symlink_to(version.name)
+    (folder / "..next").replace(folder / "..data")
+    for key in files.keys() - {each.name for each in folder.iterdir()}:
+        (folder / key).symlink_to(f"..data/{key}")
+    for each in folder.iterdir():
+        if each.name not in (*files, "..data", version.name):
+            (Path.unlink if each.is_symlink() else shutil.rmtree)(each)
+
+
 class Pod:
     """The pod of a StatefulSet, which has one init container and one container."""
 
@@ -222,19 +239,5 @@ class Cluster:
         return self.machine.volume(f"{kind}-{name}")
 
     def _write(self, kind: str, name: str) -> None:
-        """As the kubelet: root owns the files, which are links through one link that is swapped."""
         folder, files = self.machine.volume(f"{kind}-{name}"), self.data[kind, name]
-        mode, group = self._projected[kind, name]
-        version = Path(mkdtemp(prefix="..", dir=folder))
-        version.chmod(0o755)
-        for key, content in files.items():
-            (version / key).write_bytes(content)
-            os.chown(version / key, 0, group)
-            (version / key).chmod(mode | 0o440)
-        (folder / "..next").symlink_to(version.name)
-        (folder / "..next").replace(folder / "..data")
-        for key in files.keys() - {each.name for each in folder.iterdir()}:
-            (folder / key).symlink_to(f"..data/{key}")
-        for each in folder.iterdir():
-            if each.name not in (*files, "..data", version.name):
-                (Path.unlink if each.is_symlink() else shutil.rmtree)(each)
+        project(folder, files, *self._projected[kind, name])

@@ -1,6 +1,9 @@
 {{/*
 What the node, the mirror and the connector share. Unless it says otherwise, a template takes
 (dict "top" $ "name" NAME), where NAME is one of the three and also the key of its values.
+
+`helm upgrade --reuse-values` keeps the old chart's defaults, so any value that release 1.1.0 lacks
+may be missing.
 */}}
 
 {{- define "twinledger.name" -}}
@@ -66,6 +69,9 @@ spec:
       imagePullSecrets: {{ toJson .top.Values.imagePullSecrets }}
       nodeSelector: {{ toJson $values.nodeSelector }}
       tolerations: {{ toJson $values.tolerations }}
+      {{- with $values.affinity }}
+      affinity: {{ toJson . }}
+      {{- end }}
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -146,6 +152,13 @@ readinessProbe:
 {{- end }}
 {{- end }}
 
+{{/* Takes a list of the user's volumes or mounts, and continues the chart's own list with it. */}}
+{{- define "twinledger.extras" -}}
+{{- range . }}
+- {{ toJson . }}
+{{- end }}
+{{- end }}
+
 {{/*
 An init container that copies the profile to the volume, where the mirror or connector saves the
 certificates that it learns. It replaces that copy only when the ConfigMap's has changed.
@@ -176,10 +189,22 @@ metadata:
   annotations: {{ toJson .service.annotations }}
 spec:
   type: {{ .service.type }}
-  {{- if eq .service.type "LoadBalancer" }}
+  {{- if ne .service.type "ClusterIP" }}
   # Keeps the callers' addresses. Limits and bans go by address, and would hit all callers at once.
-  externalTrafficPolicy: Local
+  externalTrafficPolicy: {{ .service.externalTrafficPolicy | default "Local" }}
+  {{- else if .service.nodePort }}
+  {{- fail (printf "The Service %s has a nodePort, so set its type to NodePort." .port) }}
+  {{- end }}
+  {{- if eq .service.type "LoadBalancer" }}
   loadBalancerSourceRanges: {{ toJson .service.loadBalancerSourceRanges }}
+  {{- with .service.loadBalancerClass }}
+  loadBalancerClass: {{ quote . }}
+  {{- end }}
+  {{- with .service.loadBalancerIP }}
+  loadBalancerIP: {{ quote . }}
+  {{- end }}
+  {{- else if and (eq .service.type "NodePort") .service.loadBalancerSourceRanges }}
+  {{- fail (printf "The Service %s is a NodePort, which is open to all: remove its loadBalancerSourceRanges." .port) }}
   {{- end }}
   {{- if eq .name "node" }}
   # A node becomes ready only after its peers have reached it. One that is not ready still serves
@@ -188,5 +213,5 @@ spec:
   {{- end }}
   selector: {{- include "twinledger.labels" . | nindent 4 }}
   ports:
-    - { name: {{ .port }}, port: {{ .service.port }}, targetPort: {{ .port }} }
+    - { name: {{ .port }}, port: {{ .service.port }}, targetPort: {{ .port }}{{ with .service.nodePort }}, nodePort: {{ . }}{{ end }} }
 {{- end }}

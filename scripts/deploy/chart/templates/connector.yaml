@@ -32,10 +32,12 @@ data:
             {{- include "twinledger.mounts" . | nindent 12 }}
             - { name: settings, mountPath: /etc/connector, readOnly: true }
             {{- include "twinledger.secretMounts" $secrets | nindent 12 }}
+            {{- with $connector.extraVolumeMounts }}{{ include "twinledger.extras" . | nindent 12 }}{{ end }}
       volumes:
         {{- include "twinledger.volumes" . | nindent 8 }}
         - name: settings
           configMap:
             name: {{ include "twinledger.name" $part }}
         {{- include "twinledger.secretVolumes" $secrets | nindent 8 }}
+        {{- with $connector.extraVolumes }}{{ include "twinledger.extras" . | nindent 8 }}{{ end }}
 {{- end }}

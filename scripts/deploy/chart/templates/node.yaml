@@ -44,6 +44,7 @@
             {{- include "twinledger.mounts" . | nindent 12 }}
             - { name: content-keys, mountPath: /var/lib/twinledger-keys }
             {{- include "twinledger.secretMounts" (dict "keys" $keys) | nindent 12 }}
+            {{- with $node.extraVolumeMounts }}{{ include "twinledger.extras" . | nindent 12 }}{{ end }}
       containers:
         - name: node
           {{- include "twinledger.container" $part | nindent 10 }}
@@ -79,6 +80,8 @@
             {{- include "twinledger.mounts" . | nindent 12 }}
             - { name: content-keys, mountPath: /var/lib/twinledger-keys }
             {{- include "twinledger.secretMounts" $secrets | nindent 12 }}
+            {{- with $node.extraVolumeMounts }}{{ include "twinledger.extras" . | nindent 12 }}{{ end }}
       volumes:
         {{- include "twinledger.volumes" . | nindent 8 }}
         {{- include "twinledger.secretVolumes" $secrets | nindent 8 }}
+        {{- with $node.extraVolumes }}{{ include "twinledger.extras" . | nindent 8 }}{{ end }}
