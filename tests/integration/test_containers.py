@@ -9,6 +9,8 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
 
+import pyarrow as pa
+import pyarrow.parquet as pq
 import pytest
 
 from tests.support.cli.pages import COMMANDS, OPERATIONS, blocks_of
@@ -195,6 +197,7 @@ def test_a_founders_pod_serves_a_write_and_waits_when_its_volume_is_lost(
     cluster.type(initialise.replace("--namespace default ", ""))
     pod.wait_until_ready()
     cluster.type("twinledger twin create pump-1 flow=1.5 --profile a/admin.toml")
+    the_image_writes_xlsx_and_reads_every_format(cluster)
 
     add_identity(cluster, "a", "operator", "operator")
     cluster.apply("--set=node.operatorSecret=operator,node.drainSeconds=2")
@@ -218,6 +221,18 @@ def test_a_founders_pod_serves_a_write_and_waits_when_its_volume_is_lost(
     assert pod.init.is_running
     assert [each.name for each in pod.claim("state").iterdir()] == ["lost+found"]
     pod.init.stop(pod.grace_seconds)
+
+
+def the_image_writes_xlsx_and_reads_every_format(cluster: Cluster) -> None:
+    cluster.type("twinledger export pumps.xlsx --profile a/admin.toml")
+    pq.write_table(pa.table({"Tag": ["pump-2"], "flow": [2.5]}), cluster.home / "pumps.parquet")
+    shell = {"modelType": "AssetAdministrationShell", "id": "urn:pump-3", "idShort": "pump3"}
+    shell["assetInformation"] = {"assetKind": "Instance", "globalAssetId": "urn:pump-3"}
+    (cluster.home / "aas.json").write_text(json.dumps({"assetAdministrationShells": [shell]}))
+    for file in ("pumps.xlsx", "pumps.parquet --id Tag", "aas.json"):
+        assert "1 twin" in cluster.type(
+            f"twinledger import {file} --dry-run --profile a/admin.toml"
+        )
 
 
 def add_identity(cluster: Cluster, member: str, name: str, role: str) -> None:

@@ -14,7 +14,7 @@ from packaging.version import Version
 ROOT = Path(__file__).resolve().parents[3]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
 EXTRAS = PROJECT["optional-dependencies"]
-MIRROR = {Requirement(each).name for each in EXTRAS["mirror"] + EXTRAS["mirror-core"]}
+MIRROR = {Requirement(each).name for each in EXTRAS["mirror-core"]} | {"pyarrow"}
 OF_BASE_AND_CLIENT = {"cryptography", "google", "grpc", "nacl"}
 
 
@@ -71,14 +71,21 @@ def test_the_servers_accept_no_older_minor_version_of_a_library_than_the_tested_
                 assert Version(oldest).release[:2] == Version(version(library.name)).release[:2]
 
 
-def test_the_quickstart_installs_only_the_libraries_of_a_node_a_mirror_and_its_story() -> None:
-    def libraries(extra: str) -> set[str]:
-        names = set[str]()
-        for each in map(Requirement, EXTRAS[extra]):
-            names = names.union(*map(libraries, each.extras if each.name == "twinledger" else ()))
-            names.add(each.name)
-        return names
+def libraries(*extras: str) -> set[str]:
+    names = set[str]()
+    for each in (Requirement(line) for extra in extras for line in EXTRAS[extra]):
+        names |= {each.name} | libraries(*(each.extras if each.name == "twinledger" else ()))
+    return names
 
-    added = libraries("quickstart") - libraries("node") - (libraries("mirror") - {"pyarrow"})
+
+@pytest.mark.parametrize("file", ["scripts/deploy/Dockerfile", "docs/operations/install.md"])
+def test_the_image_and_the_manuals_installation_have_the_libraries_of_every_format(file) -> None:
+    (chosen,) = re.findall(r"EXTRAS=(\S+)", (ROOT / file).read_text())
+    assert libraries(*chosen.split(",")) >= libraries("exchange") | MIRROR
+
+
+def test_the_quickstart_installs_only_the_libraries_of_a_node_a_mirror_and_its_story() -> None:
+    added = libraries("quickstart") - libraries("node", "mirror-core")
     assert added == {"six", "wntr"}
+    assert libraries("quickstart") & libraries("exchange") == libraries("client") | {"twinledger"}
     assert "TWINLEDGER_EXTRAS=quickstart " in (ROOT / "scripts" / "quickstart").read_text()
