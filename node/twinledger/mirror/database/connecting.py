@@ -32,8 +32,20 @@ _STEPS_BETWEEN_CLOCKS: Final = 20_000
 _SESSION_PROBES: Final = 8
 _STREAMED_ROWS: Final = 200
 _RUNS_BEFORE_PREPARING: Final = 2
-_EXACT_DOUBLES: Final = "extra_float_digits = 3"
-"""A database or a role may be set to 0, which rounds every double to 15 digits."""
+_SETTINGS: Final = {
+    # Each overrides the server, the database and the role, from this version of PostgreSQL on.
+    "jit = off": 0,
+    "extra_float_digits = 3": 0,  # 0 rounds every double to 15 digits
+    # The mirror limits its own work. A migration, a check or an export may take hours, and a
+    # writer that is thrown out for being idle loses its lock.
+    "lock_timeout = 0": 0,
+    "idle_in_transaction_session_timeout = 0": 0,
+    "idle_session_timeout = 0": 14,
+    "transaction_timeout = 0": 17,
+    # The server must then notice a machine that died, or its locks would stay for hours.
+    "tcp_keepalives_idle = 10": 0,
+    "tcp_keepalives_interval = 5": 0,
+}
 _POSTGRESQL_DEFAULTS: Final = {
     "application_name": "twinledger mirror",
     "connect_timeout": _WAIT_S,
@@ -122,8 +134,7 @@ class Database:
             limit_ms = 0 if time_limit_s is None else max(1, round(time_limit_s * 1000))
             connection.exec_driver_sql(
                 "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ READ ONLY;"
-                f"SET LOCAL statement_timeout = {limit_ms}; SET LOCAL jit = off;"
-                f"SET LOCAL {_EXACT_DOUBLES}; SELECT 1"
+                f"{_setting(connection, 'LOCAL', limit_ms)}; SELECT 1"
             )
         else:
             connection.exec_driver_sql("BEGIN")
@@ -204,12 +215,7 @@ class Database:
             raise LedgerError(Code.DATABASE_IN_USE, self.name)
         if encoding != "UTF8":
             raise LedgerError(Code.DATABASE_FOREIGN, f"{self.name} has the encoding {encoding}")
-        # The server must notice a writer whose machine died, or its lock would stay for hours.
-        connection.exec_driver_sql(
-            "SET tcp_keepalives_idle = 10; SET tcp_keepalives_interval = 5; SET jit = off;"
-            "SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0;"
-            f"SET {_EXACT_DOUBLES}"
-        )
+        connection.exec_driver_sql(_setting(connection, "SESSION", 0))
         # Tables grow within one statement here, so a plan that suits an empty one takes hours.
         connection.exec_driver_sql("SET enable_seqscan = off")
         connection.commit()
@@ -245,6 +251,14 @@ def driver_of(connection: Connection) -> Any:
 def is_sqlite(connection: Connection) -> bool:
     """Returns whether a connection is to SQLite, and not to PostgreSQL."""
     return connection.dialect.name == "sqlite"
+
+
+def _setting(connection: Connection, scope: str, statement_limit_ms: int) -> str:
+    """Returns the statements that apply `_SETTINGS` to a transaction (LOCAL) or a SESSION."""
+    version = driver_of(connection).info.server_version // 10_000
+    known = (each for each, since in _SETTINGS.items() if version >= since)
+    settings = (f"statement_timeout = {statement_limit_ms}", *known)
+    return ";".join(f"SET {scope} {each}" for each in settings)
 
 
 def _server_process(driver: Any) -> int:

@@ -40,6 +40,9 @@ _POSTGRESQL: Final = {
     # A prepared statement is missing, or exists already: a pooler has changed the session.
     "26000": Code.DATABASE_UNAVAILABLE,
     "42P05": Code.DATABASE_UNAVAILABLE,
+    # idle_in_transaction_session_timeout or transaction_timeout has ended the session.
+    "25P03": Code.DATABASE_UNAVAILABLE,
+    "25P04": Code.DATABASE_UNAVAILABLE,
     "55P03": Code.DATABASE_IN_USE,
     "57014": Code.QUESTION_TOO_SLOW,
 }

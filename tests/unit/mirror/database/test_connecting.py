@@ -1,6 +1,8 @@
 """What stands between the mirror and PostgreSQL, or is set there, changes no answer."""
 
+import re
 from contextlib import ExitStack, closing
+from pathlib import Path
 
 import psycopg
 import pytest
@@ -11,6 +13,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.writing import Writer
 
+DOCS = Path(__file__).parents[4] / "docs"
 LEFT_BEHIND = (
     "SELECT current_setting('enable_seqscan'), (SELECT count(*) FROM pg_locks JOIN pg_database"
     " ON database = pg_database.oid WHERE locktype = 'advisory' AND datname = current_database())"
@@ -58,3 +61,61 @@ def test_doubles_are_exact_although_the_database_is_set_to_round_them(postgres: 
         for connecting in (database.reading, database.writing):
             with connecting() as connection:
                 assert connection.exec_driver_sql("SELECT 0.1::float8 + 0.2").scalar() == 0.1 + 0.2
+
+
+def require_setting(postgres: Postgres, name: str) -> None:
+    with psycopg.connect(postgres.url("postgres")) as connection:
+        if connection.execute("SELECT current_setting(%s, true)", [name]).fetchone() == (None,):
+            pytest.skip(f"{name} needs a newer PostgreSQL: put its initdb on the PATH")
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        *("lock_timeout", "idle_in_transaction_session_timeout", "idle_session_timeout"),
+        *("statement_timeout", pytest.param("transaction_timeout", marks=pytest.mark.full)),
+    ],
+)
+def test_the_timeouts_of_the_database_do_not_apply_to_the_mirror(postgres: Postgres, name: str):
+    require_setting(postgres, name)
+    url = postgres.new_database()
+    postgres.execute(f"ALTER DATABASE {url.rpartition('/')[2]} SET {name} = '1h'")
+    with opened(url) as (database, writer):
+        writer.close()
+        for connecting in (database.reading(None), database.writing()):
+            with connecting as connection:
+                assert connection.exec_driver_sql(f"SHOW {name}").scalar() == "0"
+
+
+@pytest.mark.full
+def test_long_transactions_outlast_a_transaction_timeout_behind_a_pooler(postgres: Postgres):
+    require_setting(postgres, "transaction_timeout")
+    with pgbouncer(postgres, "pool_mode = session") as pooled:
+        url = postgres.new_database()
+        name = url.rpartition("/")[2]
+        postgres.execute(f"ALTER DATABASE {name} SET transaction_timeout = '2s'")
+        with opened(f"{pooled.rpartition('/')[0]}/{name}") as (database, writer):
+            writer.close()
+            for connecting in (database.reading(), database.writing()):
+                with connecting as connection:
+                    connection.exec_driver_sql("SELECT pg_sleep(2.5)")
+                    assert connection.exec_driver_sql("SELECT count(*) FROM mirror").scalar() == 1
+
+
+def test_an_admin_who_is_no_superuser_can_follow_the_manual(postgres: Postgres):
+    def follow(page: str, database: str) -> None:
+        (block,) = re.findall(r"^CREATE ROLE [^`]*", (DOCS / page).read_text(), re.MULTILINE)
+        with psycopg.connect(url("admin:admin", database), autocommit=True) as connection:
+            for line in block.splitlines():  # the server's own superuser is called mirror
+                connection.execute(line.replace("mirror", "own_mirror"))
+
+    def url(user: str, database: str) -> str:
+        return f"postgresql://{user}@127.0.0.1:{postgres.port}/{database}"
+
+    postgres.execute("CREATE ROLE admin LOGIN CREATEROLE CREATEDB PASSWORD 'admin'")
+    follow("operations/mirror.md", "postgres")
+    with opened(url("own_mirror:choose-one", "ledger")) as (_, writer):
+        writer.append(story().blocks[:2])
+    follow("sql.md", "ledger")
+    with psycopg.connect(url("dashboard:choose%20one", "ledger")) as dashboard:
+        assert dashboard.execute("SELECT count(*) FROM blocks").fetchone() == (2,)
