@@ -1,6 +1,7 @@
 """Answers that strangers may ask for often, so that each is compressed and hashed only once."""
 
 import gzip
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from hashlib import sha256
@@ -11,6 +12,9 @@ from starlette.datastructures import Headers
 from starlette.responses import Response
 
 HTML: Final = "text/html; charset=utf-8"
+_TAG: Final = re.compile(r'(?:W/)?"([!#-~]*)"')
+_TAGS: Final = re.compile(rf"[ \t,]*{_TAG.pattern}(?:[ \t]*,[ \t,]*{_TAG.pattern})*[ \t,]*")
+_CODING: Final = re.compile(r"(--?(gzip|br|zstd|deflate)){1,3}$")
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,9 +44,20 @@ class Body:
         """Returns the bytes for a browser to keep, or only that its copy is current."""
         headers = {"Vary": "Accept-Encoding", **headers}
         headers |= {"ETag": self.tag, "Cache-Control": "no-cache"}
-        if self.tag in request.get("if-none-match", ""):
+        cached = ",".join(request.getlist("if-none-match"))
+        if cached == "*" or {*entity_tags(cached)} & {*entity_tags(self.tag)}:
             return Response(None, HTTPStatus.NOT_MODIFIED, headers)
         return self.response(request, headers)
+
+
+def entity_tags(header: str) -> list[str]:
+    """Returns the tags in If-Match or If-None-Match, without quotes; none if it is malformed.
+
+    A proxy that compresses an answer marks its tag: nginx as weak, Apache with a suffix such as
+    `-gzip`. These marks are taken off, because our tags name the content in any coding.
+    """
+    tags = _TAG.findall(header) if _TAGS.fullmatch(header) else []
+    return [_CODING.sub("", each) for each in tags]
 
 
 def weight(header: str, wanted: str) -> float:

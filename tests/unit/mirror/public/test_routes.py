@@ -167,6 +167,8 @@ def test_the_script_is_fetched_only_for_verify_and_then_kept(site: Site):
     assert b"<script src" not in site.get(site.path("pack")).body
     tag = site.get("/verify.js").headers["etag"]
     assert site.get("/verify.js", if_none_match=f'"other", {tag}').status == 304
+    marked = {f'{tag[:-1]}-gzip"': 304, tag.removeprefix("W/"): 304, "*": 304, '"old-gzip"': 200}
+    assert {each: site.get("/verify.js", if_none_match=each).status for each in marked} == marked
 
 
 def test_a_page_full_of_markup_is_under_200_kb_without_compression(site: Site):

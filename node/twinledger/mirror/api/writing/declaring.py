@@ -135,6 +135,7 @@ async def _receive(
             if len(content) > JSON_BYTES_MAX and not is_file:
                 raise LedgerError(Code.TOO_LARGE, f"its JSON has at most {JSON_BYTES_MAX} bytes")
         write.raw = bytes(content)
+        await write.read_if_match(mirror)
         if body is None or is_file:
             return await handle(write, write.raw)
     with await mirror.large_writes.take(identity) if write.is_large else nullcontext():

@@ -15,12 +15,15 @@ from fastapi import Request
 
 from twinledger.client.records.receipts import Wait
 from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import escape_twin_id
 from twinledger.ledger.json_form import refuse
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror import access_log
 from twinledger.mirror.api.writing.bodies import time_us_of
+from twinledger.mirror.proofs.bodies import entity_tags
+from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.reading.view import View
 from twinledger.mirror.signing.idempotency import Idempotency
 from twinledger.mirror.signing.signer import Actor, Signer
 
@@ -33,7 +36,6 @@ KEY: Final = re.compile(r"[!-~]{1,255}")
 LISTS: Final = ("readers", "approvers")
 """The parameters that take several subjects, repeated or between commas."""
 _SMALL_BYTES_MAX: Final = 8 << 10
-_TAG: Final = re.compile(r'(W/)?"([!#-~]*)"')
 _VERSION: Final = re.compile(r"[1-9][0-9]{0,17}")
 _NUMBER: Final = re.compile(r"[1-9][0-9]{0,18}")
 _UNHONOURED: Final = ("If-None-Match", "If-Unmodified-Since", "Content-Range", "Content-Encoding")
@@ -49,6 +51,7 @@ class Write:
         actor: The caller.
         media_type: The body's type, without parameters.
         raw: The body.
+        expected_version: The version that If-Match asks for, after `read_if_match`.
     """
 
     request: Request
@@ -56,6 +59,7 @@ class Write:
     actor: Actor
     media_type: str = ""
     raw: bytes = b""
+    expected_version: int | None = None
 
     def check(self, accepted: Collection[str]) -> None:
         """Refuses what would be ignored. `accepted` are the route's parameters and headers."""
@@ -118,25 +122,35 @@ class Write:
         texts = self.request.query_params.getlist(name)
         return [each for text in texts for each in text.split(",")] or None
 
-    @cached_property
-    def expected_version(self) -> int | None:
-        """The version in If-Match. It is None for `*` too: no write finds a twin that is absent.
+    async def read_if_match(self, mirror: Mirror) -> None:
+        """Sets `expected_version`. It stays None for `*`: no write finds a twin that is absent.
+
+        A write can expect only one version. Of several, that is the first which the twin has not
+        passed in the mirror, and the ledger decides whether it is right.
 
         Raises:
-            LedgerError: BAD_REQUEST; VERSION_MISMATCH for a tag that no twin has.
+            LedgerError: BAD_REQUEST; VERSION_MISMATCH for tags that no twin has.
         """
-        text = self._header(IF_MATCH)
-        if text in (None, "*"):
-            return None
-        tag = _TAG.fullmatch(text or "")
-        if tag is None:
-            refuse(IF_MATCH, 'expected * or one version in double quotes, such as "7"')
-        if tag[1]:
-            detail = 'a weak tag never matches; send the version alone, such as "7"'
-            raise LedgerError(Code.VERSION_MISMATCH, detail)
-        if not _VERSION.fullmatch(tag[2]):
-            raise LedgerError(Code.VERSION_MISMATCH, f"{excerpt(tag[2])} is no version of a twin")
-        return int(tag[2])
+        text = self._if_match
+        if text is None or text == "*":
+            return
+        tags = entity_tags(text)
+        if not tags:
+            refuse(IF_MATCH, 'expected * or versions in double quotes, such as "7"')
+        versions = {int(each) for each in tags if _VERSION.fullmatch(each)}
+        if not versions:
+            raise LedgerError(Code.VERSION_MISMATCH, f"{excerpt(tags[0])} is no version of a twin")
+        self.expected_version = max(versions)
+        if len(versions) > 1:
+            with suppress_codes(Code.TWIN_NOT_FOUND):  # the write itself says that, if it is true
+                twin = await mirror.ask(self.actor.identity, View.twin, self.twin_id)
+                possible = (each for each in versions if each >= twin.version)
+                self.expected_version = min(possible, default=max(versions))
+
+    @property
+    def _if_match(self) -> str | None:
+        lines = self.request.headers.getlist(IF_MATCH)
+        return ", ".join(lines) if lines else None
 
     @cached_property
     def key(self) -> str | None:
@@ -159,7 +173,7 @@ class Write:
             request.method,
             request.scope["path"],
             [pair for pair in query if pair[0] not in ("wait", "dry_run")],
-            self._header(IF_MATCH),
+            self._if_match,
             self.media_type,
         )
         return Idempotency(self.key, json.dumps(head).encode() + self.raw)

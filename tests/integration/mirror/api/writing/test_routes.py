@@ -132,7 +132,7 @@ def test_if_match_takes_the_etag_of_the_twin(rig, erp):
     assert erp.send(patch, ONE, If_Match=tag).headers["ETag"] == '"2"'
     stale = erp.send(patch, ONE, If_Match=tag)
     assert (stale.status_code, stale.json()["code"]) == (412, "VERSION_MISMATCH")
-    statuses = {'W/"2"': 412, '"02"': 412, '"0"': 412, "2": 400, '"2", "3"': 400, "": 400, "*": 200}
+    statuses = {'W/"1"': 412, '"02"': 412, '"0"': 412, "2": 400, '"2" "3"': 400, "": 400, "*": 200}
     assert {tag: erp.send(patch, ONE, If_Match=tag).status_code for tag in statuses} == statuses
     sample = f"POST /twins/{twin_id}/samples/flow"
     assert erp.refusal(sample, {"value": 1}, If_Match='"2"')[0] == 412
@@ -141,6 +141,14 @@ def test_if_match_takes_the_etag_of_the_twin(rig, erp):
     assert erp.refusal(patch, ONE, If_None_Match="*")[0] == 400
     assert "If-Match" in erp.send("POST /transactions", {}, If_Match='"3"').json()["message"]
     assert rig.get(f"/twins/{twin_id}")["version"] == 3
+
+
+def test_a_tag_that_a_proxy_has_marked_or_that_is_in_a_list_matches_only_while_fresh(erp):
+    sample = f"POST /twins/{erp.twin()}/samples/flow"
+    forms = ('W/"{}"', '"{}-gzip"', 'W/"{}-br"', '"other", W/"1","{}-zstd"', '"{}", "99"')
+    for version, form in enumerate(forms, 1):
+        statuses = [erp.send(sample, {"value": 1}, If_Match=form.format(version)) for _ in "ab"]
+        assert [each.status_code for each in statuses] == [200, 412], form
 
 
 def test_a_repetition_gets_the_first_answer_and_another_request_is_refused(rig, erp):
