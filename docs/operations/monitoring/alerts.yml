@@ -55,6 +55,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A webhook delivers nothing, or its file is broken. `twinledger mirror status` says why.
+      - alert: TwinledgerWebhookSetAside
+        expr: twinledger_mirror_webhook_set_aside_events > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A webhook has events that it could not deliver. `twinledger mirror webhook list` shows them.
       - alert: TwinledgerAccessLogLosesLines
         expr: increase(twinledger_mirror_access_lost_lines_total[15m]) > 0
         labels: {severity: warning}

@@ -39,6 +39,29 @@ def test_a_running_mirror_takes_up_a_file_and_reports_a_receiver_that_refuses(se
 
 
 @pytest.mark.full
+def test_a_running_mirror_reports_what_it_sets_aside_and_sends_it_again_on_command(served):
+    def counted(number):
+        return served.metric('mirror_webhook_set_aside_events{webhook="small"}') == number
+
+    file = served.folder / "webhooks.toml"
+    with Receiving() as receiver:
+        receiver.decide = lambda it: 413 if int(it.headers["content-length"]) > 2_000 else 204
+        try:
+            write_webhooks(file, {"name": "small", "url": receiver.url, "twins": ["wordy"]})
+            submit(served.layout, op.create_twin("wordy", set={"note": "x" * 3_000}))
+            until(lambda: '"set_aside": 1' in (served.folder / "status.json").read_text(), "it")
+            warnings = answer("mirror", "status", *served.where)["warnings"]
+            assert "twinledger mirror webhook list" in " ".join(warnings)
+            assert counted(1)
+            receiver.decide = lambda _: 204
+            answer("mirror", "webhook", "resend", "small", "--dir", served.folder)
+            until(lambda: counted(0), "an empty list")
+            assert [it.event["type"] for it in receiver.accepted] == ["too_large", "twins.updated"]
+        finally:
+            file.unlink()
+
+
+@pytest.mark.full
 def test_a_mirror_with_a_missing_file_of_webhooks_does_not_start(served, tmp_path):
     mirror = MirrorRun(served.layout, tmp_path / "mirror", "--webhooks", tmp_path / "none.toml")
     with pytest.raises(AssertionError, match=r"CONFIG_INVALID.*none\.toml"):

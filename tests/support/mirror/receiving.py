@@ -56,10 +56,11 @@ def write_webhooks(file: Path, *entries: dict[str, Any]) -> Path:
 
 
 class Receiving(ThreadingHTTPServer):
-    """It answers with the next of `replies`, and with 204 when there is none.
+    """It answers with the next of `replies`, and when there is none with the status of `decide`.
 
     Attributes:
         posted: Every request whose signature was right.
+        accepted: Those to which `decide` has answered 204.
         ended: It is set when the receiver stops; a reply that hangs waits for it.
     """
 
@@ -67,6 +68,8 @@ class Receiving(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), _Handler)
         self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.server_port}/hook"
         self.posted: list[Posted] = []
+        self.accepted: list[Posted] = []
+        self.decide: Callable[[Posted], int] = lambda _: 204
         self.replies: deque[Reply] = deque()
         self.ended = threading.Event()
         if tls:
@@ -108,8 +111,14 @@ class _Handler(BaseHTTPRequestHandler):
         body = self.rfile.read(int(headers["content-length"]))
         if len(body) == int(headers["content-length"]):
             event = Webhook(SECRET).verify(body, headers)
-            self.server.posted.append(Posted(self.path, headers, event, self.client_address[1]))
-            (self.server.replies.popleft() if self.server.replies else status(204))(self)
+            posted = Posted(self.path, headers, event, self.client_address[1])
+            self.server.posted.append(posted)
+            if self.server.replies:
+                self.server.replies.popleft()(self)
+                return
+            if (number := self.server.decide(posted)) == 204:
+                self.server.accepted.append(posted)
+            status(number)(self)
 
     def log_message(self, *_arguments: Any, **_options: Any) -> None:
         pass

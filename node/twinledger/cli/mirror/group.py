@@ -28,6 +28,9 @@ COMMANDS: Final = {
     "token": LazyCommand(
         f"{_HERE}.tokens", "token", "mirror", "Say which applications may read and write."
     ),
+    "webhook": LazyCommand(
+        f"{_HERE}.webhooks", "webhook", "mirror", "List and send again what webhooks set aside."
+    ),
 }
 
 

@@ -75,6 +75,11 @@ def _add_outputs(report: Status, outputs: OutputReport) -> None:
     report.warnings += filter(None, problems)
     waiting = (each for each in outputs.webhooks if each.problem)
     report.warnings += [f"Webhook {each.name}: {each.problem}" for each in waiting]
+    report.warnings += [
+        f"Webhook {each.name} has events set aside: see `twinledger mirror webhook list`."
+        for each in outputs.webhooks
+        if each.set_aside
+    ]
 
 
 def _add_database(report: Status, database: Database, chain_id: bytes) -> None:
@@ -129,6 +134,8 @@ def _triggers_text(triggers: TriggerReport | None) -> str:
 
 def _webhook_text(webhook: WebhookReport) -> str:
     counts = f"{webhook.delivered:,} delivered, {webhook.failures:,} failed"
+    counts += f", {webhook.set_aside:,} set aside" if webhook.set_aside else ""
+    counts += ", stopped" if webhook.stopped else ""
     if webhook.height is None or webhook.lag is None:
         return counts
     return f"at block {webhook.height}, {webhook.lag:,} behind, {counts}"

@@ -105,11 +105,13 @@ class WebhookReport:
     """The state of one webhook at one moment.
 
     Attributes:
-        height: The last block whose events were all delivered; None while that is unknown.
+        height: The last block whose events are all delivered or set aside; None if unknown.
         lag: The mirror's blocks after that one; None likewise.
         delivered: The events that its receiver has accepted since it was started or changed.
         failures: The requests that have failed in that time.
         problem: The reason why it waits; None if there is none.
+        set_aside: The events that wait for the operator.
+        stopped: Whether its receiver has answered 410.
     """
 
     name: str
@@ -118,6 +120,8 @@ class WebhookReport:
     delivered: int = 0
     failures: int = 0
     problem: str | None = None
+    set_aside: int = 0
+    stopped: bool = False
 
 
 @dataclass(frozen=True, slots=True)

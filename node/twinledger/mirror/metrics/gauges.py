@@ -65,8 +65,10 @@ def _of_triggers(report: TriggerReport) -> Iterator[Metric]:
 
 def _of_outputs(report: OutputReport) -> Iterator[Metric]:
     for suffix, text, field in (
-        ("height", "The last block whose events were all delivered.", "height"),
+        ("height", "The last block whose events are all delivered or set aside.", "height"),
         ("lag_blocks", "The mirror's blocks after that one.", "lag"),
+        ("set_aside_events", "Events that wait for the operator.", "set_aside"),
+        ("stopped", "1 while it is stopped by 410 Gone.", "stopped"),
     ):
         values = {each.name: getattr(each, field) for each in report.webhooks}
         yield labelled(f"mirror_webhook_{suffix}", text, "webhook", values)

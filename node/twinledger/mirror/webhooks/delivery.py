@@ -1,18 +1,24 @@
 """Delivers one webhook's events in order: reads a batch, posts it, and stores the position.
 
-The position never passes an event that the receiver has not accepted. It is stored every few
+The position never passes an event that is neither accepted nor set aside. It is stored every few
 seconds, so a kill repeats some events. A batch is dropped after a failure and when it is old: a
 webhook that waits holds no event, and one whose identity has lost a right sends nothing by it.
+
+A status such as 400 may be about one event, or come from a receiver that refuses everything. So the
+position stays, and each later event is offered once. Only if one is accepted are those before it
+tried again, and set aside if they are still refused. A broken receiver thus gets its events in
+order once it is mended, and nobody has to send them again.
 """
 
 import asyncio
 import logging
 import random
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import Executor
-from dataclasses import astuple, dataclass, replace
+from dataclasses import dataclass, replace
 from functools import partial
+from http import HTTPStatus
 from pathlib import Path
 from typing import Final, NoReturn, TypeVar
 
@@ -22,9 +28,10 @@ from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.progress import Progress, WebhookReport
 from twinledger.mirror.reading import chain
 from twinledger.mirror.reading.view import View
-from twinledger.mirror.webhooks import cursors
-from twinledger.mirror.webhooks.cursors import StoredCursor
-from twinledger.mirror.webhooks.events import Position, batch_after
+from twinledger.mirror.webhooks.book import Book
+from twinledger.mirror.webhooks.cursors import SetAside
+from twinledger.mirror.webhooks.events import Batch, Delivery, Message, Position, Span, batch_of
+from twinledger.mirror.webhooks.lost_rights import Loss
 from twinledger.mirror.webhooks.receiver import Failure, Receiver
 from twinledger.mirror.webhooks.settings import Hook
 
@@ -36,6 +43,12 @@ RETRY_AFTER_S_MAX: Final = 3_600.0
 BATCH_AGE_S_MAX: Final = 2.0
 BATCH_EVENTS_MAX: Final = 512
 SAVE_S: Final = 2.0
+REFUSALS_MIN: Final = 3
+"""An event is refused so often before later ones are offered."""
+OFFER_S_MAX: Final = 5.0
+"""The longest pause while later events are offered, of which the next may be an alarm."""
+_IMPATIENT_S: Final = 60.0
+"""For so long after an event was set aside, one refusal is enough."""
 _OWN_FAULT_S: Final = 2.0
 """The pause after a failure of the mirror itself, whose retries trouble no receiver."""
 _POLL_S: Final = 0.1
@@ -67,6 +80,24 @@ class Surroundings:
     sleep: Callable[[float], Awaitable[None]] = asyncio.sleep
 
 
+@dataclass(slots=True)
+class _Doubt:
+    """The search for a later event that the receiver accepts.
+
+    Attributes:
+        refusals: How often the event after the position was refused.
+        offered: The position up to which later events were offered.
+        rounds_left: The rounds without new events until they are all offered again, because the
+            receiver may have been mended. It is one for each event, which bounds the repeats.
+        accepted: The later event that was accepted.
+    """
+
+    refusals: int = 0
+    offered: Position | None = None
+    rounds_left: int = 0
+    accepted: Delivery | None = None
+
+
 def backoff_s(failures: int, retry_after_s: float) -> float:
     """Returns the pause after so many failures in a row."""
     longest_s: float = min(BACKOFF_S_MAX, BACKOFF_S_MIN * 2 ** min(failures - 1, 16))
@@ -81,15 +112,13 @@ class Courier:
         """Without `after` and a stored cursor, it begins with the blocks after `added_at_us`."""
         self.hook, self._mirror, self._added_at_us = hook, mirror, added_at_us
         self._name = hook.entry.name
-        self._path = mirror.folder / f"{self._name}.json"
-        self._cursor: StoredCursor | None = None
-        self._saved: tuple[object, ...] = ()
+        self._loaded: Book | None = None
         self._receiver: Receiver | None = None
-        self._saved_s = -SAVE_S
+        self._doubt = _Doubt()
+        self._saved_s, self._impatient_until_s = -SAVE_S, 0.0
         self._limit = BATCH_EVENTS_MAX
         """About as many events as its receiver takes before a batch is dropped."""
         self._problem: str | None = None
-        self._disk_problem: str | None = None
         self._posted = self._delivered = self._failures = self._failures_in_a_row = 0
         self._logged = (0, 0)
         """The posts and the deliveries that the log of access has."""
@@ -98,11 +127,25 @@ class Courier:
     @property
     def report(self) -> WebhookReport:
         """Its state now."""
-        cursor, newest = self._cursor, self._mirror.progress().height
-        height = cursor.position.whole_height if cursor and cursor.position else None
+        book, newest = self._loaded, self._mirror.progress().height
+        if book is None:
+            return WebhookReport(self._name, problem=self._problem)
+        cursor, problem = book.cursor, self._problem or book.problem
+        height = cursor.position.whole_height if cursor.position else None
         lag = None if height is None or newest is None else max(0, newest - height)
-        problem = self._problem or self._disk_problem
-        return WebhookReport(self._name, height, lag, self._delivered, self._failures, problem)
+        return WebhookReport(
+            *(self._name, height, lag, self._delivered, self._failures, problem),
+            set_aside=sum(each.count for each in cursor.set_aside),
+            stopped=cursor.gone is not None,
+        )
+
+    @property
+    def _book(self) -> Book:
+        """It is loaded on demand, so that a damaged file stops only this webhook."""
+        if self._loaded is None:
+            mirror = self._mirror
+            self._loaded = Book(mirror.folder, self.hook.entry, mirror.chain_id, self._added_at_us)
+        return self._loaded
 
     async def run(self) -> NoReturn:
         """Delivers until it is cancelled."""
@@ -124,6 +167,7 @@ class Courier:
         try:
             return await self._deliver()
         except LedgerError as error:
+            self._doubt = _Doubt()  # a recovery may have cut off what was offered
             self._note_problem(f"{error.summary} {_ADVICE.get(error.code, '')}".strip())
             return _OWN_FAULT_S
         except Exception as error:  # noqa: BLE001 - it is logged, and stops only this webhook
@@ -131,43 +175,168 @@ class Courier:
             return BACKOFF_S_MAX
 
     async def _deliver(self) -> float | None:
-        receiver = self._receiver = self._receiver or Receiver(self.hook)
-        position = await self._position()
-        if position is None:
-            return _POLL_S
-        caught_up = self._mirror.progress().lag == 0
-        batch = await self._ask(
-            partial(
-                batch_after,
-                hook=self.hook,
-                position=position,
-                limit=self._limit,
-                caught_up=caught_up,
-            )
-        )
-        read_s = self._mirror.clock_s()
-        for count, delivery in enumerate(batch.deliveries, 1):
-            self._posted, self._posted_height = self._posted + 1, delivery.position.height
-            if failure := await receiver.post(delivery):
+        book = self._book
+        if book.cursor.position is None:
+            if not self._mirror.progress().caught_up:  # it may lack the block to begin at
+                return _POLL_S
+            book.begin_after(await self._ask(partial(_height_at, time_us=book.cursor.added_at_us)))
+        book.follow_orders()
+        is_resending = await self._resend()
+        pause_s = SAVE_S if book.cursor.gone else await self._send()
+        if book.cursor.gone:
+            resume = f"twinledger mirror webhook resume {self._name}"
+            self._note_problem(f"410 Gone has stopped it: change its url, or run `{resume}`")
+            return SAVE_S
+        return 0 if is_resending else pause_s
+
+    async def _send(self) -> float | None:
+        """Delivers the next batch of the chain."""
+        batch, count = await self._read(self._book.span(None), self._limit), 0
+        for count, delivery in enumerate(self._while_fresh(batch), 1):
+            if failure := await self._settle(None, delivery, batch):
                 self._limit = count
-                return self._note_failure(failure)
-            self._delivered += 1
-            self._advance(delivery.position)
-            self._note_success()
-            if self._mirror.clock_s() - read_s > BATCH_AGE_S_MAX:
-                self._limit = count
+                return await self._after_failure(delivery, failure)
+            if self._book.cursor.position != delivery.position:  # it was split
                 return 0
+            accepted = self._doubt.accepted
+            if accepted is None or accepted.position <= delivery.position:
+                self._doubt = _Doubt()
+            self._note_success()
+        if count < len(batch.deliveries):
+            self._limit = count
+            return 0
         self._limit = min(2 * self._limit, BATCH_EVENTS_MAX)
-        self._advance(batch.end)
+        self._book.change(None, position=batch.end)
         if batch.complete or not self._failures_in_a_row:  # else the refused event is yet to come
             self._note_success()
         return None if batch.complete else 0
+
+    async def _settle(self, number: int | None, delivery: Delivery, batch: Batch) -> Failure | None:
+        """Delivers an event of the chain or of an entry, or splits it, or sets it aside."""
+        book, loss = self._book, delivery.loss
+        accepted = self._doubt.accepted if number is None else None
+        may_pass = number is not None or (accepted and delivery.position < accepted.position)
+        is_noticed = delivery.position.height <= book.span(number).noticed_height
+        is_new = accepted is None or accepted.message.id != delivery.message.id
+        reason: str | None = loss
+        failure = None
+        if (loss is None and is_new) or (loss is Loss.UNREADABLE and not is_noticed):
+            failure = await self._post(delivery, delivery.message)
+        if failure and failure.status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE and loss is None:
+            if delivery.split is not None:
+                book.change(number, split=delivery.split)
+                book.save()  # so that the pieces and their ids are the same after a kill
+                return None
+            reason, failure = failure.reason, await self._post(delivery, delivery.stand_in)
+        if failure:
+            if not (failure.is_refusal and may_pass):
+                return failure
+            reason = reason or failure.reason
+            self._impatient_until_s = self._mirror.clock_s() + _IMPATIENT_S
+        if loss is Loss.UNREADABLE and not is_noticed:
+            book.change(number, noticed_height=batch.height)
+        if reason is None:
+            book.change(number, position=delivery.position)
+        else:
+            book.set_aside(number, delivery, reason)
+        return None
+
+    async def _after_failure(self, delivery: Delivery, failure: Failure) -> float:
+        """Returns the pause, after offering later events if this one is refused again and again."""
+        doubt, pause_s = self._doubt, self._note_failure(failure)
+        doubt.refusals += failure.is_refusal
+        is_impatient = self._mirror.clock_s() < self._impatient_until_s
+        if not failure.is_refusal or (doubt.refusals < REFUSALS_MIN and not is_impatient):
+            return pause_s
+        doubt.offered = max(doubt.offered or delivery.position, delivery.position)
+        batch = await self._read(replace(self._book.span(None), position=doubt.offered))
+        for later in self._while_fresh(batch):
+            if later.loss is None:
+                refusal = await self._post(later, later.message)
+                if refusal is None:
+                    self._doubt = _Doubt(accepted=later)
+                    return 0
+                if not refusal.is_refusal:
+                    return self._note_failure(refusal)
+            doubt.offered, doubt.rounds_left = later.position, doubt.rounds_left + 1
+        if batch.deliveries and doubt.offered < batch.deliveries[-1].position:
+            return 0
+        doubt.offered = batch.end
+        if batch.complete and not batch.deliveries and doubt.rounds_left:
+            doubt.rounds_left -= 1
+            doubt.offered = doubt.offered if doubt.rounds_left else None
+        return min(pause_s, OFFER_S_MAX) if batch.complete else 0
+
+    async def _resend(self) -> bool:
+        """Sends entries that are due, each once, for a batch's time. Returns if more are due."""
+        book, started_s = self._book, self._mirror.clock_s()
+        while not book.cursor.gone and (due := [it for it in book.cursor.set_aside if it.is_due]):
+            if self._mirror.clock_s() - started_s > BATCH_AGE_S_MAX:
+                return True
+            if failure := await self._resend_batch(due[0]):  # the others would fare no better
+                book.keep({each.number for each in due}, failure.reason)
+        return False
+
+    async def _resend_batch(self, entry: SetAside) -> Failure | None:
+        book, number = self._book, entry.number
+        try:
+            batch = await self._read(entry.span)
+        except LedgerError as error:
+            if error.code not in _ADVICE:
+                raise
+            book.keep({number}, error.code)
+            return None
+        if entry.count == 1 and entry.type and batch.complete and not batch.deliveries:
+            book.keep({number}, "no longer readable, or no longer asked for")
+            return None
+        position = entry.span.position
+        for delivery in self._while_fresh(batch):
+            if failure := await self._settle(number, delivery, batch):
+                return failure
+            left, position = book.cursor.entry(number), delivery.position
+            if left is None or not left.is_due or left.span.position != position:
+                return None
+        if not batch.deliveries or position == batch.deliveries[-1].position:
+            book.change(number, position=batch.end)
+        return None
+
+    async def _read(self, span: Span, limit: int | None = None) -> Batch:
+        caught_up, limit = self._mirror.progress().lag == 0, limit or BATCH_EVENTS_MAX
+        query = partial(batch_of, hook=self.hook, span=span, limit=limit, caught_up=caught_up)
+        return await self._ask(query)
+
+    def _while_fresh(self, batch: Batch) -> Iterator[Delivery]:
+        read_s = self._mirror.clock_s()
+        for delivery in batch.deliveries:
+            yield delivery
+            if self._mirror.clock_s() - read_s > BATCH_AGE_S_MAX:
+                return
+
+    async def _post(self, delivery: Delivery, message: Message) -> Failure | None:
+        receiver = self._receiver = self._receiver or Receiver(self.hook)
+        self._posted, self._posted_height = self._posted + 1, delivery.position.height
+        failure = await receiver.post(message)
+        if failure is None:
+            self._delivered += 1
+            return None
+        self._failures += 1
+        if failure.status == HTTPStatus.GONE:
+            self._book.stop()
+        elif (delivery.loss or message is delivery.stand_in) and not failure.retry_after_s:
+            # A receiver may fail in any way on a type that it has never seen.
+            return replace(failure, is_refusal=True)
+        return failure
 
     async def _pause(self, seconds: float | None) -> None:
         self._save_if_due()
         if seconds is not None:
             if seconds > SAVE_S:
                 self._save()
+            while seconds > SAVE_S:
+                await self._mirror.sleep(SAVE_S)
+                seconds -= SAVE_S
+                if self._loaded is not None and self._loaded.follow_orders():
+                    return
             await self._mirror.sleep(seconds)
             return
         # It also looks without a new block, to notice a recovery or a revocation.
@@ -183,45 +352,13 @@ class Courier:
 
         return await asyncio.get_running_loop().run_in_executor(self._mirror.readers, answer)
 
-    async def _position(self) -> Position | None:
-        """Returns the position, or None while the mirror lacks the block at which it begins."""
-        if self._cursor is None:
-            self._cursor = self._resume()
-            self._save()
-        cursor = self._cursor
-        if cursor.position is None and self._mirror.progress().caught_up:
-            height = await self._ask(lambda view: _height_at(view, cursor.added_at_us))
-            _logger.info("webhook %s begins after block %d", self._name, height)
-            self._advance(Position(height))
-            self._save()
-        return self._cursor.position
-
-    def _resume(self) -> StoredCursor:
-        """Returns the stored cursor, unless there is none or the entry has a new `after`."""
-        stored, after = cursors.load(self._path), self.hook.entry.after
-        chain_id = self._mirror.chain_id.hex()
-        if after is not None and (stored is None or stored.after != after):
-            if stored is not None and stored.position is not None:
-                before = stored.position.whole_height
-                _logger.warning("webhook %s moves from block %d to %d", self._name, before, after)
-            return StoredCursor(chain_id, after, self._added_at_us, Position(after))
-        if stored is None:
-            return StoredCursor(chain_id, None, self._added_at_us, None)
-        if stored.chain_id != chain_id:
-            detail = f"{self._path} is of another ledger; delete it to begin anew"
-            raise LedgerError(Code.CONFIG_INVALID, detail)
-        return replace(stored, after=after)
-
-    def _advance(self, position: Position) -> None:
-        self._cursor = self._cursor and replace(self._cursor, position=position)
-
     def _note_success(self) -> None:
         if self._problem:
             _logger.info("webhook %s works again", self._name)
         self._problem, self._failures_in_a_row = None, 0
 
     def _note_failure(self, failure: Failure) -> float:
-        self._failures, self._failures_in_a_row = self._failures + 1, self._failures_in_a_row + 1
+        self._failures_in_a_row += 1
         self._note_problem(f"{self.hook.entry.host} {failure.reason}")
         return backoff_s(self._failures_in_a_row, failure.retry_after_s)
 
@@ -245,21 +382,10 @@ class Courier:
             self._save()
 
     def _save(self) -> None:
-        """Stores the cursor. If the disk refuses, delivery goes on, and a restart repeats more."""
-        cursor, self._saved_s = self._cursor, self._mirror.clock_s()
+        self._saved_s = self._mirror.clock_s()
         self._log_posts()
-        if cursor is None or astuple(cursor) == self._saved:
-            return
-        try:
-            cursors.save(self._path, cursor)
-        except LedgerError as error:
-            if self._disk_problem is None:
-                _logger.warning(
-                    "webhook %s cannot store its position: %s", self._name, error.detail
-                )
-            self._disk_problem = f"it cannot store its position: {error.detail}"
-        else:
-            self._saved, self._disk_problem = astuple(cursor), None
+        if self._loaded is not None:
+            self._loaded.save()
 
 
 def _height_at(view: View, time_us: int) -> int:

@@ -3,6 +3,8 @@
 A transaction makes one event of all its updates, or several if they are large, and then one for
 each alarm, transfer, approval and proposal in its receipt. An event's id depends only on its
 position in the chain and on the webhook's name, so it outlasts a rebuild or a change of mirror.
+An event that has lost a part, and a piece of one that the receiver found too large, have other ids
+than the whole: a receiver that skips repeats would otherwise skip what it has never seen.
 """
 
 import hashlib
@@ -29,12 +31,15 @@ from twinledger.mirror.database import schema
 from twinledger.mirror.database.connecting import streamed
 from twinledger.mirror.reading import chain, consortium, history
 from twinledger.mirror.reading.view import Budget, View
-from twinledger.mirror.webhooks import transfers
+from twinledger.mirror.webhooks import lost_rights, transfers
+from twinledger.mirror.webhooks.lost_rights import Loss
 from twinledger.mirror.webhooks.settings import Hook, Kind
 from twinledger.queries.updates import WHOLE_BLOCK
 
 WHOLE_TRANSACTION: Final = WHOLE_BLOCK
 """The part of a position that lies after every event of its transaction."""
+_NOTICE: Final = WHOLE_TRANSACTION - 1
+"""The part of the notice that events of its transaction are skipped."""
 EVENT_BYTES_MAX = 1_000_000
 """The largest body. nginx accepts 1 MiB by default."""
 _FRAME_BYTES: Final = 500
@@ -98,21 +103,68 @@ class Position:
 
 
 @dataclass(frozen=True, slots=True)
-class Delivery:
-    """One event as it is posted, and the position after it."""
+class Split:
+    """The size of the pieces of one transaction's updates, which a receiver has found too large."""
+
+    height: int
+    index: int
+    bytes_max: int
+
+
+@dataclass(frozen=True, slots=True)
+class Span:
+    """The events that are yet to be sent.
+
+    Attributes:
+        position: They follow it.
+        through: They end with it; None if they never end.
+        noticed_height: The receiver was told that events up to this block may be missing.
+    """
+
+    position: Position
+    through: Position | None = None
+    split: Split | None = None
+    noticed_height: int = -1
+
+
+@dataclass(frozen=True, slots=True)
+class Message:
+    """What one request posts."""
 
     id: str
     body: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class Delivery:
+    """One event, or the notice that some are skipped.
+
+    Attributes:
+        start: The position just before it.
+        position: The position after it.
+        subject: Its `type`, and what names its data.
+        stand_in: The event `too_large` that names it.
+        split: How it is sent in smaller pieces; None if it cannot be divided.
+        loss: Only a notice has it.
+    """
+
+    message: Message
+    start: Position
     position: Position
+    subject: dict[str, Any]
+    stand_in: Message
+    split: Split | None = None
+    loss: Loss | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Batch:
-    """Some events, the position after them, and whether that is the mirror's newest."""
+    """Some events, the position after them, and whether no more follow at the mirror's `height`."""
 
     deliveries: tuple[Delivery, ...]
     end: Position
     complete: bool
+    height: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,49 +173,70 @@ class _Event:
 
     Attributes:
         subject: It names the data, and is sent in place of data that is too large.
+        start: The position before it, if that is not the previous part of its transaction.
+        variant: It sets its id apart from that of the usual event at its position.
     """
 
     position: Position
     type: str
     data: Callable[[View], Any]
-    subject: dict[str, object]
+    subject: dict[str, Any]
+    start: Position | None = None
+    variant: str = ""
+    is_divisible: bool = False
+    loss: Loss | None = None
 
 
-def batch_after(
-    view: View, hook: Hook, position: Position, limit: int, *, caught_up: bool
-) -> Batch:
+def batch_of(view: View, hook: Hook, span: Span, limit: int, *, caught_up: bool) -> Batch:
     """Returns up to `limit` next events. `caught_up` says whether the mirror has every block.
 
     Raises:
         LedgerError: CURSOR_CUT_OFF, PRUNED or HEIGHT_NOT_REACHED.
     """
-    if position.block is not None:
-        chain.require_block(view, position.height, position.block, caught_up=caught_up)
-    cursor, wanted = position.cursor, hook.entry.events
-    last = view.scalar(_after(cursor).offset(TRANSACTIONS_EXAMINED).limit(1))
-    updates = history.updates_after(
-        replace(view, height=min(view.height, last or view.height)),
+    position, through = span.position, span.through or Position(view.height)
+    for each in (position, through):
+        if each.block is not None:
+            chain.require_block(view, each.height, each.block, caught_up=caught_up)
+    events, cursor = _events(view, hook, span, limit)
+    deliveries, size = list[Delivery](), 0
+    for event in sorted(events, key=lambda each: each.position):
+        if position < event.position <= through and (delivery := _delivery(view, hook, event)):
+            deliveries.append(delivery)
+            size += len(delivery.message.body)
+            if len(deliveries) == limit or size > BYTES_MAX:
+                return Batch(tuple(deliveries), delivery.position, False, view.height)
+    end = Position(cursor.height, cursor.index, block=_block(view, cursor.height).hash.hex())
+    return Batch(tuple(deliveries), end, end >= through, view.height)
+
+
+def _events(view: View, hook: Hook, span: Span, limit: int) -> tuple[list[_Event], Cursor]:
+    """Returns the events of the next transactions, and the last of those."""
+    cursor, wanted = span.position.cursor, hook.entry.events
+    kinds = None if Kind.UPDATES in wanted else _ALARM_KINDS * (Kind.ALARMS in wanted)
+    last = view.scalar(_after(cursor).offset(TRANSACTIONS_EXAMINED).limit(1)) or view.height
+    height = min(view.height, last, span.through.height if span.through else last)
+    horizon = lost_rights.horizon(replace(view, height=height), cursor, kinds)
+    batch = history.updates_after(
+        replace(view, height=horizon.height if horizon else height),
         cursor,
         twin_ids=hook.twin_ids,
         prefix=hook.prefix,
-        kinds=None if Kind.UPDATES in wanted else _ALARM_KINDS * (Kind.ALARMS in wanted),
+        kinds=kinds,
         limit=limit,
     )
+    end = min(batch.cursor, horizon or batch.cursor)
+    updates = [it for it in batch.updates if Cursor(it.origin.height, it.origin.index) <= end]
+    losses = [*lost_rights.of_updates(view, hook, kinds, cursor, end)]
+    incomplete = {at for at, loss in losses if loss is not Loss.UNCERTAIN}
+    decisions = [*_of_receipts(view, hook, cursor, end)]
+    losses += _lost_approvals(view, hook, decisions)
     events = [
-        *_of_updates(hook, updates.updates, position),
-        *_of_transfers(view, hook, cursor, updates.cursor),
-        *_of_receipts(view, hook, cursor, updates.cursor),
+        *_of_updates(hook, updates, span, incomplete),
+        *_of_transfers(view, hook, cursor, end),
+        *decisions,
+        *_notices(view, losses),
     ]
-    deliveries, size = list[Delivery](), 0
-    for event in sorted(events, key=lambda each: each.position):
-        if event.position > position and (delivery := _delivery(view, hook, event)):
-            deliveries.append(delivery)
-            size += len(delivery.body)
-            if len(deliveries) == limit or size > BYTES_MAX:
-                return Batch(tuple(deliveries), delivery.position, complete=False)
-    height, index = updates.cursor.height, updates.cursor.index
-    end = Position(height, index, block=_block(view, height).hash.hex())
-    return Batch(tuple(deliveries), end, complete=end == Position(view.height))
+    return events, end
 
 
 def _after(cursor: Cursor) -> Select[Any]:
@@ -173,12 +246,15 @@ def _after(cursor: Cursor) -> Select[Any]:
     return select(*key).where(*is_later).order_by(*key)
 
 
-def _of_updates(hook: Hook, updates: Sequence[TwinUpdate], after: Position) -> Iterator[_Event]:
+def _of_updates(
+    hook: Hook, updates: Sequence[TwinUpdate], span: Span, incomplete: set[Cursor]
+) -> Iterator[_Event]:
     for (height, index), group in groupby(updates, lambda it: (it.origin.height, it.origin.index)):
         own = tuple(replace(each, cursor=Cursor(height, index)) for each in group)
         if Kind.UPDATES in hook.entry.events:
-            unsent = [it for it in own if Position(height, index, 0, it.operation_index) > after]
-            yield from _in_pieces(Position(height, index, 0), unsent)
+            for each in _in_pieces(Position(height, index, 0), own, span):
+                is_whole = Cursor(height, index) not in incomplete
+                yield each if is_whole else replace(each, variant=f"{each.variant} incomplete")
         for update in own if Kind.ALARMS in hook.entry.events else ():
             position = Position(height, index, update.operation_index + 1)
             if update.kind == "raise_event":
@@ -187,21 +263,40 @@ def _of_updates(hook: Hook, updates: Sequence[TwinUpdate], after: Position) -> I
                 yield _Event(position, "alarm.closed", partial(_closed, update), _subject(update))
 
 
-def _in_pieces(end: Position, updates: list[TwinUpdate]) -> Iterator[_Event]:
-    """Yields one transaction's updates in as few events as their size allows."""
+def _in_pieces(end: Position, updates: Sequence[TwinUpdate], span: Span) -> Iterator[_Event]:
+    """Yields one transaction's unsent updates in as few events as their size allows."""
+    split = span.split
+    if split is not None and (split.height, split.index) != (end.height, end.index):
+        split = None
+    bytes_max = split.bytes_max if split else EVENT_BYTES_MAX
+
+    def after(update: TwinUpdate) -> Position:
+        return replace(end, operation=update.operation_index)
+
+    def event(piece: list[TwinUpdate]) -> _Event:
+        position, first = end, piece[0].operation_index
+        if piece[-1] is not updates[-1]:
+            position = after(piece[-1])
+            # Whoever resumes a stream from a cursor must not miss the rest of the transaction.
+            piece = [replace(each, cursor=position.cursor) for each in piece]
+        return _Event(
+            *(position, "twins.updated", partial(_updates, piece), _subject(piece[0])),
+            start=replace(end, operation=first - 1),
+            variant=f" from {first}" if split else "",
+            is_divisible=len(piece) > 1,
+        )
+
     piece, size = list[TwinUpdate](), _FRAME_BYTES
     for update in updates:
-        own_size = len(_encoded(update)) + 1 if len(updates) > 1 else 0
-        if piece and size + own_size > EVENT_BYTES_MAX:
-            position = replace(end, operation=piece[-1].operation_index)
-            # Whoever resumes a stream from a cursor must not miss the rest of the transaction.
-            early = [replace(each, cursor=position.cursor) for each in piece]
-            yield _Event(position, "twins.updated", partial(_updates, early), _subject(piece[0]))
-            piece, size = [], _FRAME_BYTES
-        piece.append(update)
-        size += own_size
+        if span.position < after(update) <= (span.through or end):
+            own_size = len(_encoded(update)) + 1 if len(updates) > 1 else 0
+            if piece and size + own_size > bytes_max:
+                yield event(piece)
+                piece, size = [], _FRAME_BYTES
+            piece.append(update)
+            size += own_size
     if piece:
-        yield _Event(end, "twins.updated", partial(_updates, piece), _subject(piece[0]))
+        yield event(piece)
 
 
 def _subject(update: TwinUpdate) -> dict[str, object]:
@@ -268,6 +363,33 @@ def _approval(hook: Hook, number: int, view: View) -> Any:
     return None
 
 
+def _lost_approvals(
+    view: View, hook: Hook, decisions: Sequence[_Event]
+) -> Iterator[tuple[Cursor, Loss]]:
+    for each in decisions:
+        height, number = each.position.height, each.subject["number"]
+        is_approval = each.type in _APPROVAL_TYPES.values()
+        if is_approval and (loss := lost_rights.of_approval(view, hook, number, height)):
+            yield Cursor(height, each.position.index), loss
+
+
+def _notices(view: View, losses: Sequence[tuple[Cursor, Loss]]) -> Iterator[_Event]:
+    """A notice names no twin, type or number of events, which its identity may no longer know."""
+    for at, loss in {at: it for it in reversed(Loss) for at, own in losses if own is it}.items():
+        yield _Event(
+            *(Position(at.height, at.index, _NOTICE), "events.skipped"),
+            partial(_skipped, at.height),
+            {},
+            start=Position(at.height, at.index, 0, -1),
+            variant=f" through {view.height}",
+            loss=loss,
+        )
+
+
+def _skipped(height: int, view: View) -> Any:
+    return {"from_height": height, "through_height": view.height}
+
+
 def _delivery(view: View, hook: Hook, event: _Event) -> Delivery | None:
     # With a shared budget, it would depend on the batch whether a value is left out.
     data = event.data(replace(view, budget=Budget()))
@@ -285,11 +407,22 @@ def _delivery(view: View, hook: Hook, event: _Event) -> Delivery | None:
         "height": position.height,
         "data": data,
     }
+    subject = {"type": event.type} | event.subject
+    too_large = _encoded(content | {"type": "too_large", "data": subject})
     if len(body := _encoded(content)) > EVENT_BYTES_MAX:
-        body = _encoded(
-            content | {"type": "too_large", "data": {"type": event.type} | event.subject}
-        )
-    return Delivery(f"msg_{hashlib.sha256(name.encode()).hexdigest()[:32]}", body, position)
+        body = too_large
+    start = event.start or replace(position, part=position.part - 1)
+    return Delivery(
+        _message(name + event.variant, body),
+        *(replace(start, block=position.block), position, subject),
+        _message(f"{name}{event.variant} too large", too_large),
+        Split(position.height, position.index, len(body) // 2) if event.is_divisible else None,
+        event.loss,
+    )
+
+
+def _message(name: str, body: bytes) -> Message:
+    return Message(f"msg_{hashlib.sha256(name.encode()).hexdigest()[:32]}", body)
 
 
 def _encoded(content: object) -> bytes:

@@ -18,20 +18,29 @@ from typing import Final
 import httpx2
 from standardwebhooks.webhooks import Webhook
 
-from twinledger.mirror.webhooks.events import EVENT_BYTES_MAX, Delivery
+from twinledger.mirror.webhooks.events import Message
 from twinledger.mirror.webhooks.settings import Hook
 
 DEADLINE_S = 15.0
 """The time for a whole request, from looking up the host to the end of the answer."""
 ANSWER_BYTES_MAX: Final = 64 << 10
+_REFUSALS: Final = frozenset({400, 409, 413, 422})
+"""The statuses that may be about one event. All others are about the receiver."""
 
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """Why an event was not delivered, and how long its receiver asks to be left alone."""
+    """Why an event was not delivered.
+
+    Attributes:
+        retry_after_s: How long its receiver asks to be left alone.
+        is_refusal: Whether the event itself may be the cause.
+    """
 
     reason: str
     retry_after_s: float = 0.0
+    status: int | None = None
+    is_refusal: bool = False
 
 
 class Receiver:
@@ -56,16 +65,16 @@ class Receiver:
         """Closes the connection."""
         await self._transport.aclose()
 
-    async def post(self, delivery: Delivery) -> Failure | None:
+    async def post(self, message: Message) -> Failure | None:
         """Returns None if the receiver has accepted the event."""
         now = datetime.now(UTC)
-        signatures = (each.sign(delivery.id, now, delivery.body) for each in self._signers)
+        signatures = (each.sign(message.id, now, message.body) for each in self._signers)
         headers = self._headers | {
-            "webhook-id": delivery.id,
+            "webhook-id": message.id,
             "webhook-timestamp": str(int(now.timestamp())),
             "webhook-signature": " ".join(signatures),
         }
-        request = httpx2.Request("POST", self._url, headers=headers, content=delivery.body)
+        request = httpx2.Request("POST", self._url, headers=headers, content=message.body)
         deadline = asyncio.get_running_loop().time() + DEADLINE_S
         try:
             async with asyncio.timeout_at(deadline):
@@ -79,12 +88,11 @@ class Receiver:
             return None
         remark = ", a redirect, which is not followed" if response.is_redirect else ""
         if response.status_code == HTTPStatus.REQUEST_ENTITY_TOO_LARGE:
-            remark = (
-                f": an event of {len(delivery.body):,} bytes is too large for it, and holds up the"
-                f" others. Let it and its proxy accept {EVENT_BYTES_MAX:,} bytes"
-            )
+            remark = f" to {len(message.body):,} bytes"
         pause_s = retry_after_s(response.headers.get("retry-after", ""), datetime.now(UTC))
-        return Failure(f"answered {response.status_code}{remark}", pause_s)
+        status = response.status_code
+        is_refusal = status in _REFUSALS and not pause_s
+        return Failure(f"answered {status}{remark}", pause_s, status, is_refusal)
 
 
 async def _discard_body(response: httpx2.Response, deadline: float) -> None:

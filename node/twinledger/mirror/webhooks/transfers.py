@@ -39,18 +39,36 @@ def away_from_member(view: View, cursor: Cursor, end: Cursor) -> Sequence[Row[An
         tuple_(literal(each.height, BigInteger), literal(each.index, BigInteger))
         for each in (cursor, end)
     )
-    query = select(
+    query = _away(view).where(
+        _UPDATES.height.between(cursor.height, end.height),
+        tuple_(*_TRANSACTION) > first,
+        tuple_(*_TRANSACTION) <= last,
+    )
+    return view.rows(query)
+
+
+def is_announced(view: View, twin_id: str, height: int) -> bool:
+    """Returns whether the reader is told of a twin's transfer in or after a block."""
+
+    def last_height() -> int:
+        change = schema.changes.c
+        versions = select(change.version).where(change.twin_id == twin_id, change.key == "owner")
+        query = _away(view).where(_UPDATES.twin_id == twin_id, _UPDATES.version.in_(versions))
+        last = view.row(query.order_by(_UPDATES.version.desc()).limit(1))
+        return last.height if last and _was_shown(view, last) else -1
+
+    return height <= view.once((is_announced, twin_id), last_height)
+
+
+def _away(view: View) -> Select[Any]:
+    return select(
         schema.updates,
         _field("owner", _UPDATES.version).label("new_owner"),
         _field("model", _UPDATES.version).label("model"),
     ).where(
-        _UPDATES.height.between(cursor.height, end.height),
-        tuple_(*_TRANSACTION) > first,
-        tuple_(*_TRANSACTION) <= last,
         _UPDATES.kind == EventKind.TWIN_TRANSFERRED.value,
         _field("owner", _UPDATES.version - 1) == view.reader.member,
     )
-    return view.rows(query)
 
 
 def notice(transfer: Row[Any], view: View) -> dict[str, object] | None:

@@ -59,7 +59,7 @@ EVERYTHING = Progress(
     Phase.WAITING, 40, 40, 49, FULL, NODE, errors=2, past=PastReport(30, 12, True)
 )
 TRIGGERS = TriggerReport(900, 8, 7, 6.5, 500, 4, 3, "Cannot trigger rules")
-OUTPUTS = OutputReport((WebhookReport("erp", 31, 9, 70, 2, "answered 503"),), None, 5, "full")
+OUTPUTS = OutputReport((WebhookReport("erp", 31, 9, 70, 2, "answered 503", 4),), None, 5, "full")
 
 
 @dataclass
@@ -136,6 +136,8 @@ def test_it_reports_the_mirror_and_its_node_in_base_units(served: Served) -> Non
         "twinledger_mirror_webhook_delivered_total erp": 70,
         "twinledger_mirror_webhook_failures_total erp": 2,
         "twinledger_mirror_webhook_problem erp": 1,
+        "twinledger_mirror_webhook_set_aside_events erp": 4,
+        "twinledger_mirror_webhook_stopped erp": 0,
         "twinledger_mirror_webhooks_file_problem": 0,
         "twinledger_mirror_access_lost_lines_total": 5,
         "twinledger_node_up": 1,
@@ -228,6 +230,7 @@ HEALTHY = {
     "twinledger_mirror_replay_problem": "0x30 1x3 0x7",
     "twinledger_mirror_triggers_problem": "0x30 1x3 0x7",
     'twinledger_mirror_webhook_problem{webhook="a"}': "0x30 1x3 0x7",
+    'twinledger_mirror_webhook_set_aside_events{webhook="a"}': "0x40",
     "twinledger_mirror_access_lost_lines_total": "4x40",
     'twinledger_mirror_requests_total{part="api",status="200"}': "0+600x40",
     "twinledger_mirror_proof_differences_total": "0x40",
@@ -254,6 +257,7 @@ TROUBLES = {
     "TriggersFail": {"twinledger_mirror_triggers_problem": "1x40"},
     "ReplayFails": {"twinledger_mirror_replay_problem": "1x40"},
     "WebhookWaits": {'twinledger_mirror_webhook_problem{webhook="a"}': "1x40"},
+    "WebhookSetAside": {'twinledger_mirror_webhook_set_aside_events{webhook="a"}': "0x30 1x10"},
     "AccessLogLosesLines": {"twinledger_mirror_access_lost_lines_total": "0+1x40"},
     "MirrorServerErrors": {'twinledger_mirror_requests_total{part="api",status="503"}': "0+60x40"},
     "NodeDown": {"twinledger_node_up": "0x40", 'twinledger_mirror_phase{phase="waiting"}': "1x40"},

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.support.cli.commands import answer
 from tests.support.execution.chain import signer
 from tests.support.lengths import only_full
 from tests.support.mirror.mirrored import Mirrored
@@ -66,6 +67,16 @@ class Scene:
         while (pause_s := self.runner.run(courier.step())) == 0:
             pass
         return pause_s
+
+    def insist(self, courier, rounds=8):
+        """Delivers without the pauses, until nothing is left or for so many rounds."""
+        for _ in range(rounds):
+            if (pause_s := self.deliver(courier)) is None:
+                break
+        return pause_s
+
+    def command(self, *arguments):
+        return answer("mirror", "webhook", *arguments, "--dir", self.folder)
 
     def create(self, *twin_ids):
         for each in twin_ids:

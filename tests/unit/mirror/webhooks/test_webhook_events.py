@@ -125,6 +125,8 @@ def test_a_seller_learns_of_the_sale_and_that_events_may_be_missing(either):
         "approval": 1,
         "events_may_be_missing": True,
     }
+    either.stop(seller)
+    assert [each["reason"] for each in either.command("list")] == ["its twin was transferred"]
 
 
 def test_a_buyer_can_neither_hide_a_sale_nor_show_one_that_was_hidden(either):
@@ -148,9 +150,8 @@ def test_a_large_transaction_comes_in_pieces_whose_ids_outlast_a_restart(scene, 
     courier, start = scene.courier(), scene.height
     sizes = (500, 500, 500, 2000, 500)
     scene.run(*(op.update_twin("pack", set={"note": "\x01" * size}) for size in sizes))
-    scene.receiver.replies += [status(204), status(413)]
+    scene.receiver.replies += [status(204), status(503)]
     scene.deliver(courier)
-    assert "is too large for it, and holds up the others" in courier.report.problem
     scene.stop(courier)
     scene.deliver(scene.courier())
     first, refused, again, too_large, last = scene.receiver.posted

@@ -1,0 +1,165 @@
+"""`twinledger mirror webhook`: the events that webhooks have set aside, and stopped webhooks."""
+
+import functools
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Any, Final
+
+import click
+
+from twinledger.cli.mirror.options import DEFAULT_FOLDER, folder_option, with_variables
+from twinledger.cli.shell.examples import ExampledGroup
+from twinledger.cli.shell.options import DIRECTORY
+from twinledger.cli.shell.output import print_answer, print_json, print_table, wants_json
+from twinledger.files.user_files import errors_naming
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror.following.status_file import read_running
+from twinledger.mirror.webhooks import cursors, orders
+from twinledger.mirror.webhooks.cursors import CURSORS_FOLDER, SetAside, StoredCursor
+from twinledger.mirror.webhooks.orders import Action, Order
+
+_COLUMNS: Final = ("webhook", "number", "blocks", "events", "type", "twin", "reason")
+
+
+@click.group(cls=ExampledGroup, example="twinledger mirror webhook list")
+def webhook() -> None:
+    """Lists the events that webhooks could not deliver, and sends them again.
+
+    A running mirror follows these commands within seconds, and a stopped one when it starts.
+    """
+
+
+def _folder_options(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Adds `--dir` and `--devnet`; the command gets the mirror's `folder`."""
+
+    @with_variables
+    @folder_option
+    @click.option(
+        "--devnet",
+        type=DIRECTORY,
+        envvar="TWINLEDGER_DEVNET",
+        help="Use the mirror of the trial ledger in this folder. [environment: TWINLEDGER_DEVNET]",
+    )
+    @functools.wraps(command)
+    def with_folder(folder: Path | None, devnet: Path | None, **kwargs: Any) -> Any:
+        return command(folder=folder or (devnet or Path()) / DEFAULT_FOLDER, **kwargs)
+
+    return with_folder
+
+
+_numbers_argument = click.argument("numbers", metavar="[NUMBER]...", nargs=-1, type=int)
+
+
+@webhook.command("list", example="twinledger mirror webhook list erp")
+@click.argument("name", required=False)
+@_folder_options
+def list_entries(name: str | None, folder: Path) -> None:
+    """Lists what the webhook NAME, or every webhook, has set aside."""
+    stored = {each: _cursor(folder, each) for each in ([name] if name else _names(folder))}
+    rows = [_fields(each, entry) for each, cursor in stored.items() for entry in cursor.set_aside]
+    if wants_json():
+        print_json(rows)
+    elif rows:
+        print_table(_COLUMNS, map(_cells, rows))
+    else:
+        click.echo("Nothing is set aside.")
+
+
+@webhook.command(example="twinledger mirror webhook resend erp 3 4")
+@click.argument("name")
+@_numbers_argument
+@_folder_options
+def resend(name: str, numbers: Sequence[int], folder: Path) -> None:
+    """Sends these entries of the webhook NAME again, or all of them.
+
+    What fails again stays on the list.
+    """
+    _give(folder, name, Action.RESEND, numbers, "sends {} again")
+
+
+@webhook.command(example="twinledger mirror webhook discard erp 3 4")
+@click.argument("name")
+@_numbers_argument
+@click.option("--all", "every", is_flag=True, help="Discard every entry.")
+@_folder_options
+def discard(name: str, numbers: Sequence[int], every: bool, folder: Path) -> None:
+    """Takes entries off the list of the webhook NAME, without sending them."""
+    if bool(numbers) == every:
+        raise click.UsageError("Give either the numbers of entries or --all.")
+    _give(folder, name, Action.DISCARD, numbers, "discards {}")
+
+
+@webhook.command(example="twinledger mirror webhook resume erp")
+@click.argument("name")
+@_folder_options
+def resume(name: str, folder: Path) -> None:
+    """Lets the webhook NAME go on where 410 Gone has stopped it."""
+    is_stopped = _cursor(folder, name).gone is not None
+    text = f"The webhook {name} is not stopped."
+    if is_stopped:
+        orders.give(folder / CURSORS_FOLDER, name, Order(Action.RESUME))
+        text = f"The mirror resumes {name} {_when(folder, name)}."
+    print_answer({"webhook": name, "resumed": is_stopped}, text)
+
+
+def _give(folder: Path, name: str, action: Action, numbers: Sequence[int], deed: str) -> None:
+    cursor = _cursor(folder, name)
+    listed = [each.number for each in cursor.set_aside]
+    if unknown := {*numbers} - {*listed}:
+        detail = f"{name} has no entry {min(unknown)}; see `twinledger mirror webhook list`"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    chosen, text = sorted({*numbers}) or listed, "Nothing is set aside."
+    if chosen:
+        for each in [range(it, it + 1) for it in numbers] or [range(chosen[0], chosen[-1] + 1)]:
+            orders.give(folder / CURSORS_FOLDER, name, Order(action, each))
+        entries = "1 entry" if len(chosen) == 1 else f"{len(chosen):,} entries"
+        is_held = action is Action.RESEND and cursor.gone is not None
+        when = f"once {name} is resumed" if is_held else _when(folder, name)
+        text = f"The mirror {deed.format(entries)} {when}."
+    print_answer({"webhook": name, "entries": chosen}, text)
+
+
+def _when(folder: Path, name: str) -> str:
+    running = read_running(folder)
+    if running is None or running.outputs is None:
+        return "when it starts"
+    is_running = any(each.name == name for each in running.outputs.webhooks)
+    return "within seconds" if is_running else f"once its file of webhooks names {name}"
+
+
+def _names(folder: Path) -> list[str]:
+    with errors_naming(folder):
+        if not (folder / CURSORS_FOLDER).exists():
+            detail = f"no webhook has run in {folder}; name the mirror's folder with --dir"
+            raise LedgerError(Code.CONFIG_INVALID, detail)
+        return sorted(it.stem for it in (folder / CURSORS_FOLDER).iterdir() if it.suffix == ".json")
+
+
+def _cursor(folder: Path, name: str) -> StoredCursor:
+    names = _names(folder)
+    cursor = cursors.load(folder / CURSORS_FOLDER / f"{name}.json") if name in names else None
+    if cursor is None:
+        detail = f"there is no webhook {excerpt(name)}, only {', '.join(names) or 'none'}"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    return cursor
+
+
+def _fields(name: str, entry: SetAside) -> dict[str, Any]:
+    return {
+        "webhook": name,
+        "number": entry.number,
+        "from_height": entry.span.position.height,
+        "through_height": entry.through.height,
+        "events": entry.count,
+        "type": entry.type,
+        "twin": entry.twin,
+        "reason": entry.reason,
+        "resending": entry.is_due,
+    }
+
+
+def _cells(row: dict[str, Any]) -> list[Any]:
+    heights = dict.fromkeys(map(str, (row["from_height"], row["through_height"])))
+    reason = f"{row['reason']} (being sent again)" if row["resending"] else row["reason"]
+    return [(row | {"blocks": " to ".join(heights), "reason": reason})[each] for each in _COLUMNS]

@@ -1,0 +1,49 @@
+"""The operator's orders to a webhook, which a mirror carries out whenever it next runs.
+
+An order is an empty file beside the cursor, and its name says all. So only the mirror writes the
+cursor, and it can read an order whichever user has given it.
+"""
+
+import os
+import re
+from contextlib import suppress
+from dataclasses import dataclass
+from enum import StrEnum
+from pathlib import Path
+
+from twinledger.files import durable
+from twinledger.files.user_files import errors_naming
+
+
+class Action(StrEnum):
+    """What an order asks for."""
+
+    RESUME = "resume"
+    RESEND = "resend"
+    DISCARD = "discard"
+
+
+@dataclass(frozen=True, slots=True)
+class Order:
+    """An action, and the numbers of the entries that it is for."""
+
+    action: Action
+    numbers: range = range(0)
+
+
+def give(folder: Path, name: str, order: Order) -> None:
+    """Stores an order for a webhook, or raises CONFIG_INVALID."""
+    path = folder / f"{name}.{order.action}.{order.numbers.start}-{order.numbers.stop}"
+    with errors_naming(path), suppress(FileExistsError):
+        durable.create(path, b"")
+
+
+def waiting(folder: Path, name: str) -> dict[Path, Order]:
+    """Returns a webhook's orders by their files, or raises CONFIG_INVALID."""
+    form, files = re.compile(rf"{name}\.({'|'.join(Action)})\.([0-9]+)-([0-9]+)"), []
+    with errors_naming(folder), suppress(FileNotFoundError):
+        files = os.listdir(folder)  # noqa: PTH208 - it runs for every batch
+    return {
+        folder / each[0]: Order(Action(each[1]), range(int(each[2]), int(each[3])))
+        for each in filter(None, map(form.fullmatch, files))
+    }
