@@ -412,13 +412,13 @@ def test_a_node_that_leads_term_after_term_and_orders_nothing_is_replaced(
             world.run(asyncio.wait_for(world.write(ledger), within_s))
 
 
-def test_a_leader_that_starves_a_node_and_signs_nothing_hides_no_write_and_is_shut_out(
+def test_a_leader_that_starves_a_node_and_signs_nothing_hides_no_write_and_is_replaced(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     with simulated() as world:
         world.check()
         liar, send, batch = world.leader, Transport.send, Heads._batch
-        own, _, starved = honest = [site for site in world.up if site is not liar]
+        own, _, starved = [site for site in world.up if site is not liar]
         assert liar.node is not None
         old = liar.node.components.notifier.height
 
@@ -443,10 +443,5 @@ def test_a_leader_that_starves_a_node_and_signs_nothing_hides_no_write_and_is_sh
             )
             falsify(monkeypatch, liar, behind)
             world.run(world.write(ledger))
-            reading = world.loop.create_task(ledger.twins.get(TWIN))
-            world.run(asyncio.sleep(20))
-            for site in honest:
-                world.command(
-                    "node", "shut-out", liar.member, "--config", site.folder / "node.toml"
-                )
-            assert world.run(reading).version == before + 1
+            assert world.run(ledger.twins.get(TWIN)).version == before + 1
+        assert world.leader is not liar

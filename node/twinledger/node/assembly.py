@@ -27,6 +27,7 @@ from twinledger.node.certifying.queries import HeadQueries
 from twinledger.node.certifying.restoring import note_changes, opening_height, restore_keeper
 from twinledger.node.content.holdings import Holdings
 from twinledger.node.content.transfers import Transfers
+from twinledger.node.monitoring.certification_alarm import CertificationAlarm, StarvationAlarm
 from twinledger.node.monitoring.clock_watch import ClockWatch
 from twinledger.node.monitoring.drain import Drain
 from twinledger.node.monitoring.leader_watch import ClockAlarm, LeaderWatch
@@ -326,6 +327,9 @@ class Components:
                 notifier=self.notifier,
                 alarm=OrderAlarm(within_s),
                 clock=ClockAlarm(int(within_s * 1_000_000)),
+                heads=self.heads,
+                starvation=StarvationAlarm(within_s),
+                certification=CertificationAlarm(within_s),
             ),
             shutting_out=ShuttingOut(
                 folder=folder.path,

@@ -19,6 +19,8 @@ from twinledger.consensus.quorum import WON, joint_vote
 from twinledger.execution.results import Execution
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import LedgerError
+from twinledger.node.certifying.heads import Heads
+from twinledger.node.monitoring.certification_alarm import CertificationAlarm, StarvationAlarm
 from twinledger.node.monitoring.order_alarm import Alarm, Leadership, OrderAlarm
 from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.pool import Pending, Pool
@@ -37,6 +39,12 @@ REPEAT_S: Final = 1.0
 """The interval at which a call is repeated."""
 _COUNTS_S: Final = 5.0
 """How long a call counts without being repeated."""
+_UNLED: Final[Leadership] = (0, "")
+"""Stands for the complaint of a starved witness that hears no leader, and so can name none.
+
+It is sent as a call against the witness itself in term 0, in which nobody leads. So it counts
+towards no majority, also on a node that does not know its meaning.
+"""
 
 
 @dataclass(slots=True)
@@ -168,8 +176,13 @@ class LeaderWatch:
     notifier: CommitNotifier[Any]
     alarm: OrderAlarm
     clock: ClockAlarm
+    heads: Heads
+    starvation: StarvationAlarm
+    certification: CertificationAlarm
     now_s: Callable[[], float] = time.monotonic
     calls: LeaderCalls = field(default_factory=LeaderCalls)
+    _unled: LeaderCalls = field(default_factory=LeaderCalls)
+    """The complaints of witnesses that hear no leader."""
     terms: RepeatAlarm = field(default_factory=lambda: RepeatAlarm(within_s=300, times=5))
     """Counts the terms that each node began."""
     claims: RepeatAlarm = field(default_factory=lambda: RepeatAlarm(within_s=60, times=60))
@@ -184,6 +197,8 @@ class LeaderWatch:
     """The leadership whose withheld blocks were logged last."""
     _operator_call: tuple[Leadership, float] | None = None
     """The leadership that the operator calls against, and when the call ends."""
+    _looked_at: Leadership | None = None
+    """The leadership that the alarms about certification are about."""
     _called_s: float = float("-inf")
 
     async def run(self, rounds: Rounds) -> None:
@@ -218,12 +233,38 @@ class LeaderWatch:
                 "no leader orders a pending transaction", extra={"reason": self.alarm.shared}
             )
         self._note_claims(now_s)
-        if (new or now_s - self._called_s >= REPEAT_S) and self._is_calling(now_s):
+        self._look_at_certification(now_s)
+        is_due = new or now_s - self._called_s >= REPEAT_S
+        if is_due and (self.starvation.sentence or self._is_calling(now_s)):
             self._called_s = now_s
             self._send_call()
         self._echo_calls(now_s)
         self._act()
         return self.alarm.standing if new else None
+
+    def _look_at_certification(self, now_s: float) -> None:
+        replica, core, was_raised = self.replica, self.replica.core, bool(self._about_heads())
+        leader, due = core.leader or "", 0
+        if self.heads.signs and not replica.leads:
+            # Entries that stay uncommitted count too: the leader may have told only a few nodes.
+            due = max(self.heads.due_height(), core.last_index if leader else 0)
+        is_busy = (
+            self.notifier.height < core.commit
+            or replica.log.last_index() < core.last_index
+            or core.pending_snapshot is not None
+        )
+        self.starvation.look(now_s, leader, core.commit, due, is_busy=is_busy)
+        callers = self.calls.against(replica.leadership, now_s) | self._unled.against(_UNLED, now_s)
+        stall = None if replica.leads else self.heads.stall()
+        self.certification.look(now_s, leader, stall, callers)
+        self._looked_at = replica.leadership
+        if not was_raised and (reasons := self._about_heads()):
+            logger.warning("certification is held up", extra={"reason": reasons[0]})
+
+    def _about_heads(self) -> list[str]:
+        """Returns the alarms about certification, unless the leader has changed since the look."""
+        sentences = self.starvation.sentence, self.certification.sentence
+        return [*filter(None, sentences)] if self._looked_at == self.replica.leadership else []
 
     def _note_claims(self, now_s: float) -> None:
         """Counts the node that began this term, and nodes that make unproven claims."""
@@ -274,8 +315,10 @@ class LeaderWatch:
         that was already logged.
         """
         against, now_s = (call.term, call.leader_id), self.now_s()
+        if against == (0, caller):
+            self._unled.note(caller, _UNLED, now_s)
         leadership = self.replica.leadership
-        if leadership not in (None, against):
+        if not call.term or leadership not in (None, against):
             return
         if leadership and caller not in self.calls.against(against, now_s):
             logger.warning(
@@ -298,6 +341,7 @@ class LeaderWatch:
         else:
             warnings = [self.alarm.standing.sentence] if self.alarm.standing else []
         warnings += filter(None, [self.alarm.shared, self.clock.against(leadership)])
+        warnings += self._about_heads()
         warnings += [
             f"{node} began {times} terms within 5 minutes: it cannot hear the leaders, or disturbs"
             " them. If writes are affected, see docs/operations/hostile-member.md."
@@ -368,8 +412,8 @@ class LeaderWatch:
         leadership = self._leader_elsewhere()
         if leadership is None:
             return False
-        alarmed = self.alarm.standing is not None or self.clock.against(leadership) != ""
-        return alarmed or (
+        alarms = self.alarm.standing, self.clock.against(leadership), self._about_heads()
+        return any(alarms) or (
             self._operator_call is not None
             and self._operator_call[0] == leadership
             and now_s < self._operator_call[1]
@@ -379,11 +423,9 @@ class LeaderWatch:
         return None if self.replica.leads else self.replica.leadership
 
     def _send_call(self) -> None:
-        leadership = self._leader_elsewhere()
-        if leadership is not None:
-            term, leader = leadership
-            for peer in self.replica.transport.peers.values():
-                peer.call_leadership(LeadershipCall(term=term, leader_id=leader))
+        term, leader = self._leader_elsewhere() or (0, self.node_id)
+        for peer in self.replica.transport.peers.values():
+            peer.call_leadership(LeadershipCall(term=term, leader_id=leader))
 
     async def _share_transaction(self, alarm: Alarm) -> None:
         """Sends the delayed transaction to every node, so that each can observe the delay.

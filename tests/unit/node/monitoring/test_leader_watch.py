@@ -10,6 +10,7 @@ import pytest
 from tests.support.node_parts.led import BEFORE, ME, Led
 from twinledger.consensus import Configuration, Heartbeat, Index, NodeId, Term
 from twinledger.ledger.transaction import TransactionId
+from twinledger.node.monitoring.certification_alarm import CertificationAlarm, StarvationAlarm
 from twinledger.node.monitoring.leader_watch import (
     ClockAlarm,
     LeaderCalls,
@@ -161,6 +162,7 @@ def test_enough_callers_means_a_majority_of_all_ordering_nodes(
 
 def watch(node: Led, now: list[float]) -> LeaderWatch:
     node.pool.now_s = lambda: now[0]
+    no_witness: Any = SimpleNamespace(signs=False, stall=lambda: None)
     return LeaderWatch(
         ME,
         node.replica,
@@ -168,6 +170,9 @@ def watch(node: Led, now: list[float]) -> LeaderWatch:
         node.notifier,
         OrderAlarm(WITHIN_S),
         ClockAlarm(int(WITHIN_S * SECOND_US)),
+        no_witness,
+        StarvationAlarm(WITHIN_S),
+        CertificationAlarm(WITHIN_S),
         now_s=lambda: now[0],
     )
 
