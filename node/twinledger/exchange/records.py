@@ -96,6 +96,25 @@ class SampleRun:
 RUN_SAMPLES_MAX = 100_000
 
 
+class EarlierModels(NamedTuple):
+    """The models that a twin had when the samples of one series were recorded.
+
+    Attributes:
+        twin: The twin's id.
+        series: The series' path.
+        models: The models or labels that the twin has had, in order; last the present one.
+        starts: Where the model changes among the samples, in their order: the time of a sample,
+            how many of that time come before it, and the index of its model.
+        is_exact: False if it may be wrong where the times of two models overlap.
+    """
+
+    twin: str
+    series: str
+    models: Sequence[str]
+    starts: list[tuple[int, int, int]]
+    is_exact: bool = True
+
+
 class Refusal(NamedTuple):
     """A part of a file that cannot be imported. The rest of the file can.
 
@@ -137,5 +156,13 @@ class Note(NamedTuple):
 
 
 Record: TypeAlias = (
-    ModelDocument | TwinEntry | RelationshipEntry | SampleRun | Refusal | Loss | Gaps | Note
+    ModelDocument
+    | TwinEntry
+    | RelationshipEntry
+    | SampleRun
+    | EarlierModels
+    | Refusal
+    | Loss
+    | Gaps
+    | Note
 )

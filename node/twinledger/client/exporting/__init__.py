@@ -5,5 +5,5 @@ histories follow, each cut off at its twin's version of that height. ``exchange/
 formats.
 
 Read in this order: ``exports`` (the call) and ``result``, ``snapshot`` (twins, models and rules at
-the height), ``spool`` (where the twins wait), ``sample_windows`` and ``histories``.
+the height), ``spool`` (where the twins wait), ``migrations``, ``sample_windows`` and ``histories``.
 """

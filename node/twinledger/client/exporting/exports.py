@@ -10,6 +10,7 @@ from typing import Final
 
 from twinledger.client.connection.session import Session
 from twinledger.client.exporting.histories import write_history
+from twinledger.client.exporting.migrations import Migrations
 from twinledger.client.exporting.result import Export, ExportProgress
 from twinledger.client.exporting.sample_windows import SampleWindows
 from twinledger.client.exporting.snapshot import Snapshot, with_needed
@@ -55,7 +56,7 @@ async def export(
     )
     with destination.writer(source) as writer, open_spool(writer.path.parent) as spool:
         work = _Work(session, reads, writer, spool, progress)
-        await work.write_graph(Snapshot(reads, past, header.height))
+        await work.write_graph(Snapshot(reads, past, header.height), has_samples=samples)
         await work.write_samples(is_wanted=samples)
         await work.write_histories(is_wanted=history)
         await work.finish()
@@ -83,7 +84,7 @@ class _Work:
     sample_count: int = 0
     update_count: int = 0
 
-    async def write_graph(self, snapshot: Snapshot) -> None:
+    async def write_graph(self, snapshot: Snapshot, *, has_samples: bool) -> None:
         """Writes models, twins and relationships. With a prefix, only the twins' own models."""
         writer, used, total, done = self.writer, set[str](), 0, 0
         async for total in snapshot.list_twins(writer.source.prefix, self.spool):
@@ -98,10 +99,17 @@ class _Work:
                 self._report("Reading twins", done := done + 1, total)
         writer.left_out[Omission.RULES] = await snapshot.rule_count()
         writer.left_out[Omission.FLEET_RULES] = sum(map(len, snapshot.fleets.values()))
+        migrations = Migrations(self.reads, models)
+        if has_samples and writer.holds_earlier_models:
+            for entry in self.spool:
+                await migrations.add(entry)
+        used |= migrations.needed
         self._report(_WRITING)
         writer.write_models(with_needed(used if writer.source.prefix else {*used, *models}, models))
         await _in_thread(lambda: writer.write_twins(self._twins()))
         await _in_thread(lambda: writer.write_relationships(self._relationships()))
+        if migrations.records:
+            writer.write_earlier_models(migrations.records)
 
     def _add(self, twin: Twin, policy: TwinPolicy | None) -> None:
         # No content was opened, so `reported` and `desired` have no private values.

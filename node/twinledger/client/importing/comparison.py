@@ -54,6 +54,7 @@ class Comparison:
         models: The model of each twin that exists or will be created, unless it is refused.
         refused_twins: The twins that will not be created or changed.
         creations: The operations that create twins.
+        stages: Those that lead twins along their routes, each list before its stage's samples.
         changes: Those that need the twins: updates and relationships.
         replacements: Those that give existing relationships other properties.
         protocol: The protocol version in force.
@@ -80,6 +81,7 @@ class Comparison:
             it.id: it.model for it in existing.values() if it.id not in self.refused_twins
         }
         self.creations: list[Write] = []
+        self.stages: list[tuple[int, list[Write]]] = []
         self.changes: list[Write] = []
         self.replacements: list[Write] = []
         self.protocol: int = 1
@@ -97,6 +99,7 @@ class Comparison:
         self.conflicts: Problems = Problems()
         self._listed_conflicts = 0
         staging.spool.forget_comparison()
+        staging.routes.clear()
 
     def model_of(self, twin_id: str) -> KnownModel | None:
         """Returns the registered model of a twin that exists or will be created, if it has one."""

@@ -23,6 +23,7 @@ from twinledger.client.importing.journal import Journal
 from twinledger.client.importing.lateness import LATE, without_late
 from twinledger.client.importing.lookups import for_each
 from twinledger.client.importing.plan import ImportCounts, ImportResult
+from twinledger.client.importing.routes import PRESENT
 from twinledger.client.importing.sample_writes import (
     PER_BLOCK,
     SamplePacker,
@@ -122,6 +123,14 @@ class Delivery:
         self._transactions += len(receipts)
         self._height = max(self._height, receipts[-1].height)
         self._note(count)
+
+    async def send_stages(self, comparison: Comparison) -> None:
+        """Leads twins to their present models, with the samples of each earlier one."""
+        for stage, writes in comparison.stages:
+            await self.send(transactions_of(writes, comparison.limits))
+            if stage != PRESENT:
+                packer = self._packer._replace(stage=stage)
+                await self.send(packer.transactions(in_turns=True), by_twin=True)
 
     async def send_graph(self, comparison: Comparison) -> None:
         """Sends the new twins, and then the updates and the remaining relationships.

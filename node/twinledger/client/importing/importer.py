@@ -156,6 +156,7 @@ class Importer:
             await self.session.nodes.prefer(self.session.is_own)
         try:
             await delivery.send(work.models, in_order=True)
+            await delivery.send_stages(comparison)
             await delivery.send_graph(comparison)
             await delivery.send_samples(has_rules=plan.new.samples > 0 and await self._has_rules())
             for twin_id, series, changes in comparison.corrections.groups():

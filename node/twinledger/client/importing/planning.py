@@ -30,6 +30,7 @@ from twinledger.client.importing.plan import (
 )
 from twinledger.client.importing.refused_file import write_refusals
 from twinledger.client.importing.relationship_comparison import RelationshipComparison
+from twinledger.client.importing.routing import Router
 from twinledger.client.importing.sample_comparison import SampleComparison
 from twinledger.client.importing.sample_writes import SamplePacker, SampleWrite
 from twinledger.client.importing.staging import Staging
@@ -190,6 +191,12 @@ class Planner:
         await library.load(
             {*labels, *model_ids.values(), *comparison.models.values()}, self._seconds
         )
+        router = Router(
+            comparison, self._is_denied, requires_models=bool(agreed.rules.require_models)
+        )
+        if router.has_work:
+            registered = await model_parents(PlainReads(self._session))
+            await router.find([*registered, *(it.id for it in new)], self._seconds)
         twins = TwinComparison(
             comparison, model_ids, requires_models=bool(agreed.rules.require_models)
         )
@@ -208,6 +215,7 @@ class Planner:
         samples = SampleComparison(comparison, self._session, reads, note, has_corrections)
         for series in staging.series.values():
             await samples.add(series)
+        router.plan_writes()
         return [*_model_writes(new, comparison)], comparison
 
     async def _new_models(
@@ -288,9 +296,18 @@ class Planner:
             comparison.notes.append(f"the model {label} is written as {model_id}")
         return model_ids
 
+    async def _is_denied(self, transaction: Sequence[operations.Operation]) -> bool:
+        async with best_effort(self._session, self._seconds):  # not every writer may simulate
+            try:
+                await self._sender.simulate_once(transaction, self._seconds)
+            except Rejected as rejection:
+                return rejection.code is Code.ACCESS_DENIED
+        return False
+
     async def _try_out(self, comparison: Comparison) -> None:
         """Simulates the first writes of each kind, for what only a node knows: rights and rules."""
         limits, is_new = comparison.limits, comparison.models.keys() - comparison.existing.keys()
+        is_new.update(it.twins[0] for _, writes in comparison.stages for it in writes)
         packer = SamplePacker(self._staging, limits)
         firsts: dict[object, list[SampleWrite]] = {}
         for stretch in islice(packer.stretches(), _EXAMINED_MAX):

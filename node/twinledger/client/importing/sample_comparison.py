@@ -19,6 +19,7 @@ from twinledger.client.importing.findings import TWIN_REFUSED, value_text
 from twinledger.client.importing.fitting import KnownModel, identity
 from twinledger.client.importing.lookups import whole
 from twinledger.client.importing.plan import OnConflict
+from twinledger.client.importing.routes import PRESENT
 from twinledger.client.importing.spool import Hour
 from twinledger.client.importing.staging import (
     StagedSeries,
@@ -99,6 +100,7 @@ class SampleComparison:
                 cause = "the twin is retired, and takes no samples"
                 comparison.refuse(self._position(new[0], 0), cause, str(series), count=count)
             else:
+                new = [it for each in new if (it := self._on_route(series, each)).lines]
                 spool.add_outgoing(series.number, new)
                 comparison.new["samples"] += sum(len(each.lines) for each in new)
             self._note(sum(len(each.lines) for each in window))
@@ -110,7 +112,8 @@ class SampleComparison:
         comparison, twin_id = self._comparison, series.twin_id
         if twin_id not in comparison.models:
             return TWIN_REFUSED
-        if model := comparison.model_of(twin_id):
+        route = comparison.staging.routes.get(twin_id)
+        if (model := comparison.model_of(twin_id)) and not (route and route.has(series.path)):
             try:
                 model.compiled.series_type(series.path)
             except LedgerError as error:
@@ -122,6 +125,17 @@ class SampleComparison:
             if len(known) + self._new_series[twin_id] > (limit := comparison.limits.max_properties):
                 return f"a twin may have {limit:,} series; a vote can raise max_properties"
         return ""
+
+    def _on_route(self, series: StagedSeries, hour: Hour) -> Hour:
+        """Notes the stages of new samples, and refuses those whose model the twin cannot get."""
+        if (route := self._comparison.staging.routes.get(series.twin_id)) is None:
+            return hour
+        stages = route.stages(series.path, hour)
+        for stage in sorted(route.closed.keys() & stages):
+            position, count = self._position(hour, stages.index(stage)), stages.count(stage)
+            self._comparison.refuse(position, route.closed[stage], str(series), count=count)
+        route.used |= {*stages} - {PRESENT, *route.closed}
+        return selected(hour, [index for index, it in enumerate(stages) if it not in route.closed])
 
     def _wanted(self, series: StagedSeries, hour: Hour) -> Hour:
         """Returns an hour's samples as they would be recorded: fitted, sorted and each once."""
@@ -137,6 +151,10 @@ class SampleComparison:
         return selected(hour, [*firsts.values()])
 
     def _fitted(self, series: StagedSeries, hour: Hour, model: KnownModel) -> Hour:
+        route = self._comparison.staging.routes.get(series.twin_id)
+        stages = route.stages(series.path, hour) if route else []
+        if route and PRESENT not in stages:
+            return hour
         value_type = model.compiled.series_type(series.path)
         with suppress(LedgerError):  # the loop below finds the samples
             for value in hour.values:
@@ -145,7 +163,8 @@ class SampleComparison:
         fitting = []
         for index, value in enumerate(hour.values):
             try:
-                hour.values[index] = model.fitted(value_type, series.path, value, True)
+                if not stages or stages[index] == PRESENT:
+                    hour.values[index] = model.fitted(value_type, series.path, value, True)
                 fitting.append(index)
             except LedgerError as error:
                 names = twin_name(series.twin_id), path_name(series.path)

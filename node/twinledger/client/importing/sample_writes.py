@@ -6,8 +6,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain, groupby, repeat, zip_longest
 from typing import Final, NamedTuple
 
+from twinledger.client.importing.routes import PRESENT
 from twinledger.client.importing.spool import Hour
-from twinledger.client.importing.staging import StagedSeries, Staging
+from twinledger.client.importing.staging import StagedSeries, Staging, selected
 from twinledger.client.samples import checked_samples
 from twinledger.client.sending.dividing import Part, Series
 from twinledger.client.sending.packing import Cost, Room, total
@@ -35,10 +36,11 @@ class SampleWrite(NamedTuple):
 
 
 class SamplePacker(NamedTuple):
-    """The samples of one import."""
+    """The samples of one import, in one stage of their twins' routes."""
 
     staging: Staging
     limits: Limits
+    stage: int = PRESENT
 
     def stretches(self, lane: int = 0, lanes: int = 1) -> Iterator[list[SampleWrite]]:
         """Yields the batches of each twin for one stretch of time after another."""
@@ -46,9 +48,19 @@ class SamplePacker(NamedTuple):
         for series in self.staging.series.values():
             by_twin[series.twin_id].append(series)
         for twin_id, own in [*by_twin.items()][lane::lanes]:
-            columns = [zip(repeat(it.path), self.staging.spool.outgoing(it.number)) for it in own]
+            columns = [zip(repeat(it.path), self._outgoing(it)) for it in own]
             for _, hours in groupby(heapq.merge(*columns, key=_hour), _hour):
                 yield from self._stretches(twin_id, dict(hours))
+
+    def _outgoing(self, series: StagedSeries) -> Iterator[Hour]:
+        hours = self.staging.spool.outgoing(series.number)
+        if route := self.staging.routes.get(series.twin_id):
+            for hour in hours:
+                stages = enumerate(route.stages(series.path, hour))
+                if indexes := [index for index, stage in stages if stage == self.stage]:
+                    yield selected(hour, indexes)
+        elif self.stage == PRESENT:
+            yield from hours
 
     def transactions(self, *, in_turns: bool) -> Iterator[list[SampleWrite]]:
         """Yields all transactions; with `in_turns`, neighbours have other twins if they can."""

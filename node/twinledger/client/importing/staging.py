@@ -8,11 +8,13 @@ from operator import le
 from typing import Any, Final
 
 from twinledger.client.importing.findings import Problems, cause_of, value_text
+from twinledger.client.importing.routes import Route
 from twinledger.client.importing.spool import Hour, Spool
 from twinledger.client.samples import are_plain, sample_of
 from twinledger.client.sending.guards import check_positions
 from twinledger.client.wire import to_message
 from twinledger.exchange.records import (
+    EarlierModels,
     Gaps,
     Loss,
     ModelDocument,
@@ -62,6 +64,8 @@ class Staging:
         relationships: The position of each source, name and target.
         described: The entries of those that have properties.
         series: The series, by twin and path.
+        earlier_models: The models of their samples, where an archive tells them.
+        routes: The routes of the latest comparison, by twin.
         files: The names of the files with samples; an `Hour` has their numbers.
         sample_count: The number of samples in the spool.
     """
@@ -76,6 +80,8 @@ class Staging:
         self.relationships: dict[tuple[str, str, str], Position] = {}
         self.described: dict[tuple[str, str, str], list[RelationshipEntry]] = {}
         self.series: dict[tuple[str, str], StagedSeries] = {}
+        self.earlier_models: dict[tuple[str, str], EarlierModels] = {}
+        self.routes: dict[str, Route] = {}
         self.files: list[str] = []
         self.sample_count: int = 0
         self.gaps: int = 0
@@ -102,6 +108,8 @@ class Staging:
                 self._add_relationship(record)
             case SampleRun():
                 self._add_samples(record)
+            case EarlierModels():
+                self._add_earlier_models(record)
             case ModelDocument(name, content):
                 self._add_document(name, content)
             case Refusal():
@@ -114,9 +122,19 @@ class Staging:
             case Note(text):
                 self.notes[text if len(self.notes) < _NOTES_MAX else "..."] = None
         self._entry_count += type(record) in (TwinEntry, RelationshipEntry)
+        self._check_size()
+
+    def _check_size(self) -> None:
         if self._entry_count + len(self.series) > (most := self._entries_max):
             detail = f"an import takes at most {most:,} twins, relationships and series"
             raise LedgerError(Code.FILE_TOO_LARGE, detail)
+
+    def _add_earlier_models(self, record: EarlierModels) -> None:
+        known = self.earlier_models.get(key := (record.twin, record.series))
+        if known and known.models == record.models:
+            record = record._replace(starts=sorted({*known.starts, *record.starts}))
+        self._entry_count += len(record.starts) - len(known.starts if known else [0])
+        self.earlier_models[key] = record
 
     def _add_document(self, name: str, content: bytes) -> None:
         while self.documents.setdefault(name, content) != content:

@@ -119,7 +119,8 @@ class TwinComparison:
     def _update(self, twin: Twin, entries: Sequence[TwinEntry]) -> None:
         comparison, label = self._comparison, _model_named(entries)
         model = self._model_ids.get(label, label)
-        if label and twin.model not in (label, model):
+        is_on_route = twin.id in comparison.staging.routes
+        if label and twin.model not in (label, model) and not is_on_route:
             if twin.model or model.startswith(CHECKED_PREFIX):
                 cause = "the twin exists with another model or none; migrate it first"
                 raise _RefusedError(cause, f"{twin.model or 'none'} in the ledger, {label} here")

@@ -16,6 +16,7 @@ TWINS: Final = "twins.jsonl"
 RELATIONSHIPS: Final = "relationships.jsonl"
 SAMPLES: Final = "samples.csv"
 HISTORY: Final = "history.jsonl"
+EARLIER_MODELS: Final = "earlier_models.jsonl"
 MODELS: Final = "models/{:04}.json"
 
 PROVENANCE: Final = (

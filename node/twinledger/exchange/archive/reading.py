@@ -5,18 +5,21 @@ that precede it.
 """
 
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
+from itertools import groupby
 from pathlib import Path
 from typing import IO, Any, Final, TypeAlias
 
 from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX
 from twinledger.exchange.archive import manifest, sample_rows
+from twinledger.exchange.archive.earlier_models import ModelTimeline
 from twinledger.exchange.archive.manifest import Omission
 from twinledger.exchange.packages import open_zip
 from twinledger.exchange.records import (
     RUN_SAMPLES_MAX,
+    EarlierModels,
     Loss,
     ModelDocument,
     Note,
@@ -56,6 +59,8 @@ def is_archive(path: Path) -> bool:
 def read_archive(path: Path, name: str) -> Iterator[Record]:
     """Yields an archive's notes, losses, models, twins, relationships and samples, in that order.
 
+    The earlier models of samples come last.
+
     Ids and paths are in the ledger's form, which escaping leaves as it is. A very large twin has
     several entries.
 
@@ -71,6 +76,7 @@ def read_archive(path: Path, name: str) -> Iterator[Record]:
         yield from archive.entries(manifest.TWINS, _twin)
         yield from archive.entries(manifest.RELATIONSHIPS, _relationship)
         yield from archive.samples()
+        yield from archive.earlier_models()
 
 
 @contextmanager
@@ -148,6 +154,28 @@ class _Archive:
             for start in range(int(first == 1), len(lines), RUN_SAMPLES_MAX):
                 part = lines[start : start + RUN_SAMPLES_MAX]
                 yield from sample_rows.runs_of(file, first + start, part)
+
+    def earlier_models(self) -> Iterator[Record]:
+        """Yields the models of samples from their own file, or else from the history."""
+        if manifest.EARLIER_MODELS in self.files:
+            yield from self.entries(manifest.EARLIER_MODELS, _earlier_models)
+        elif {manifest.HISTORY, manifest.SAMPLES} <= self.files.keys():
+            try:
+                yield from self._from_history()
+            except LedgerError as error:  # an import does not depend on it
+                yield Note(f"the history is not used: {printable(error.detail, _TEXT_LENGTH_MAX)}")
+
+    def _from_history(self) -> Iterator[Record]:
+        def lines() -> Iterator[str]:
+            return (line for _, block in self._blocks(manifest.HISTORY) for line in block)
+
+        def twin_of(line: str) -> str:
+            return line.partition(",")[0]
+
+        migrated = {twin_of(line) for line in lines() if '"operation":"migrate"' in line}
+        for twin, of_twin in groupby(lines() if migrated else (), twin_of):
+            if twin in migrated:
+                yield from _of_updates(map(json_form.parse, of_twin))
 
     def _blocks(self, member: str) -> Iterator[tuple[int, list[str]]]:
         """Yields the lines of a file, many at a time, with the number of the first."""
@@ -240,6 +268,37 @@ def _values(entry: Any, section: str) -> Mapping[str, Any]:
         path: json_form.value_from_json(value, json_form.join(section, path))
         for path, value in _field(entry, section, dict, {}).items()
     }
+
+
+def _earlier_models(_: Position, entry: Any) -> EarlierModels:
+    models, starts = _field(entry, "models", list), _field(entry, "starts", list)
+    is_valid = all(type(each) is str for each in models) and all(
+        type(each) is list and [*map(type, each)] == [int] * 3 and 0 <= each[2] < len(models)
+        for each in starts
+    )
+    if not (starts and is_valid):
+        detail = "expected texts in `models`, and a time, a number and a model in each of `starts`"
+        raise LedgerError(Code.FILE_UNREADABLE, detail)
+    twin, series = _field(entry, "twin", str), _field(entry, "series", str)
+    return EarlierModels(twin, series, models, [*map(tuple, starts)])
+
+
+def _of_updates(updates: Iterable[Any]) -> Iterator[EarlierModels]:
+    """Yields the models of one twin's samples; nothing if its history has a gap."""
+    timeline = None
+    for version, update in enumerate(updates, 1):
+        operation = _field(update, "operation", dict)
+        kind = operation.get("operation")
+        if _field(update, "version", int) != version or (kind == "create") != (version == 1):
+            return
+        timeline = timeline or ModelTimeline(_field(update, "twin", str))
+        if kind in ("create", "migrate"):
+            timeline.note_model(_field(operation, "model", str, ""))
+        for batch in _field(operation, "batches", list, []):
+            ends = {_field(batch, each, int) for each in ("first_us", "last_us")}
+            timeline.note_samples(_field(batch, "series", str), ends)
+    if timeline:
+        yield from timeline.records(has_all_times=False)
 
 
 def _relationship(position: Position, entry: Any) -> RelationshipEntry:

@@ -13,6 +13,7 @@ from twinledger.dtdl.writing import document_of
 from twinledger.exchange import packages
 from twinledger.exchange.archive import manifest, sample_rows
 from twinledger.exchange.archive.manifest import Omission, Source
+from twinledger.exchange.records import EarlierModels
 from twinledger.exchange.writers.writer import (
     ExportedRelationship,
     ExportedTwin,
@@ -43,6 +44,7 @@ class ArchiveWriter(Writer):
 
     holds_samples = True
     holds_history = True
+    holds_earlier_models = True
 
     def __init__(self, path: Path, source: Source) -> None:
         super().__init__(path, source)
@@ -83,6 +85,14 @@ class ArchiveWriter(Writer):
                 entry["properties"] = {key: value_to_json(values[key]) for key in sorted(values)}
             self._write(manifest.RELATIONSHIPS, _compact(entry) + "\n")
             self.counts["relationships"] += 1
+
+    def write_earlier_models(self, records: Iterable[EarlierModels]) -> None:
+        """Writes a line for each series, or several for one whose models often alternate."""
+        for twin, series, models, starts, _ in records:
+            for first in range(0, len(starts), _ROWS_AT_ONCE):
+                entry = {"twin": twin, "series": series, "models": models}
+                line = _compact({**entry, "starts": starts[first : first + _ROWS_AT_ONCE]})
+                self._write(manifest.EARLIER_MODELS, line + "\n")
 
     def write_samples(self, hours: Iterable[HourOfSamples]) -> None:
         """Adds a row for each sample."""

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, ClassVar, NamedTuple
 
 from twinledger.exchange.archive.manifest import Omission, Source, description_of
+from twinledger.exchange.records import EarlierModels
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.v1.model_pb2 import Model
 
@@ -58,6 +59,7 @@ class Writer(ABC):
 
     holds_samples: ClassVar[bool] = False
     holds_history: ClassVar[bool] = False
+    holds_earlier_models: ClassVar[bool] = False
 
     def __init__(self, path: Path, source: Source) -> None:
         self.path = path
@@ -87,6 +89,10 @@ class Writer(ABC):
     @abstractmethod
     def write_relationships(self, relationships: Iterable[ExportedRelationship]) -> None:
         """Writes the relationships, which come ordered by source, name and target."""
+
+    def write_earlier_models(self, records: Iterable[EarlierModels]) -> None:
+        """Writes the models of samples, if it `holds_earlier_models`."""
+        raise NotImplementedError
 
     def write_samples(self, hours: Iterable[HourOfSamples]) -> None:
         """Adds samples, if it `holds_samples`. They come ordered by twin, hour and series."""

@@ -1,0 +1,191 @@
+"""An export of migrated twins imports whole, and each sample under the model that it had."""
+
+import json
+import zipfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.support.twins.dtdl import UNITS, content, interface, prop
+from twinledger.client import Code, LedgerError, Role
+from twinledger.client import operations as op
+from twinledger.client.importing.delivery import Delivery
+from twinledger.testing import TestLedger
+from twinledger.v1.operation_pb2 import MigrateTwin
+
+pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
+T0 = 1_772_323_200_000_000
+V1, V2, V3 = (f"dtmi:utility:Pump;{version}" for version in (1, 2, 3))
+TWINS = ("renamed", "converted", "labelled")
+
+
+def pump(model_id: str, mode: str, **units: str) -> dict[str, Any]:
+    pressures = (
+        content(["Telemetry", "Pressure"], name, schema="double", unit=unit)
+        for name, unit in units.items()
+    )
+    others = content("Telemetry", "mode", schema=mode), content("Relationship", "feeds")
+    return interface(prop("size"), *others, *pressures, model_id=model_id, context=UNITS)
+
+
+MODELS = [
+    pump(V1, "integer", pressure="kilopascal"),
+    pump(V2, "string", pressureBar="bar"),
+    pump(V3, "string", pressure="millibar"),
+]
+
+
+def migrate(twin_id: str, model: str) -> op.Operation:
+    return op.Operation(migrate_twin=MigrateTwin(twin_id=twin_id, model=model))
+
+
+@pytest.fixture(scope="module")
+def exports(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    folder = tmp_path_factory.mktemp("migrated")
+    with TestLedger(["utility"]) as source:
+        ledger = source.client("utility")
+        ledger.models.add(MODELS)
+        for operation in (
+            op.create_twin("renamed", model=V1),
+            op.record("renamed", {"pressure": [(T0, 400.0), (T0 + 9, 5e3)], "mode": [(T0, 1)]}),
+            migrate("renamed", V2),
+            op.record("renamed", {"pressureBar": [(T0 + 20, 4.5)], "mode": [(T0 + 20, "on")]}),
+            op.update_twin("renamed", set={"size": 2.0}),
+            op.create_twin("converted", model=V1),
+            op.record("converted", {"pressure": [(T0, 400.0), (T0 + 9, 410.0)]}),
+            migrate("converted", V2),
+            op.record("converted", {"pressureBar": [(T0 + 10, 4.2)]}),
+            migrate("converted", V3),
+            op.record("converted", {"pressure": [(T0 + 5, 4050.0), (T0 + 9, 4100.0)]}),
+            op.create_twin("labelled", model="Pump"),
+            op.record("labelled", {"noise": [(T0, 7)]}),
+            migrate("labelled", V2),
+            op.relate("labelled", "feeds", "renamed"),
+            op.retire_twin("labelled"),
+        ):
+            ledger.submit(operation, certified=True)
+        ledger.twins.correct("renamed", "mode", T0 + 20, "off", reason="misread")
+        ledger.export(folder / "all.zip", samples=True, history=True)
+        ledger.export(folder / "renamed.zip", samples=True, prefix="renamed")
+        ledger.export(folder / "tables", format="csv", samples=True, prefix="renamed")
+    return folder
+
+
+@pytest.fixture
+def target() -> Iterator[TestLedger]:
+    with TestLedger(["utility"]) as ledger:
+        yield ledger
+
+
+def recorded(ledger: Any, twin_id: str) -> list[tuple[str, int, Any, str]]:
+    """Returns each sample's series, time and value, and the model under which it was recorded."""
+    samples, model = [], ""
+    for update in ledger.twins.history(twin_id):
+        if update.kind in ("create_twin", "migrate_twin"):
+            model = getattr(update.operation, update.kind).model
+        for series, each in update.samples.items():
+            samples += [(series, time_us - T0, value, model) for time_us, value in each]
+    return sorted(samples)
+
+
+RENAMED = [
+    ("mode", 0, 1, V1),
+    ("mode", 20, "off", V2),
+    ("pressure", 0, 400.0, V1),
+    ("pressure", 9, 5e3, V1),
+    ("pressureBar", 20, 4.5, V2),
+]
+CONVERTED = [
+    ("pressure", 0, 400.0, V1),
+    ("pressure", 5, 4050.0, V3),
+    ("pressure", 9, 410.0, V1),
+    ("pressure", 9, 4100.0, V3),
+    ("pressureBar", 10, 4.2, V2),
+]
+
+
+def as_of_1_1(archive: Path, folder: Path, *without: str) -> Path:
+    """Unpacks an archive without what release 1.1.0 did not write."""
+    with zipfile.ZipFile(archive) as package:
+        package.extractall(folder)
+    manifest = json.loads((folder / "manifest.json").read_text())
+    for name in ("earlier_models.jsonl", *without):
+        del manifest["files"][name]
+    (folder / "manifest.json").write_text(json.dumps(manifest))
+    return folder
+
+
+def test_every_sample_arrives_under_its_model_and_only_once(exports: Path, target: TestLedger):
+    ledger = target.client("utility")
+    plan = ledger.imports.plan(exports / "all.zip")
+    assert (plan.new.twins, plan.new.samples, plan.warnings) == (3, 11, ())
+    assert ledger.imports.run(plan).recorded == plan.new
+    assert recorded(ledger, "renamed") == RENAMED
+    assert recorded(ledger, "converted") == CONVERTED
+    assert recorded(ledger, "labelled") == [("noise", 0, 7, "Pump")]
+    renamed, converted, labelled = map(ledger.twins.get, TWINS)
+    assert (renamed.model, renamed.reported, converted.model) == (V2, {"size": 2.0}, V3)
+    assert (labelled.model, labelled.retired, len(labelled.relationships)) == (V2, True, 1)
+    again = ledger.imports.plan(exports / "all.zip")
+    assert (again.new.total, again.refusals, again.conflicts) == (0, (), ())
+
+
+def test_a_part_has_the_models_that_it_had_and_needs_the_right_to_migrate(
+    exports: Path, target: TestLedger
+):
+    target.admit("utility/operator", Role.OPERATOR)
+    (refusal,) = target.client("utility/operator").imports.plan(exports / "renamed.zip").refusals
+    assert refusal.cause.endswith("import as an admin")
+    target.client("utility").imports.load(exports / "renamed.zip")
+    assert recorded(target.client("utility"), "renamed") == RENAMED
+
+
+@pytest.mark.parametrize("phases", [3, 5])
+def test_an_interrupted_import_goes_on_from_the_model_that_it_reached(
+    exports: Path, target: TestLedger, monkeypatch: pytest.MonkeyPatch, phases: int
+):
+    ledger, send, left = target.client("utility"), Delivery.send, iter(range(phases))
+
+    async def interrupted(*arguments: Any, **options: Any) -> None:
+        if next(left, None) is None:
+            raise LedgerError(Code.CONNECTION_LOST)
+        await send(*arguments, **options)
+
+    with monkeypatch.context() as patched:
+        patched.setattr(Delivery, "send", interrupted)
+        with pytest.raises(LedgerError):
+            ledger.imports.load(exports / "all.zip")
+    ledger.imports.load(exports / "all.zip")
+    assert (recorded(ledger, "renamed"), recorded(ledger, "converted")) == (RENAMED, CONVERTED)
+    assert ledger.twins.get("renamed").reported == {"size": 2.0}
+
+
+@pytest.mark.parametrize("without", [(), ("history.jsonl",)])
+def test_an_archive_of_1_1_arrives_whole_and_names_the_unit_that_it_cannot_tell(
+    exports: Path, target: TestLedger, tmp_path: Path, without: tuple[str, ...]
+):
+    ledger = target.client("utility")
+    plan = ledger.imports.plan(as_of_1_1(exports / "all.zip", tmp_path, *without))
+    assert "give pressure of converted different units" in plan.warnings[0]
+    assert ledger.imports.run(plan).recorded.samples == 11
+    assert recorded(ledger, "renamed") == RENAMED
+    assert (("pressure", 0, 400.0, V1) in recorded(ledger, "converted")) is not bool(without)
+
+
+def test_samples_whose_model_is_missing_arrive_without_one(exports: Path, target: TestLedger):
+    ledger = target.client("utility")
+    ledger.models.add(MODELS[1:2])
+    plan = ledger.imports.plan(exports / "tables")
+    assert "add the DTDL of the twin's earlier model" in plan.warnings[0]
+    ledger.imports.run(plan)
+    assert recorded(ledger, "renamed")[2] == ("pressure", 0, 400.0, "")
+
+
+def test_a_twin_in_use_is_not_migrated_back(exports: Path, target: TestLedger):
+    ledger = target.client("utility")
+    ledger.models.add(MODELS)
+    ledger.twins.create("renamed", model=V2, set={"size": 2.0})
+    (refusal,) = ledger.imports.plan(exports / "renamed.zip").refusals
+    assert (refusal.count, "under an earlier model" in refusal.cause) == (3, True)
