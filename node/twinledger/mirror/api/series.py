@@ -161,7 +161,7 @@ _Every = Annotated[
     ),
 ]
 _Increase = Annotated[
-    bool, Query(description="Add how much a counter rose in each bucket. A fall is a reset.")
+    bool, Query(description="Add how much a counter rose in each bucket, across resets.")
 ]
 
 
@@ -396,6 +396,10 @@ async def rank_twins(
     if unmarked and form != "json":
         warnings.append(
             f"Retired twins are ranked: {some_of(unmarked)}; all_columns=true marks them."
+        )
+    if result.total > len(result.twins) and form != "json":  # a file has no `total`
+        warnings.append(
+            f"These are the first {len(result.twins):,} of {result.total:,} twins; raise limit."
         )
     result = replace(result, warnings=(*warnings, *result.warnings))
     retired = fields(retired=Kind.BOOLEAN) if all_columns else ()

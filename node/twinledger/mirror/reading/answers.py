@@ -6,6 +6,7 @@ A *key* names one part of a twin, as in access rules: ``reported/PATH``, ``desir
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from enum import StrEnum
 from typing import Any, Final, Generic, TypeVar
 
 from twinledger.client.records.access import TwinPolicy
@@ -426,12 +427,45 @@ class RankedTwin:
     corrections: int = 0
 
 
+class UnrankedReason(StrEnum):
+    """Why a twin that meets a ranking's filter has no figure. The first that applies is given."""
+
+    WITHDRAWN = "withdrawn"
+    SHADOWED = "shadowed"
+    NO_NUMBERS = "no_numbers"
+    NO_VALUES = "no_values"
+    UNREADABLE = "unreadable"
+    PRIVATE = "private"
+    MISSING = "missing"
+    OTHER_KIND = "other_kind"
+
+
+@dataclass(frozen=True, slots=True)
+class Unranked:
+    """The twins that a ranking lacks for one reason.
+
+    Attributes:
+        twins: The ids of the first ten.
+        complete: False if there may be more than `count`.
+    """
+
+    reason: UnrankedReason
+    count: int
+    twins: tuple[str, ...]
+    complete: bool = True
+
+
 @dataclass(frozen=True, slots=True)
 class Ranking:
-    """The first twins by a statistic, of `total` that have numbers in the period."""
+    """The first twins by a statistic, of `total` that have numbers in the period.
+
+    Attributes:
+        unranked: All other twins that meet the filter and that the reader may see.
+    """
 
     twins: tuple[RankedTwin, ...]
     total: int
     height: int
     unit: str = ""
     warnings: tuple[str, ...] = ()
+    unranked: tuple[Unranked, ...] = ()

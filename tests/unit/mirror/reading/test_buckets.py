@@ -46,7 +46,16 @@ def drawn(seed: int, values: list[Any]) -> list[tuple[int, int, Any]]:
     return [(*key, chance.choice(values)) for key in sorted(keys)]
 
 
-SERIES = {"meter": drawn(1, [n / 4 for n in range(400)]), "running": drawn(2, [False, True])}
+def counting(rows: list[tuple[int, int, Any]]) -> list[tuple[int, int, Any]]:
+    """Returns steps as the readings of a meter that is reset before every thirtieth."""
+    count, result = 0.0, []
+    for number, (time_us, version, step) in enumerate(rows):
+        count = step + (count if number % 30 else 0)
+        result.append((time_us, version, count))
+    return result
+
+
+SERIES = {"meter": counting(drawn(1, [1, 1.25, 1.5, 2])), "running": drawn(2, [False, True])}
 
 
 @pytest.fixture(scope="module", params=DATABASES)

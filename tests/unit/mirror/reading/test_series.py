@@ -98,7 +98,7 @@ def test_units_that_do_not_convert_are_refused_and_a_missing_one_is_named(view: 
         ranking.rank(view, "heat", unit="kelvin")
     with refused(Code.UNIT_MISMATCH):
         samples.chart(view, "pack", "heat", unit="kelvin")
-    assert "1 of the twins give no unit" in ranking.rank(view, "heat").warnings[-1]
+    assert "1 of the twins give no unit" in ranking.rank(view, "heat").warnings[1]
 
 
 def test_values_from_before_a_migration_keep_their_unit_or_are_converted(view: View):

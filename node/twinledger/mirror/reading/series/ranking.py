@@ -18,11 +18,11 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import (
-    SERIES_PREFIX,
     Bucket,
     RankedTwin,
     Ranking,
     Unconverted,
+    UnrankedReason,
     is_series,
 )
 from twinledger.mirror.reading.filtering.filters import EVERY_TWIN, Filter, keys_of
@@ -30,12 +30,13 @@ from twinledger.mirror.reading.filtering.predicates import Predicate
 from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.paging import check_limit
 from twinledger.mirror.reading.series import arrivals, corrections, samples, units
-from twinledger.mirror.reading.sql import buckets, rights, sample_values
+from twinledger.mirror.reading.series.unranked import Absentees
+from twinledger.mirror.reading.sql import buckets, rights, typed_lookups
 from twinledger.mirror.reading.sql.lookups import Moment, Rows
 from twinledger.mirror.reading.sql.periods import TINY, Numbers, Period, pieces
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
-from twinledger.mirror.reading.warnings import of_filter, some_of
+from twinledger.mirror.reading.warnings import of_filter
 from twinledger.proofs.wording.phrases import listing
 
 RANKED_MAX: Final = 1_000
@@ -65,11 +66,16 @@ class _Entry(NamedTuple):
 
 
 class _Order(NamedTuple):
-    """The first entries, the number of all, and the warnings about them."""
+    """The first entries, the number of all, and the warnings about them.
+
+    Attributes:
+        closing: The twins that have a figure only through a reading at the period's end.
+    """
 
     entries: Sequence[_Entry]
     total: int
     warnings: tuple[str, ...] = ()
+    closing: frozenset[str] = frozenset()
 
 
 def rank(
@@ -113,51 +119,21 @@ def rank(
         warnings += (f"{path} has values in this period, but no numbers or booleans to rank.",)
     if order.total and (twin_id := figures.twin_with_others()):
         warnings += (samples.others_warning(twin_id, path, boolean=boolean),)
-    warnings += _withdrawn_warning(figures, path, where, order)
+    ranked_among = partial(figures.ranked_among, order.closing)
+    boolean &= order.total > 0
+    absentees = Absentees(view, path, where, period, holders, boolean, ranked_among)
+    unranked = absentees.find(order.total)
+    warnings += tuple(absentees.warnings(unranked))
     bounds = (each for each in (from_us, to_us) if each is not None)
-    if by is Statistic.INCREASE or boolean or any(each % HOUR_US for each in bounds):
+    needs_values = by is Statistic.INCREASE or boolean or view.is_past
+    needs_values |= any(not is_series(each.key) for each in order.entries)
+    needs_values |= any(each.reason is UnrankedReason.NO_VALUES for each in unranked)
+    if needs_values or not order.total or any(each % HOUR_US for each in bounds):
         warnings += arrivals.missing_in(view, period)
     ranked = tuple(_ranked(view, period, each) for each in order.entries)
     named = {each.unit for each in ranked} - {""} or {unit}
-    return Ranking(ranked, order.total, view.height, "" if len(named) > 1 else min(named), warnings)
-
-
-def _withdrawn_warning(
-    figures: "_Figures", path: str, where: Filter, order: _Order
-) -> tuple[str, ...]:
-    """Names the twins that are not ranked because all their samples in a period were withdrawn."""
-    view, period = figures.view, figures.period
-    key = next(filter(is_series, keys_of(path)), None)
-    if key is None or not sample_values.corrected_height(view):
-        return ()
-    change, rows = schema.corrections.c, Rows.logged(view, key)
-    time_us = rows.table.c.time_us
-    remaining = rows.of(change.twin_id, time_us).where(period.includes(time_us)).limit(1)
-    query = (
-        corrections.readable(view)
-        .with_only_columns(change.twin_id)
-        .where(
-            change.series == key.removeprefix(SERIES_PREFIX),
-            change.withdrawn,
-            period.includes(change.time_us),
-            change.twin_id.in_(Selection.of(view, where).ids()),
-            remaining.scalar_subquery().is_(None),
-        )
-    )
-    twin_ids = {each for (each,) in view.rows(query.distinct().limit(CONVERTED_MAX))}
-    if twin_ids:  # a twin may be ranked by a property, or by totals whose samples the mirror lacks
-        withdrawn = select(query.cte())
-        holders = {
-            each: ids.where(ids.selected_columns[0].in_(withdrawn))
-            for each, ids in figures.holders.items()
-        }
-        narrowed = figures._replace(holders=holders)
-        counted = narrowed.first(Statistic.COUNT, CONVERTED_MAX, ascending=True)
-        twin_ids -= {each.twin_id for each in (*counted.entries, *order.entries)}
-    for twin_id in sorted(twin_ids)[:RANKED_MAX]:  # more than are named
-        rights.confirm(view, twin_id, [key])
-    text = f"Not ranked, since all samples of this period were withdrawn: {some_of(twin_ids)}."
-    return (text,) if twin_ids else ()
+    common = "" if len(named) > 1 else min(named)
+    return Ranking(ranked, order.total, view.height, common, warnings, unranked)
 
 
 def latest_us(
@@ -240,7 +216,8 @@ class _Figures(NamedTuple):
         """
         is_counter = by is Statistic.INCREASE
         most = COUNTERS_MAX if is_counter else CONVERTED_MAX
-        entries, total, _ = self.first(Statistic.COUNT, most, ascending=True)
+        entries, total, *_ = self.first(Statistic.COUNT, most, ascending=True)
+        closing = list[_Entry]()
         if is_counter and not self.boolean and total <= most:
             closing = self._only_closing({each.twin_id for each in entries}, most + 1)
             entries, total = [*entries, *closing], total + len(closing)
@@ -261,7 +238,17 @@ class _Figures(NamedTuple):
         converted = sorted((entry for entry, _ in results), key=lambda each: each.twin_id)
         converted.sort(key=lambda each: getattr(each.figures, by) or 0, reverse=not ascending)
         doubts = {entry.twin_id: each for entry, each in results}
-        return _Order(converted[:limit], total, (*warnings, *samples.counter_warnings(doubts)))
+        warnings += tuple(samples.counter_warnings(doubts))
+        return _Order(converted[:limit], total, warnings, frozenset(it.twin_id for it in closing))
+
+    def ranked_among(self, closing: frozenset[str], twin_ids: Sequence[str]) -> frozenset[str]:
+        """Returns those of some twins that have a figure, and the `closing` ones."""
+        listed = typed_lookups.listed_ids(self.view, twin_ids)
+        holders = {
+            key: ids.where(ids.selected_columns[0].in_(listed)) for key, ids in self.holders.items()
+        }
+        order = self._replace(holders=holders).first(Statistic.COUNT, len(twin_ids), ascending=True)
+        return closing.union(each.twin_id for each in order.entries)
 
     def _only_closing(self, others: set[str], limit: int) -> list[_Entry]:
         """Returns further counters whose increase ends with a reading at the period's end."""
@@ -298,7 +285,7 @@ class _Figures(NamedTuple):
 
     def _histories(
         self, entries: Sequence[_Entry], *, is_counter: bool
-    ) -> Iterator[tuple[_Entry, Sequence[units.Era], Period | None]]:
+    ) -> Iterator[tuple[_Entry, Sequence[units.Era], buckets.Reach | None]]:
         """Yields each entry with its own unit, the eras of its numbers, and a counter's reach."""
         for key in self.holders:
             numbers = Numbers(self.view, key, self.boolean)
@@ -308,10 +295,11 @@ class _Figures(NamedTuple):
                 eras = by_twin.get(twin_id) or units.eras_of(self.view, twin_id, key)
                 reach = buckets.reach_of(numbers, twin_id, self.period) if is_counter else None
                 used = units.eras_in(numbers, twin_id, eras, reach or self.period)
-                yield entry._replace(unit=units.own_unit(eras, used)), used, reach
+                known = buckets.Reach(reach, units.versions_of(eras, used)) if reach else None
+                yield entry._replace(unit=units.own_unit(eras, used)), used, known
 
     def _converted(
-        self, entry: _Entry, used: Sequence[units.Era], reach: Period | None, unit: str
+        self, entry: _Entry, used: Sequence[units.Era], reach: buckets.Reach | None, unit: str
     ) -> tuple[_Entry, buckets.Doubts]:
         """Returns an entry in a unit, and the doubts about its increase."""
         twin_id, key, figures, own, unconverted = entry

@@ -13,7 +13,7 @@ from typing import Any, Final
 from sqlalchemy import BigInteger, Row, Select, func, literal, null, select, tuple_
 
 from twinledger.client.local_time import Steps, zone_name
-from twinledger.ledger.canonical import INT_MAX, CanonicalValue
+from twinledger.ledger.canonical import INT_MAX, CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, UNITS_US
 from twinledger.mirror.database import schema
@@ -34,11 +34,13 @@ from twinledger.mirror.reading.sql import large_values, sample_values, typed_loo
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.buckets import (
     Doubts,
+    Reach,
     buckets_of,
     in_unit,
     reach_of,
     with_increases,
 )
+from twinledger.mirror.reading.sql.counters import Event
 from twinledger.mirror.reading.sql.lookups import Moment, Rows
 from twinledger.mirror.reading.sql.periods import Numbers, Period
 from twinledger.mirror.reading.view import View
@@ -49,6 +51,18 @@ PAGE_MAX: Final = 10_000
 BUCKETS_MAX: Final = 10_000
 REPORTS_EXAMINED: Final = 10_000
 """The most values whose authors are looked up for one twin."""
+
+_EVENTS: Final = {
+    Event.RESET: "A value fell {times}; a fall counts as a reset to 0",
+    Event.ROLL_OVER: "A counter rolled over {times}; what it rose up to its limit counts",
+    Event.REPLACEMENT: (
+        "A counter went on from another count {times}, as a replaced meter does; what rose in that"
+        " step is not counted"
+    ),
+    Event.LEAP: "A counter rose a thousand times as fast as usual {times}; that counts in full",
+    Event.BAD_READING: "A reading was far off its neighbours {times}; it is skipped",
+    Event.STEP_BACK: "A counter stepped back slightly {times}; that is no reset",
+}
 
 _ROUND_LENGTHS_US: Final[tuple[int, ...]] = tuple(
     count * UNITS_US[unit]
@@ -227,7 +241,8 @@ def _filled(
         raise LedgerError(Code.BAD_REQUEST, detail)
     warnings = units.change_warning(twin_id, used, f"all values were converted to {wanted or own}")
     if increase:
-        buckets, doubts = with_increases(numbers, twin_id, reach, buckets, period, steps.around)
+        known = Reach(reach, units.versions_of(eras, used))
+        buckets, doubts = with_increases(numbers, twin_id, known, buckets, period, steps.around)
         warnings += tuple(counter_warnings({twin_id: doubts}))
     if empty.corrections:
         buckets = [_with_corrections(numbers, twin_id, each, period) for each in buckets]
@@ -245,9 +260,14 @@ def _with_corrections(numbers: Numbers, twin_id: str, bucket: Bucket, period: Pe
 
 def counter_warnings(doubts: Mapping[str, Doubts]) -> Iterator[str]:
     """Yields the warnings about the increases of some twins' counters."""
-    if resets := sum(each.resets for each in doubts.values()):
-        times = "once" if resets == 1 else f"{resets:,} times"
-        yield f"A value fell {times}; a fall counts as a reset to 0."
+    for event, text in _EVENTS.items():
+        cases = {name: it for name, each in doubts.items() for it in each.events if it[0] is event}
+        if count := sum(number for _, number, _ in cases.values()):
+            times = "once" if count == 1 else f"{count:,} times"
+            first = Timestamp(min(time_us for *_, time_us in cases.values())).isoformat()
+            yield f"{text.format(times=times)} ({some_of(cases)}, first at {first})."
+    if twin_ids := [twin_id for twin_id, each in doubts.items() if each.is_lone]:
+        yield f"An increase needs two readings, so 0 is given for {some_of(twin_ids)}."
     if twin_ids := [twin_id for twin_id, each in doubts.items() if each.overreaches]:
         yield (
             f"The readings of {some_of(twin_ids)} are far apart, so an increase includes what rose"

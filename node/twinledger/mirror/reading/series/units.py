@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 from sqlalchemy import func, select
 
 from twinledger.dtdl.conversion import SAME, Conversion, conversion, unit_named
+from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Value
@@ -84,6 +85,12 @@ def eras_in(numbers: Numbers, twin_id: str, eras: Sequence[Era], period: Period)
     query = rows.of(twin_id, func.min(version), func.max(version)).where(within)
     first, last = numbers.view.row(query)
     return eras[-1:] if first is None else eras[index_at(eras, first) : index_at(eras, last) + 1]
+
+
+def versions_of(eras: Sequence[Era], used: Sequence[Era]) -> range:
+    """Returns the versions that lie in some adjacent eras."""
+    following = (era.version for era in eras if era.version > used[-1].version)
+    return range(0 if used[0] == eras[0] else used[0].version, next(following, INT_MAX))
 
 
 def own_unit(eras: Sequence[Era], used: Sequence[Era]) -> str:

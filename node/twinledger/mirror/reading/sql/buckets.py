@@ -5,53 +5,52 @@ its ends, so it is exact wherever it begins. Its first and last number are a ste
 Only a counter's increase needs every sample.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from array import array
+from bisect import bisect_left
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from decimal import Decimal
 from functools import cache, partial
-from itertools import chain, pairwise
-from typing import Any, Final, NamedTuple, TypeAlias
+from itertools import chain
+from typing import Any, Final, NamedTuple
 
 from sqlalchemy import BigInteger, Select, bindparam, func, select, union_all
 
 from twinledger.dtdl.conversion import SAME, Conversion
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
+from twinledger.mirror.database.connecting import refuse_when_late
 from twinledger.mirror.reading.answers import Bucket
 from twinledger.mirror.reading.sql.aliases import Sql
+from twinledger.mirror.reading.sql.counters import CONTEXT, Counter, Event, exact
 from twinledger.mirror.reading.sql.periods import Numbers, Period, Source, pieces
 
 COUNTER_SAMPLES_MAX: Final = 2_000_000
 """The most samples from which one query computes increases."""
 _BATCH: Final = 10_000
-_ROUNDING: Final = 1e-12
-"""The share by which a counter may seem to fall because its unit was converted."""
 _OUTSIDE_SHARE_MAX: Final = 0.25
 """Of the time over which an increase is counted, so much may lie outside its bucket unremarked."""
-
-_Reading: TypeAlias = tuple[int, float]
 
 
 class Doubts(NamedTuple):
     """Why a counter's increases may mislead.
 
     Attributes:
-        resets: How often it fell.
+        events: Each kind of step that was no plain rise, how often it came, and its first time.
         overreaches: Whether a bucket got much that may have risen outside it.
+        is_lone: Whether it has only one reading, and so no step.
     """
 
-    resets: int = 0
+    events: Sequence[tuple[Event, int, int]] = ()
     overreaches: bool = False
+    is_lone: bool = False
 
 
-class _Rise(NamedTuple):
-    """A counter's increase in a bucket, from the reading `base` to the reading `last`."""
+class Reach(NamedTuple):
+    """The numbers that bound an increase, and the twin's versions whose units are known."""
 
-    ends: Period
-    base: _Reading
-    last: _Reading
-    increase: float
-    resets: int
+    period: Period
+    versions: range
 
 
 def buckets_of(
@@ -153,7 +152,7 @@ def check_counter_samples(count: int) -> None:
 def with_increases(
     numbers: Numbers,
     twin_id: str,
-    reach: Period,
+    reach: Reach,
     buckets: Sequence[Bucket],
     period: Period,
     around: Callable[[int], tuple[int, int]],
@@ -161,61 +160,87 @@ def with_increases(
     """Returns buckets with the increase of a counter.
 
     Each step counts in the bucket in which it ends, and a reading on a border closes the bucket
-    before it. If that has no numbers, it is added with the count 0. A counter that falls has begun
-    again at 0. Of several numbers for one time the last counts, or a correction would pass for a
-    reset.
+    before it. If that has no numbers, it is added with the count 0. `counters` explains the falls.
+    Of several numbers for one time the last counts, or a correction would pass for a reset.
 
     Args:
         numbers: The counter.
         twin_id: The twin.
-        reach: The period, as `reach_of` returns it.
+        reach: With the period that `reach_of` returns.
         buckets: Those of the period that have numbers.
         period: The period itself.
         around: Returns the ends of a time's bucket.
     """
     count = sum(each.count for each in buckets)
     check_counter_samples(count)
-    rows, number = numbers.logged()
-    time_us = rows.table.c.time_us
-    query = rows.of(twin_id, time_us, number).where(reach.includes(time_us)).order_by(*rows.order())
-    options = {"yield_per": _BATCH} if count > _BATCH else {}
-    with numbers.view.connection.execute(query, execution_options=options) as result:
-        readings = _last_of_each_time(chain.from_iterable(result.partitions(_BATCH)))
-        if (first := next(readings, None)) is None:
-            return [*buckets], Doubts()
-        rises = [*_rises(numbers, first, readings, around)]
+    times_us, readings = _readings(numbers, twin_id, reach, is_long=count > _BATCH)
+    first, end = (bisect_left(times_us, each) for each in reach.period)
+    if first == end:
+        return [*buckets], Doubts()
+    levels, corrections, events = _explained(numbers, times_us, readings, range(first + 1, end))
     # Earlier buckets have only totals: the mirror lacks their samples.
-    by_start = {b.from_us: replace(b, increase=0.0) if b.to_us > first[0] else b for b in buckets}
-    overreaches = False
-    for (from_us, to_us), (base_us, _), (last_us, last), increase, _ in rises:
-        bucket = by_start.get(from_us) or Bucket(from_us, to_us, 0, last, last, 0.0, last)
-        by_start[from_us] = replace(bucket, increase=increase)
+    by_start = {
+        it.from_us: replace(it, increase=0.0) if it.to_us > times_us[first] else it
+        for it in buckets
+    }
+    base, lag_us, overreaches = first, _lag_us(numbers), False
+    while base + 1 < end:
+        from_us, to_us = Period.of(*around(times_us[base + 1] - lag_us))
+        last = bisect_left(times_us, to_us + lag_us, base + 1, end) - 1
+        increase = exact(levels[last]) - exact(levels[base])
+        while corrections and corrections[-1][0] <= last:
+            increase += corrections.pop()[1]
+        closing, base_us, last_us = readings[last], times_us[base], times_us[last]
+        bucket = by_start.get(from_us) or Bucket(from_us, to_us, 0, closing, closing, 0.0, closing)
+        by_start[from_us] = replace(bucket, increase=float(increase))
         inside_us = last_us - max(base_us, from_us, period.from_us)
         overreaches |= bool(increase) and inside_us < (1 - _OUTSIDE_SHARE_MAX) * (last_us - base_us)
-    doubts = Doubts(sum(each.resets for each in rises), overreaches)
-    return [by_start[each] for each in sorted(by_start)], Doubts() if numbers.boolean else doubts
+        base = last
+    doubts = Doubts() if numbers.boolean else Doubts(events, overreaches, end - first == 1)
+    return [by_start[each] for each in sorted(by_start)], doubts
 
 
-def _last_of_each_time(rows: Iterable[Any]) -> Iterator[_Reading]:
-    return (row for row, after in pairwise(chain(rows, [(None,)])) if row[0] != after[0])
+def _readings(
+    numbers: Numbers, twin_id: str, reach: Reach, *, is_long: bool
+) -> tuple[Sequence[int], Sequence[float]]:
+    """Returns the last number of each time in a reach, and of the `CONTEXT` times on each side."""
+    rows, number = numbers.logged()
+    time_us, version, (from_us, to_us) = rows.table.c.time_us, rows.table.c.version, reach.period
+    known = version >= reach.versions.start, version < reach.versions.stop
+    times = rows.of(twin_id, time_us).where(*known).distinct().limit(CONTEXT)
+    earlier = times.where(time_us < from_us).order_by(time_us.desc()).subquery()
+    later = times.where(time_us >= to_us).order_by(time_us).subquery()
+    ends = select(func.min(*earlier.c)), select(func.max(*later.c))
+    first_us, last_us = numbers.view.row(select(*(each.scalar_subquery() for each in ends)))
+    wide = Period(
+        from_us if first_us is None else first_us, to_us if last_us is None else last_us + 1
+    )
+    query = rows.of(twin_id, time_us, number).where(wide.includes(time_us), *known)
+    times_us, readings = array("q"), array("d")
+    with numbers.view.connection.execute(
+        query.order_by(*rows.order()), execution_options={"yield_per": _BATCH} if is_long else {}
+    ) as result:
+        for at_us, reading in chain.from_iterable(result.partitions(_BATCH)):
+            if times_us and times_us[-1] == at_us:
+                readings[-1] = reading
+            else:
+                times_us.append(at_us)
+                readings.append(reading)
+    return times_us, readings
 
 
-def _rises(
-    numbers: Numbers,
-    previous: _Reading,
-    readings: Iterator[_Reading],
-    around: Callable[[int], tuple[int, int]],
-) -> Iterator[_Rise]:
-    """Yields the rise in each bucket in which a step ends."""
-    tolerance, lag_us = _ROUNDING if numbers.conversions else 0.0, _lag_us(numbers)
-    reading = next(readings, None)
-    while reading is not None:
-        ends, base, lost, resets = Period.of(*around(reading[0] - lag_us)), previous, 0.0, 0
-        while reading is not None and reading[0] - lag_us < ends.to_us:
-            old, new = previous[1], reading[1]
-            if new < old and old - new > tolerance * abs(old):
-                lost, resets = lost + old - min(new, 0.0), resets + 1
-            previous, reading = reading, next(readings, None)
-        # In decimals, so that 100.1 to 100.3 is 0.2.
-        increase = Decimal(repr(previous[1])) - Decimal(repr(base[1])) + Decimal(repr(lost))
-        yield _Rise(ends, base, previous, float(increase), resets)
+def _explained(
+    numbers: Numbers, times_us: Sequence[int], readings: Sequence[float], ends: range
+) -> tuple[Sequence[float], list[tuple[int, Decimal]], list[tuple[Event, int, int]]]:
+    """Returns a counter's levels, and the corrections (last first) and events of some steps."""
+    if numbers.boolean:
+        falls = (index for index in reversed(ends) if readings[index] < readings[index - 1])
+        return readings, [(index, Decimal(1)) for index in falls], []
+    counter = Counter(times_us, readings, partial(refuse_when_late, numbers.view.connection))
+    corrections, indexes = [], {event: list[int]() for event in Event}
+    for index, (event, correction) in counter.steps():
+        if index in ends:
+            indexes[event].append(index)
+            corrections += [(index, correction)] if correction else []
+    events = [(event, len(each), times_us[min(each)]) for event, each in indexes.items() if each]
+    return counter.levels, sorted(corrections, reverse=True), events

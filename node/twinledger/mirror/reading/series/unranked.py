@@ -1,0 +1,169 @@
+"""Names the twins that meet a ranking's filter and are not ranked, each with its reason.
+
+Nothing here depends on a twin or a value that the reader may not see.
+"""
+
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+from sqlalchemy import Select, and_, func, or_, select
+
+from twinledger.ledger.untrusted import first_few
+from twinledger.mirror.database import schema
+from twinledger.mirror.reading.answers import SERIES_PREFIX, Unranked, UnrankedReason, is_series
+from twinledger.mirror.reading.filtering import declarations, model_scope
+from twinledger.mirror.reading.filtering.filters import Filter, keys_of
+from twinledger.mirror.reading.series import corrections
+from twinledger.mirror.reading.sql import rights, sample_values
+from twinledger.mirror.reading.sql.aliases import Sql, alias
+from twinledger.mirror.reading.sql.lookups import Rows
+from twinledger.mirror.reading.sql.periods import Numbers, Period
+from twinledger.mirror.reading.sql.selecting import Selection
+from twinledger.mirror.reading.view import View
+from twinledger.twins.models.family import short_name
+
+COUNTED_MAX: Final = 10_000
+"""The most twins that are looked for with one reason."""
+_NAMED_MAX: Final = 10
+_CAUSES: Final = {
+    UnrankedReason.WITHDRAWN: "all samples of this period were withdrawn",
+    UnrankedReason.SHADOWED: "their property {path} hides the series telemetry/{path}",
+    UnrankedReason.NO_NUMBERS: "their values of {path} in this period are not {kind}",
+    UnrankedReason.NO_VALUES: "they have no values of {path} in this period",
+    UnrankedReason.UNREADABLE: "this identity may not read their {path}",
+    UnrankedReason.PRIVATE: "they keep {path} private",
+    UnrankedReason.MISSING: "they have no {path}, or have it under another name",
+}
+_RESTRICTED: Final = "Only twins that this identity may see are ranked."
+
+
+class Absentees(NamedTuple):
+    """The search for the twins that one ranking lacks.
+
+    Attributes:
+        holders: For each key that the path may mean, a query for the twins of which it means that.
+        boolean: Whether the ranking is of booleans.
+        ranked_among: Returns those of some twins that have a figure although the mirror has no
+            number of theirs in the period: from totals, or from a reading at its end.
+    """
+
+    view: View
+    path: str
+    where: Filter
+    period: Period
+    holders: Mapping[str, Select[Any]]
+    boolean: bool
+    ranked_among: Callable[[Sequence[str]], Collection[str]]
+
+    def find(self, ranked: int) -> tuple[Unranked, ...]:
+        """Returns the twins without a figure, given the number of those that have one."""
+        counts = (select(func.count()).select_from(it.subquery()) for it in self.holders.values())
+        groups = [*self._of_holders()] if sum(map(self.view.scalar, counts)) > ranked else []
+        by_reason = {reason: set[str]() for reason in UnrankedReason}
+        for reason, twin_ids in (*groups, *self._of_others()):
+            by_reason[reason].update(twin_ids)
+        is_complete = all(len(twin_ids) <= COUNTED_MAX for _, twin_ids in groups)
+        if absent := sorted({each for _, twin_ids in groups for each in twin_ids}):
+            with_figures = self.ranked_among(absent)
+            for members in by_reason.values():
+                members.difference_update(with_figures)
+        result, seen = [], set[str]()
+        for reason, members in by_reason.items():
+            if own := sorted(members - seen):
+                for twin_id in own[:_NAMED_MAX]:
+                    rights.confirm(self.view, twin_id)
+                complete = is_complete and len(members) <= COUNTED_MAX
+                result.append(Unranked(reason, len(own), tuple(own[:_NAMED_MAX]), complete))
+            seen |= members
+        return tuple(result)
+
+    def warnings(self, groups: Sequence[Unranked]) -> Iterator[str]:
+        """Yields a sentence for each group, except for twins that nobody expects in the ranking."""
+        kind = "booleans" if self.boolean else "numbers"
+        for each in groups:
+            if cause := _CAUSES.get(each.reason, "").format(path=self.path, kind=kind):
+                names, more = first_few(each.twins, _NAMED_MAX), each.count - len(each.twins)
+                if more or not each.complete:
+                    names += f" and {'' if each.complete else 'at least '}{more:,} more"
+                yield f"Not ranked, since {cause}: {names}."
+        if not self.view.visibility.whole:
+            yield _RESTRICTED
+
+    def _of_holders(self) -> Iterator[tuple[UnrankedReason, list[str]]]:
+        for key, ids in self.holders.items():
+            (twin_id,) = ids.selected_columns
+            counted, _ = Numbers(self.view, key, self.boolean).logged()
+            has_values = self._has(Rows.logged(self.view, key), twin_id)
+            uncounted = ~self._has(counted, twin_id)
+            for series in () if is_series(key) else filter(is_series, self.holders):
+                yield (
+                    UnrankedReason.SHADOWED,
+                    self._first(ids, uncounted, self._had(series, twin_id)),
+                )
+            yield UnrankedReason.NO_NUMBERS, self._first(ids, has_values, uncounted)
+            yield UnrankedReason.NO_VALUES, self._first(ids, ~has_values)
+
+    def _of_others(self) -> Iterator[tuple[UnrankedReason, list[str]]]:
+        """Yields the twins that lack the path now, and those whose samples were withdrawn."""
+        view, keys, selection = self.view, keys_of(self.path), Selection.of(self.view, self.where)
+        ids = selection.ids()
+        (twin_id,) = ids.selected_columns
+        if withdrawn := self._withdrawn(ids):
+            yield UnrankedReason.WITHDRAWN, sorted({*withdrawn} - {*self.ranked_among(withdrawn)})
+        ids = ids.where(*(twin_id.not_in(each) for each in self.holders.values()))
+        if view.row(ids.limit(1)) is None:
+            return
+        if not view.visibility.whole:
+            hidden = or_(*(~rights.reads(view, twin_id, key) for key in keys))
+            yield UnrankedReason.UNREADABLE, self._first(ids, hidden)
+        content = alias(schema.contents, "unranked").c
+        private = select(content.twin_id).where(content.path.in_(keys), ~content.erased)
+        private = private.where(rights.reads(view, content.twin_id, content.path))
+        yield UnrankedReason.PRIVATE, self._first(ids, twin_id.in_(private))
+        if self.where != Filter(owner=self.where.owner, retired=self.where.retired):
+            yield UnrankedReason.MISSING, self._first(ids)  # the filter has chosen them
+            return
+        is_alike = selection.moment.field(twin_id, "model").in_(self._kinds(selection))
+        had_values = (self._had(key, twin_id) for key in keys)
+        yield UnrankedReason.MISSING, self._first(ids, or_(is_alike, *had_values))
+        yield UnrankedReason.OTHER_KIND, self._first(ids)
+
+    def _kinds(self, selection: Selection) -> list[str]:
+        """Returns the models and labels that declare or hold the path, with all their versions."""
+        declared = declarations.of_path(self.view, self.path, None)
+        models = {model for each in declared.values() for model in each}
+        for ids in self.holders.values():
+            model = selection.moment.field(ids.selected_columns[0], "model")
+            held = select(ids.add_columns(model.label("model")).subquery().c.model).distinct()
+            models.update(each for (each,) in self.view.rows(held.limit(COUNTED_MAX)) if each)
+        names = {short_name(each) for each in models}
+        families = (model_scope.family_of(self.view, each) for each in names)
+        return sorted(models.union(*families))[:COUNTED_MAX]
+
+    def _withdrawn(self, ids: Select[Any]) -> list[str]:
+        view, key = self.view, next(filter(is_series, keys_of(self.path)), None)
+        if key is None or not sample_values.corrected_height(view):
+            return []
+        change = schema.corrections.c
+        return self._first(
+            corrections.readable(view).with_only_columns(change.twin_id).distinct(),
+            change.series == key.removeprefix(SERIES_PREFIX),
+            change.withdrawn,
+            self.period.includes(change.time_us),
+            change.twin_id.in_(ids),
+            ~self._has(Rows.logged(view, key), change.twin_id),
+        )
+
+    def _had(self, key: str, twin_id: Sql) -> Sql:
+        """Returns the condition that a twin has readable values at a key in the period."""
+        has_values = self._has(Rows.logged(self.view, key), twin_id)
+        return and_(rights.reads(self.view, twin_id, key), has_values)
+
+    def _has(self, rows: Rows, twin_id: Sql) -> Sql:
+        time_us = rows.table.c.time_us
+        within = rows.of(twin_id, time_us).where(self.period.includes(time_us))
+        return within.limit(1).scalar_subquery().is_not(None)
+
+    def _first(self, ids: Select[Any], *conditions: Sql) -> list[str]:
+        query = ids.where(*conditions).order_by(ids.selected_columns[0]).limit(COUNTED_MAX + 1)
+        return [each for (each,) in self.view.rows(query)]
