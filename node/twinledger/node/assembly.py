@@ -29,7 +29,7 @@ from twinledger.node.content.holdings import Holdings
 from twinledger.node.content.transfers import Transfers
 from twinledger.node.monitoring.certification_alarm import CertificationAlarm, StarvationAlarm
 from twinledger.node.monitoring.clock_watch import ClockWatch
-from twinledger.node.monitoring.drain import Drain
+from twinledger.node.monitoring.drain import Drain, lacking_majority
 from twinledger.node.monitoring.leader_watch import ClockAlarm, LeaderWatch
 from twinledger.node.monitoring.monitors import DiskWatch, Monitors
 from twinledger.node.monitoring.open_proposals import OpenProposals
@@ -48,6 +48,7 @@ from twinledger.node.ordering.replica import Replica, ReplicaCallbacks
 from twinledger.node.ordering.screening import Screening
 from twinledger.node.ordering.submission import Submission
 from twinledger.node.peers.dialling import Dialling
+from twinledger.node.peers.former_addresses import FormerAddresses
 from twinledger.node.peers.node_records import usable_certificates
 from twinledger.node.peers.transport import PeerCallbacks, Transport
 from twinledger.node.peers.vote_signatures import NodeSignatures
@@ -178,6 +179,9 @@ class Components:
         self.heads.greeted(peer)
         self.rounds.stir()
 
+    def _is_needed(self, peer: NodeId) -> bool:
+        return bool(lacking_majority(self.replica, self._resources.folder.node_id, without=peer))
+
     def _leadership_changed(self) -> None:
         core = self.replica.core
         fields = {"term": core.term, "leader": core.leader, "role": str(core.role)}
@@ -213,8 +217,10 @@ class Components:
             describe_certificate=resources.records.describe_certificate,
             lost=self._messages_lost,
             greeted=self._peer_greeted,
+            is_needed=self._is_needed,
         )
-        transport = Transport(callbacks)
+        former = FormerAddresses(resources.folder.path / "former-addresses.json")
+        transport = Transport(callbacks, former=former)
         transport.follow(diallings(resources))
         return transport
 

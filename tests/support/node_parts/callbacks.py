@@ -14,6 +14,7 @@ def ignore(*_: object) -> None:
 def peer_callbacks(**chosen: Any) -> PeerCallbacks:
     idle: dict[str, Any] = dict.fromkeys(("check_greeting", "lost", "greeted"), ignore)
     idle |= {"hello": PeerHello, "describe_certificate": lambda _: "another certificate"}
+    idle["is_needed"] = lambda _: False
     return PeerCallbacks(**idle | chosen)
 
 

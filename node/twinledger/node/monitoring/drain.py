@@ -113,10 +113,10 @@ class Drain:
         return [f"Without it {lacking}: writes would stop."] if lacking else []
 
 
-def lacking_majority(replica: Replica, *own: NodeId) -> str:
+def lacking_majority(replica: Replica, *own: NodeId, without: NodeId | None = None) -> str:
     """Describes the missing majority, counting `own` as connected; empty if there is one."""
     configuration, peers = replica.core.configuration, replica.transport.peers.values()
-    answering = {*own, *(peer.node_id for peer in peers if peer.connected)}
+    answering = {*own, *(peer.node_id for peer in peers if peer.connected)} - {without}
     for voters in filter(None, (configuration.voters, configuration.outgoing)):
         count, needed = sum(node in answering for node in voters), majority(len(voters))
         if count < needed:

@@ -12,19 +12,20 @@ import math
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final, TypeVar
 
 import google.protobuf.message
 import grpc
 
-from twinledger.client.connection.failures import end_if_cancelled, from_rpc
+from twinledger.client.connection.failures import cancel_and_wait, end_if_cancelled, from_rpc
 from twinledger.consensus import Message, NodeId
 from twinledger.credentials.channels import is_connected
 from twinledger.ledger.errors import Code, LedgerError, summary_of
 from twinledger.node.clock import SIGNAL_S, Clock
 from twinledger.node.peers.bounds import read_answer
 from twinledger.node.peers.dialling import Dialling, Endpoint
+from twinledger.node.peers.former_addresses import FormerAddresses
 from twinledger.node.peers.outbox import Outbox
 from twinledger.storage.disk.failure import OutOfFiles, StorageFailure
 from twinledger.v1.peer_service_pb2 import (
@@ -37,6 +38,7 @@ from twinledger.v1.peer_service_pb2 import (
     ForwardRefusal,
     ForwardTransactionsRequest,
     ForwardTransactionsResponse,
+    GetCertificatesRequest,
     HeadCosignature,
     LeadershipCall,
     PeerHello,
@@ -48,6 +50,7 @@ SILENCE_S: Final = 3 * SIGNAL_S
 _FIRST_RETRY_S: Final = 0.05
 _LAST_RETRY_S: Final = 1.0
 _ASK_TIMEOUT_S: Final = 5.0
+_PROBE_EVERY_S: Final = 2.0
 _INLINE_BYTES: Final = 64 << 10
 """A larger response is parsed in a thread."""
 _LOG_FAULTS_EVERY_S: Final = 60.0
@@ -95,6 +98,8 @@ class PeerCallbacks:
     """Called when messages to a peer were lost."""
     greeted: Callable[[NodeId], None]
     """Called when a stream to a peer is up."""
+    is_needed: Callable[[NodeId], bool]
+    """Returns whether this node reaches no majority of the voters without a peer."""
 
 
 @dataclass(slots=True)
@@ -110,6 +115,7 @@ class Peer:
     says_node_regressed: bool = False
     """Whether it refused the last greeting because this node has lost data."""
     clock: Clock = field(default_factory=Clock)
+    former: FormerAddresses = field(default_factory=FormerAddresses)
     connected: bool = False
     heard_s: float = -math.inf
     """When its open stream to this node last brought a message, in monotonic seconds."""
@@ -127,6 +133,8 @@ class Peer:
     """A counter that rises when a stream begins and when it ends."""
     _until_redialled: asyncio.Timeout | None = None
     _diagnosis: "asyncio.Task[None] | None" = None
+    _moved: asyncio.Event = field(default_factory=asyncio.Event)
+    """Set while the stream's address is not the recorded one."""
     outbox: Outbox = field(init=False)
 
     def __post_init__(self) -> None:
@@ -135,7 +143,7 @@ class Peer:
 
     @property
     def address(self) -> str:
-        """The address at which it is dialled, host:port."""
+        """The address that its record or this node's settings name, host:port."""
         return self.dialling.address
 
     @property
@@ -235,6 +243,12 @@ class Peer:
     def warnings(self) -> list[str]:
         """Sentences about this peer that the operator should see."""
         warnings = [self.trouble] if self.trouble else []
+        if self.connected and self._endpoint and self._endpoint.address != self.address:
+            warnings.append(
+                f"{self.node_id} does not answer at its recorded address {self.address}, but still"
+                f" at {self._endpoint.address}. Its member must move it or correct the record"
+                " (docs/operations/replace.md)."
+            )
         if self.faults:
             times = "once" if self.faults == 1 else f"{self.faults} times"
             warnings.append(f"{self.node_id} violated the protocol {times}: {self._last_fault}")
@@ -242,7 +256,7 @@ class Peer:
 
     async def run(self) -> None:
         """Keeps a stream up for ever, reconnecting with growing pauses while the peer is away."""
-        pause = _FIRST_RETRY_S
+        pause, leaving = _FIRST_RETRY_S, asyncio.create_task(self._leave_former_address())
         try:
             for number in itertools.count():
                 began_s = asyncio.get_running_loop().time()
@@ -256,6 +270,7 @@ class Peer:
             self._disconnect()
             if self._diagnosis is not None:
                 self._diagnosis.cancel()
+            await cancel_and_wait(leaving)
 
     async def _try(self, number: int) -> bool:
         """Dials once, and returns whether the stream was up.
@@ -292,17 +307,63 @@ class Peer:
 
     def redial(self, dialling: Dialling) -> None:
         """Switches to `dialling`, and closes a stream to an outdated endpoint at once."""
+        self.former.moved(self.node_id, self.address, dialling.address)
         self.dialling = dialling
+        if any(each.leads_to(self._endpoint) for each in self._diallings()):
+            self._note_address()
+        else:
+            self._end_stream()
+
+    def _diallings(self) -> list[Dialling]:
+        """Returns the recorded dialling, and then that of a former address if it may be used."""
+        former = self.former.of(self.node_id)
+        if former is None or not self.callbacks.is_needed(self.node_id):
+            return [self.dialling]
+        return [self.dialling, replace(self.dialling, address=former)]
+
+    def _note_address(self) -> None:
+        if self._endpoint and self._endpoint.address != self.address:
+            self._moved.set()
+        else:
+            self._moved.clear()
+
+    def _end_stream(self) -> None:
         stream = self._until_redialled
         # One that has expired is already closing, and rescheduling it would raise.
-        if stream is not None and not stream.expired() and not dialling.leads_to(self._endpoint):
+        if stream is not None and not stream.expired():
             stream.reschedule(asyncio.get_running_loop().time())
+
+    async def _leave_former_address(self) -> None:
+        """Ends a stream to the former address whenever the recorded one answers."""
+        for number in itertools.count():
+            await self._moved.wait()
+            if self.connected and await self._answers_as_recorded(number) and self._moved.is_set():
+                self._end_stream()
+            await asyncio.sleep(_PROBE_EVERY_S)
+
+    async def _answers_as_recorded(self, number: int) -> bool:
+        """Makes a call, because the peer's port for clients has the same certificate."""
+        try:
+            async with self.dialling.endpoint(number).open() as channel:
+                if await is_connected(channel):
+                    request = GetCertificatesRequest(hello=self.hello())
+                    call = channel.unary_unary(_PATHS[request.DESCRIPTOR.full_name], None, None)
+                    await call(request.SerializeToString(), timeout=_ASK_TIMEOUT_S)
+                    return True
+        except (grpc.aio.AioRpcError, LedgerError):
+            end_if_cancelled()
+        except Exception:  # as in `_try`
+            logger.exception("unexpected error while probing a peer", extra={"peer": self.node_id})
+        return False
 
     async def _dial(self, number: int) -> bool:
         """Runs one stream until it ends, and returns whether it was up."""
         try:
             async with asyncio.timeout(None) as self._until_redialled:
-                self._endpoint = self.dialling.endpoint(number)
+                diallings = self._diallings()
+                turn, position = divmod(number, len(diallings))
+                self._endpoint = diallings[position].endpoint(turn)
+                self._note_address()
                 async with self._endpoint.open() as channel:
                     self._channel = channel
                     try:
@@ -376,6 +437,8 @@ class Peer:
         self.callbacks.check_greeting(self.node_id, hello)
         self.connected, self._logged_unreachable, self.trouble = True, False, ""
         self.says_node_regressed = False
+        if not self._moved.is_set():
+            self.former.forget(self.node_id)
         logger.info("stream to peer is up", extra={"peer": self.node_id})
         self.send_clock_signal()
         self.callbacks.greeted(self.node_id)
@@ -445,6 +508,7 @@ class Transport:
     peers: dict[NodeId, Peer] = field(default_factory=dict)
     clock: Clock = field(default_factory=Clock)
     """The node's clock. All its knowledge of the others' time comes over these streams."""
+    former: FormerAddresses = field(default_factory=FormerAddresses)
     _group: asyncio.TaskGroup | None = None
     _tasks: "dict[NodeId, asyncio.Task[None]]" = field(default_factory=dict)
 
@@ -473,6 +537,7 @@ class Transport:
         for gone in self.peers.keys() - wanted.keys():
             del self.peers[gone]
             self.clock.forget(gone)
+            self.former.forget(gone)
             if gone in self._tasks:
                 self._tasks.pop(gone).cancel()
         for node_id, dialling in wanted.items():
@@ -493,7 +558,8 @@ class Transport:
                 await asyncio.sleep(SIGNAL_S)
 
     def _add(self, node_id: NodeId, dialling: Dialling) -> None:
-        peer = self.peers[node_id] = Peer(node_id, dialling, self.callbacks, clock=self.clock)
+        peer = Peer(node_id, dialling, self.callbacks, clock=self.clock, former=self.former)
+        self.peers[node_id] = peer
         self._start(peer)
 
     def _start(self, peer: Peer) -> None:

@@ -5,6 +5,7 @@ import itertools
 import logging
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, Self, cast
 
@@ -21,6 +22,7 @@ from twinledger.consensus import Index, NodeId, ReadResponse, Term
 from twinledger.ledger.errors import Code
 from twinledger.node.clock import Clock
 from twinledger.node.peers.dialling import Dialling, Endpoint
+from twinledger.node.peers.former_addresses import FormerAddresses
 from twinledger.node.peers.outbox import MAX_QUEUED_BYTES
 from twinledger.node.peers.transport import Peer, Transport
 from twinledger.storage.disk.failure import StorageFailure
@@ -40,6 +42,8 @@ class Listener(PeerServiceServicer):
     def __init__(self) -> None:
         self.greeted = asyncio.Event()
         self.forwarded = asyncio.Event()
+        self.is_peer_port = True
+        self.probed = asyncio.Event()
         self.signals = asyncio.Queue[pb.ClockSignal]()
 
     async def Exchange(self, requests: Any, _: Any) -> AsyncIterator[pb.ExchangeResponse]:  # noqa: N802
@@ -57,8 +61,11 @@ class Listener(PeerServiceServicer):
     def FetchSnapshot(self, _: Any, __: Any) -> Any:  # noqa: N802
         raise AssertionError("nobody asks for a snapshot here")
 
-    async def GetCertificates(self, _: Any, __: Any) -> Any:  # noqa: N802
-        raise NotImplementedError
+    async def GetCertificates(self, _: Any, context: Any) -> Any:  # noqa: N802
+        self.probed.set()
+        if not self.is_peer_port:
+            await context.abort(grpc.StatusCode.UNIMPLEMENTED)
+        return pb.GetCertificatesResponse()
 
     async def GetConsistency(self, _: Any, __: Any) -> Any:  # noqa: N802
         raise NotImplementedError
@@ -141,6 +148,42 @@ def test_a_peer_that_has_moved_is_dialled_at_its_new_address_at_once():
             assert made.peers[PEER] is peer
 
     asyncio.run(story())
+
+
+@looped
+async def test_a_needed_peer_is_reached_at_its_former_address_until_the_new_one_answers(
+    monkeypatch: pytest.MonkeyPatch,
+):
+    monkeypatch.setattr("twinledger.node.peers.transport._PROBE_EVERY_S", 0.01)
+    made = Transport(peer_callbacks(is_needed=lambda _: True))
+    async with listening() as (_, before), listening() as (new, after), running(made):
+        made.follow([(PEER, Dialling(before, None))])
+        peer, new.is_peer_port = made.peers[PEER], False
+        await until(lambda: peer.connected)
+        made.follow([(PEER, Dialling(after, None))])
+        await within(new.probed.wait())
+        assert (peer.connected, new.greeted.is_set()) == (True, False)
+        assert f"recorded address {after}, but still at {before}" in peer.warnings[0]
+
+        new.is_peer_port = True
+        await until(lambda: peer.connected and made.former.of(PEER) is None)
+        assert new.greeted.is_set()
+        assert not peer.warnings
+
+
+def test_the_first_of_several_former_addresses_survives_a_restart(tmp_path: Path):
+    former = FormerAddresses(tmp_path / "former")
+    former.moved(PEER, "right:1", "wrong:1")
+    former.moved(PEER, "wrong:1", "wrong:2")
+    assert FormerAddresses(tmp_path / "former").of(PEER) == "right:1"
+    former.moved(PEER, "wrong:2", "right:1")
+    assert FormerAddresses(tmp_path / "former").of(PEER) is None
+
+
+@pytest.mark.parametrize("content", ["", "[]", '{"peer-1": 5}', '{"peer-1": "no port"}'])
+def test_a_damaged_file_of_former_addresses_counts_as_empty(tmp_path: Path, content: str):
+    (tmp_path / "former").write_text(content)
+    assert FormerAddresses(tmp_path / "former").of(PEER) is None
 
 
 def test_a_forward_under_way_is_lost_when_its_peer_is_dialled_anew_and_nobody_is_cancelled():
@@ -451,10 +494,10 @@ async def test_a_greeting_is_made_when_the_connection_is_up() -> None:
             greeted_in.append(states[0])
             return lambda _: streaming()
 
-    endpoint = SimpleNamespace(open=Channel)
+    endpoint = SimpleNamespace(open=Channel, address="peer:1")
     peer = Peer(
         PEER,
-        cast("Any", SimpleNamespace(endpoint=lambda _: endpoint)),
+        cast("Any", SimpleNamespace(endpoint=lambda _: endpoint, address="peer:1")),
         peer_callbacks(hello=lambda: HELLO),
     )
     await peer._dial(0)
