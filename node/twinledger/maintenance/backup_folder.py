@@ -5,8 +5,9 @@
     newest-certificate the newest certificate of a head in the backup, where a recovery can begin
     snapshots/...      the newest snapshots, if the log does not reach back to genesis
     blocks/INDEX       log entries from an index on, in the chunk format of snapshots
+    behind             a height, and why the ledger may have been beyond it; absent if it was not
 
-Every file is written atomically and never changes, except that the two files of certificates are
+Every file is written atomically and never changes, except that `behind` and the certificates are
 replaced by newer ones. The blocks are linked by their rolling hashes; only a snapshot bridges a
 gap.
 """
@@ -22,6 +23,9 @@ from twinledger.files import paths
 from twinledger.files.user_files import read_file
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import epoch_of, head_of
+from twinledger.ledger.heads.cosignature import timestamp_s
+from twinledger.ledger.heads.note import SignedNote
+from twinledger.ledger.untrusted import printable
 from twinledger.storage.disk.durable_file import write_durably
 from twinledger.storage.disk.failure import as_storage_failure
 from twinledger.storage.heads.records import size_of
@@ -35,6 +39,7 @@ from twinledger.storage.snapshots.set_certificates import (
 )
 
 _DIGITS: Final = 20
+_DOUBT_LENGTH_MAX: Final = 500
 
 
 class BackupFolder:
@@ -45,6 +50,7 @@ class BackupFolder:
         self.path = path
         self._blocks = path / "blocks"
         self._newest_certificate = path / "newest-certificate"
+        self._behind = path / "behind"
         self._snapshots = SnapshotFolder(path / "snapshots")
         self._copy: SnapshotFiles | None = None
         self._missing: dict[bytes, int] = {}
@@ -110,6 +116,45 @@ class BackupFolder:
         certificate = self.newest_certificate
         return certificate is not None and _certified_height(certificate) >= self.snapshot_height
 
+    @property
+    def height(self) -> int:
+        """The last height that it holds, as a block or as a snapshot."""
+        return max(self.last_index, self.snapshot_height)
+
+    @property
+    def certified_at_us(self) -> int | None:
+        """When its newest certificate was signed, not verified; None if it has none."""
+        if (certificate := self.newest_certificate) is None:
+            return None
+        return 1_000_000 * min(map(timestamp_s, SignedNote.parse(certificate).lines), default=0)
+
+    @property
+    def doubt(self) -> str:
+        """Why the ledger may have been beyond its end when it was taken; empty if none is known.
+
+        A note counts only for its height, because older releases add blocks and leave it in place.
+
+        Raises:
+            LedgerError: BACKUP_INVALID.
+        """
+        if not paths.exists(self._behind):
+            return ""
+        note = read_file(self._behind, Code.BACKUP_INVALID).decode(errors="replace")
+        height, _, reason = note.strip().partition(" ")
+        return printable(reason, _DOUBT_LENGTH_MAX) if height == str(self.height) else ""
+
+    def note_doubt(self, reason: str) -> None:
+        """Records why it may be behind the ledger, or with an empty reason that it is not.
+
+        Raises:
+            StorageFailure: the disk refused.
+        """
+        if reason:
+            write_durably(self._behind, f"{self.height} {reason}\n".encode())
+            return
+        with as_storage_failure(f"delete {self._behind}"):
+            self._behind.unlink(missing_ok=True)
+
     def begin(self, genesis: bytes) -> None:
         """Creates the folder, or checks that it is a backup of the same chain.
 
@@ -151,7 +196,7 @@ class BackupFolder:
             StorageFailure: the disk refused.
         """
         self._check_not_cut_off(raw)
-        stored, reached = self.newest_certificate, max(self.last_index, self.snapshot_height)
+        stored, reached = self.newest_certificate, self.height
         if (_certified_height(stored) if stored else -1) < _certified_height(raw) <= reached:
             write_durably(self._newest_certificate, raw)
 

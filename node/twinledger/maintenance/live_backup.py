@@ -8,7 +8,8 @@ from typing import Final
 import grpc
 
 from twinledger.client import Identity, Profile
-from twinledger.client.connection.failures import from_rpc
+from twinledger.client.connection.attempts import Deadline
+from twinledger.client.connection.failures import RETRYABLE, end_if_cancelled, from_rpc
 from twinledger.client.connection.nodes import (
     Endpoint,
     Nodes,
@@ -20,14 +21,21 @@ from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.consortium.files.genesis import chain_id as chain_id_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.backup_folder import BackupFolder, backup_invalid
+from twinledger.v1.ledger_service_pb2 import GetHeadRequest, GetReadHeightRequest
 from twinledger.v1.operator_service_pb2 import BackupRequest, BackupResponse
 
 _PART_S: Final = 60.0
 """The timeout for each part."""
+_CONFIRM_S: Final = 10.0
+"""How long the node may take to find a leader and catch up with it; an election is much shorter."""
+_AGAIN_S: Final = 0.2
+_LAGGING: Final = RETRYABLE - {Code.CONNECTION_LOST}
 
 
 def back_up_running(name: str, trusted: Profile, identity: Identity | None, out: Path) -> int:
     """Backs up a running node, or extends an earlier backup; returns the last height.
+
+    If no majority confirms that the node has the newest block, `BackupFolder.doubt` says so.
 
     Raises:
         LedgerError: NO_SUCH_NODE, CONFIG_INVALID, CONNECTION_LOST; BACKUP_INVALID if the parts are
@@ -44,13 +52,38 @@ async def _fetch(
     nodes = Nodes(endpoints, ReadTokens(identity, chain_id))
     try:
         receiver = BackupReceiver(out, chain_id)
+        doubt = await _catch_up(nodes.current)
         await _receive_all(nodes.current, receiver)
         if receiver.height is None:
             raise LedgerError(Code.CONNECTION_LOST, f"{nodes.current.address} ended it early")
+        out.note_doubt(doubt)
         # A node that is behind the backup adds nothing to it.
         return max(receiver.height, out.last_index)
     finally:
         await nodes.close()
+
+
+async def _catch_up(node: RemoteNode) -> str:
+    """Waits until a node has all that is committed now. Returns why it may not, or nothing."""
+    deadline, name, height = Deadline(_CONFIRM_S), node.endpoint.name, None
+    while deadline.remaining > _AGAIN_S:
+        try:
+            if height is None:
+                asked = node.ledger.GetReadHeight(
+                    GetReadHeightRequest(), timeout=deadline.remaining
+                )
+                height = (await asked).height
+            await node.ledger.GetHead(GetHeadRequest(min_height=height), timeout=deadline.remaining)
+        except grpc.aio.AioRpcError as error:
+            end_if_cancelled()
+            if from_rpc(error, node.address).code not in _LAGGING and deadline.remaining > _AGAIN_S:
+                return f"{name} did not say whether it is behind"  # the backup may report more
+            await asyncio.sleep(_AGAIN_S)
+        else:
+            return ""
+    if height is None:
+        return f"{name} had no leader, so it may have been cut off from the others"
+    return f"{name} was behind its leader, who had reached height {height}"
 
 
 async def _receive_all(node: RemoteNode, receiver: "BackupReceiver") -> None:

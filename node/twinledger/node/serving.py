@@ -304,6 +304,7 @@ def _operator_service(
             folder.genesis,
             folder.path / "last-backup",
             components.heads.unsaved_certificate,
+            components.readiness.is_current,
         ),
         setup_warnings=partial(setup_warnings, resources, connections.ports),
         started_s=time.monotonic(),

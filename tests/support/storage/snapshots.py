@@ -83,7 +83,9 @@ def joined(path: Path) -> Path:
 
 def backing_up(chain: Chain) -> BackupSender:
     folder, record = chain.folder, chain.folder.path / "last-backup"
-    return BackupSender(chain.stores, folder.snapshots, folder.genesis, record, lambda: None)
+    return BackupSender(
+        chain.stores, folder.snapshots, folder.genesis, record, lambda: None, lambda: True
+    )
 
 
 def sent(source: BackupSender, request: BackupRequest) -> list[BackupResponse]:

@@ -34,6 +34,10 @@ class Readiness:
             reasons.append(reason)
         return reasons
 
+    def is_current(self) -> bool:
+        """Returns whether it hears a leader and has caught up, even if it accepts no writes."""
+        return not (self._without_leader() or self._behind())
+
     def _without_leader(self) -> str:
         leader = self.replica.core.leader
         if leader is None:

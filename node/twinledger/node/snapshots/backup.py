@@ -58,8 +58,10 @@ class BackupSender:
     """The file with the time of the last whole backup. It is only advice, and may be absent."""
     unsaved_certificate: Callable[[], bytes | None]
     """Returns a certificate newer than the book's. Without it a recovery would lose its blocks."""
+    is_current: Callable[[], bool]
+    """Returns whether the node keeps up with the ledger. If not, a backup's time is not noted."""
     sent_at_us: int = 0
-    """That time; 0 if there was none."""
+    """The time in `record`; 0 if there was none."""
     _gate: Gate = field(default_factory=lambda: Gate(MAX_BACKUPS))
 
     def __post_init__(self) -> None:
@@ -78,7 +80,7 @@ class BackupSender:
             # The certificate first, so that the blocks reach its head.
             unsaved = self.unsaved_certificate()
             newest = unsaved or await asyncio.to_thread(lambda: self.stores.heads.newest)
-            log, last = self.stores.log, self.stores.committed
+            log, last, is_current = self.stores.log, self.stores.committed, self.is_current()
             yield BackupResponse(genesis=self.genesis)
             yield BackupResponse(certificates=await asyncio.to_thread(self._certificates, last))
             needed = 1
@@ -97,8 +99,9 @@ class BackupSender:
                     yield BackupResponse(blocks=chunk)
             if newest is not None:
                 yield BackupResponse(newest_certificate=newest)
-            self.sent_at_us = machine_us()
-            await asyncio.to_thread(self._save_time)
+            if is_current:
+                self.sent_at_us = machine_us()
+                await asyncio.to_thread(self._save_time)
             yield BackupResponse(height=last)
 
     def _save_time(self) -> None:
