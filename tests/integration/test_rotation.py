@@ -1,9 +1,11 @@
 """New keys for every node and every member of a running consortium, while clients write."""
 
 import asyncio
+import shutil
 import sys
 import time
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +20,7 @@ from tests.support.nodes.devnets import new_devnet, until_executed
 from tests.support.nodes.membership import of_operator
 from twinledger.client import Code, Identity, Ledger, Role, connect
 from twinledger.client import operations as op
+from twinledger.client.connection.warning import redirected
 from twinledger.client.operations import update_node
 from twinledger.credentials.key_files import passphrase_of_environment
 from twinledger.credentials.node_keys import LOG, WITNESS
@@ -197,6 +200,21 @@ async def certificates_of(layout: Layout, node: NodeEntry) -> dict[str, int]:
     return {each["fingerprint"]: each["valid_until_us"] for each in recorded}
 
 
+def test_a_node_that_runs_on_a_copy_of_its_keys_is_not_cut_off_by_two_rotations(
+    devnet: Devnet, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+):
+    layout, node = devnet.layout, devnet.layout.nodes[-1]
+    settings, connection = of_operator(layout, node)
+    copy = shutil.copytree(settings.keys.folder, tmp_path / "keys")
+    moved = settings.model_copy(update={"keys": settings.keys.model_copy(update={"folder": copy})})
+    monkeypatch.setattr(key_rotation, "_PRESENTED_SECONDS", 0.0)
+    rotate = partial(key_rotation.rotate, moved, connection, lambda _: b"", valid_days=700)
+    assert rotate(drop_old=False).presented is False
+    with refused(Code.BAD_REQUEST, "still shows its older certificate"):
+        rotate(drop_old=False)
+    shutil.copytree(copy, settings.keys.folder, dirs_exist_ok=True)
+
+
 def test_members_that_record_unusual_certificates_crash_no_other_node(devnet):
     asyncio.run(bear_strange_certificates(devnet, devnet.layout))
 
@@ -204,6 +222,7 @@ def test_members_that_record_unusual_certificates_crash_no_other_node(devnet):
 async def bear_strange_certificates(devnet: Devnet, layout: Layout) -> None:
     running = {node.name: devnet.process(node).pid for node in layout.nodes}
     async with connect(profile=layout.profile, identity=layout.identity()) as ledger:
+        warnings: list[str] = []
         # One that no library reads, and one that only gRPC's cannot.
         for node, strange in zip(layout.nodes, (of_version_5, of_version_1), strict=False):
             der = strange(credential(node.name)).certificate
@@ -212,7 +231,9 @@ async def bear_strange_certificates(devnet: Devnet, layout: Layout) -> None:
             change = update_node(
                 node.name, add_certificate=(der, time.time_ns() // 1000), remove_certificate=dropped
             )
-            await ledger.submit(change, authors=[layout.identity(f"{node.member}/admin")])
+            with redirected(warnings.append):
+                await ledger.submit(change, authors=[layout.identity(f"{node.member}/admin")])
+        assert f"the new certificate of {layout.nodes[0].name} is unusable" in warnings[0]
         await ledger.submit(op.create_twin("after-strange-certificates"))
         await same_head(layout)
         assert {node.name: devnet.process(node).pid for node in layout.nodes} == running

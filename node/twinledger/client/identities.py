@@ -6,6 +6,7 @@ from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Seconds, Time
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
+from twinledger.client.needed_parties import losses_without
 from twinledger.client.operations import rotate_key
 from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.reading.verified_reads import Reads
@@ -15,6 +16,7 @@ from twinledger.client.wire import PAGE_SIZE
 from twinledger.consortium.identities import IdentityRecord, endorse_admin
 from twinledger.credentials.identity import Identity
 from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role
 from twinledger.v1 import consortium_service_pb2
 
@@ -58,10 +60,20 @@ class Identities:
         return await self._sender.commit(operation, timeout_seconds)
 
     async def revoke(
-        self, identity: str, *, timeout_seconds: Seconds | None = None
+        self, identity: str, *, force: bool = False, timeout_seconds: Seconds | None = None
     ) -> TransactionReceipt:
-        """Revokes an identity permanently; its name is never used again."""
-        return await self._sender.commit(operations.revoke_identity(identity), timeout_seconds)
+        """Revokes an identity permanently; its name is never used again.
+
+        Raises:
+            LedgerError: IDENTITY_NEEDED, unless with `force`, if a sign-off could neither be met
+                nor lifted without it. `rotate` stops a stolen key too, and keeps the identity.
+        """
+        operation = operations.revoke_identity(identity)
+        if not force:
+            losses = await losses_without(self._session, identity, timeout_seconds)
+            if losses.sign_offs:
+                raise LedgerError(Code.IDENTITY_NEEDED, losses.frozen)
+        return await self._sender.commit(operation, timeout_seconds)
 
     async def rotate(
         self,

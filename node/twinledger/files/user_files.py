@@ -1,6 +1,7 @@
 """Reads and writes files that a user names. A failure is a LedgerError that names the file."""
 
 import os
+import re
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
@@ -15,6 +16,7 @@ _TOOL_FOLDERS: Final = frozenset({"node_modules", "site-packages", "__pycache__"
 _SEARCHED_ENTRIES_MAX: Final = 20_000
 _SEARCHED_FILES_MAX: Final = 2_000
 _START_BYTES: Final = 4096
+_KEY_FIELD: Final = re.compile(rb'"(private_key|sealed_key)":\s*"[0-9a-f]{64}')
 
 
 @contextmanager
@@ -86,11 +88,7 @@ def hidden_model_files(paths: Iterable[Path], is_model: Callable[[bytes], bool])
         files = (it for it in _upper_entries(top) if it.suffix.lower() in (".json", ".jsonld"))
         hidden = (it for it in files if not is_model_file(str(it.relative_to(top))))
         for file in islice(hidden, _SEARCHED_FILES_MAX):
-            start = b""
-            with suppress(OSError):
-                if file.is_file():
-                    with file.open("rb") as stream:
-                        start = stream.read(_START_BYTES)
+            start = start_of(file)
             if b"dtmi:" in start and is_model(start):
                 yield file
 
@@ -123,6 +121,15 @@ def read_file(path: Path, code: Code) -> bytes:
         return path.read_bytes()
 
 
+def start_of(path: Path) -> bytes:
+    """Returns the first bytes of a regular file; nothing if there is none, or it is unreadable."""
+    with suppress(OSError):
+        if path.is_file():
+            with path.open("rb") as stream:
+                return stream.read(_START_BYTES)
+    return b""
+
+
 def write_new_file(path: Path, content: bytes) -> None:
     """Creates a file, or raises CONFIG_INVALID if it exists or cannot be written."""
     with errors_naming(path):
@@ -130,6 +137,8 @@ def write_new_file(path: Path, content: bytes) -> None:
 
 
 def replace_file(path: Path, content: bytes) -> None:
-    """Replaces a file atomically, or raises CONFIG_INVALID if it cannot be written."""
+    """Replaces a file atomically, or raises CONFIG_INVALID if it is a key or cannot be written."""
+    if _KEY_FIELD.search(start_of(path)):
+        raise LedgerError(Code.CONFIG_INVALID, f"{path} is a key, and keys are never overwritten")
     with errors_naming(path):
         durable.replace(path, content)

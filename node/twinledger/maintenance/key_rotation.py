@@ -108,6 +108,8 @@ def rotate(
     passphrase = _current_passphrase(folder, ask)
     record = _record_of(connection, node_id)
     previous = [each.der for each in record.certificates]
+    if not drop_old:
+        _check_not_in_use(settings, previous[:-1])
     held = public_transports(folder)
     certificate = add_transport(folder, owner(settings), passphrase)
     changes = _changes(
@@ -128,6 +130,18 @@ def rotate(
     if drop_old:
         _check_dropped(_record_of(connection, node_id), certificate)
     return Rotation(certificate, height, presented)
+
+
+def _check_not_in_use(settings: Configuration, dropped: Sequence[bytes]) -> None:
+    """Refuses to drop the certificate of a node that has not got the key of the last rotation."""
+    if settings.transport.insecure or not dropped:
+        return
+    if probe(settings.listen.client, None, None).certificate in dropped:
+        detail = (
+            f"{settings.node.id} still shows its older certificate, which another rotation would"
+            f" cut off. First give it the newest key in {settings.keys.folder}, or add --drop-old"
+        )
+        raise LedgerError(Code.BAD_REQUEST, detail)
 
 
 def _check_dropped(record: Node, certificate: bytes) -> None:

@@ -643,6 +643,7 @@ class ListTwinsRequest(google.protobuf.message.Message):
     ONLY_ACTIVE_FIELD_NUMBER: builtins.int
     PAGE_SIZE_FIELD_NUMBER: builtins.int
     AFTER_ID_FIELD_NUMBER: builtins.int
+    SIGN_OFF_PARTY_FIELD_NUMBER: builtins.int
     prefix: builtins.str
     """Only ids with this prefix. Empty: all."""
     owner: builtins.str
@@ -655,6 +656,11 @@ class ListTwinsRequest(google.protobuf.message.Message):
     """At most this many, 1 to 1,000. 0 means 100."""
     after_id: builtins.str
     """Continue after this id; the last page's next_after_id. Empty: from the first."""
+    sign_off_party: builtins.str
+    """Only twins with a sign-off, visible to the caller, that has this identity (member/name) as a
+    party, or this member or any of its roles and identities. Empty: all. Nodes up to release 1.1.0
+    ignore it.
+    """
     def __init__(
         self,
         *,
@@ -664,8 +670,9 @@ class ListTwinsRequest(google.protobuf.message.Message):
         only_active: builtins.bool = ...,
         page_size: builtins.int = ...,
         after_id: builtins.str = ...,
+        sign_off_party: builtins.str = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["after_id", b"after_id", "model", b"model", "only_active", b"only_active", "owner", b"owner", "page_size", b"page_size", "prefix", b"prefix"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["after_id", b"after_id", "model", b"model", "only_active", b"only_active", "owner", b"owner", "page_size", b"page_size", "prefix", b"prefix", "sign_off_party", b"sign_off_party"]) -> None: ...
 
 global___ListTwinsRequest = ListTwinsRequest
 

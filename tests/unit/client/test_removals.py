@@ -8,14 +8,18 @@ import pytest
 from tests.support.client.looped import looped
 from tests.support.consortium.governed import World
 from tests.support.ledger.refusals import refused
-from twinledger.client import Identity
+from twinledger.client import Identity, consequences
 from twinledger.client.connection.failures import NotSigned
-from twinledger.client.governing import removals
 from twinledger.consortium.governance.changes import RemoveMember
 from twinledger.consortium.governance.plan import plan
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
+
+
+@pytest.fixture(autouse=True)
+def _nodes_of_the_test(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(consequences, "OperatedNode", lambda session, name: session.node(name))
 
 
 async def remove_d(up: str, certified_height: int) -> None:
@@ -36,16 +40,18 @@ async def remove_d(up: str, certified_height: int) -> None:
             raise LedgerError(Code.CONNECTION_LOST, name)
         return SimpleNamespace(status=answer)
 
-    ledger: Any = SimpleNamespace(node=node, identity=None)
+    session: Any = SimpleNamespace(node=node, identity=None)
     removal = RemoveMember(MemberName("d"))
-    await removals.check_removal(ledger, plan(World.of(4).consortium, GENESIS_PROTOCOL, removal, 9))
+    await consequences.check_removal(
+        session, plan(World.of(4).consortium, GENESIS_PROTOCOL, removal, 9)
+    )
 
 
 @looped
 async def test_a_removal_needs_enough_others_and_nothing_uncertified_before_it(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(removals, "_ANSWER_SECONDS", -1.0)
+    monkeypatch.setattr(consequences, "_ANSWER_SECONDS", -1.0)
     await remove_d("abcd", certified_height=5)
     await remove_d("abc", certified_height=5)
     with refused(Code.QUORUM_IMPOSSIBLE, "3 other nodes must certify the removal, and 2 answer"):
@@ -72,9 +78,11 @@ async def test_the_own_members_node_is_asked_before_another_that_could_lie() -> 
 
         return SimpleNamespace(status=answer)
 
-    ledger: Any = SimpleNamespace(node=node, identity=Identity.generate("b/admin"))
+    session: Any = SimpleNamespace(node=node, identity=Identity.generate("b/admin"))
     removal = RemoveMember(MemberName("d"))
-    await removals.check_removal(ledger, plan(World.of(4).consortium, GENESIS_PROTOCOL, removal, 9))
+    await consequences.check_removal(
+        session, plan(World.of(4).consortium, GENESIS_PROTOCOL, removal, 9)
+    )
 
 
 @looped
@@ -82,7 +90,7 @@ async def test_a_key_that_fails_is_not_taken_for_nodes_that_are_down() -> None:
     async def answer(timeout_seconds: float = 0) -> None:
         raise NotSigned(Code.KEY_UNAVAILABLE)
 
-    ledger: Any = SimpleNamespace(node=lambda _: SimpleNamespace(status=answer), identity=None)
+    session: Any = SimpleNamespace(node=lambda _: SimpleNamespace(status=answer), identity=None)
     planned = plan(World.of(4).consortium, GENESIS_PROTOCOL, RemoveMember(MemberName("d")), 9)
     with refused(Code.KEY_UNAVAILABLE):
-        await removals.check_removal(ledger, planned)
+        await consequences.check_removal(session, planned)

@@ -14,6 +14,7 @@ from twinledger.cli.consortium.rendering import (
     print_before_vote,
     print_outcome,
     reason_lines,
+    way_back_lines,
 )
 from twinledger.cli.consortium.reviewing import print_review, review_json
 from twinledger.cli.consortium.upgrading import force_option, readiness_text
@@ -23,9 +24,10 @@ from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.client import Ledger, TransactionReceipt
-from twinledger.client.governing.removals import check_removal
+from twinledger.client.consequences import check_removal
 from twinledger.client.governing.review import Review, review
 from twinledger.client.governing.upgrades import suggest_height
+from twinledger.client.ledger import session_of
 from twinledger.client.operations import propose as propose_operation
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.wire import request
@@ -187,12 +189,13 @@ def _propose(change: Change, reason: str, connection: Connection, *, force: bool
             raise click.UsageError("leave out --reason: proposals have one only from protocol 2 on")
         if not wants_json():
             print_basis(now)
-        await check_removal(ledger, planned)
+        await check_removal(session_of(ledger), planned)
         if readiness and not force and (is_suggested or reviewed.is_deciding):
             readiness.require_enough()
         warnings.extend(reviewed.warnings)
         nodes = [readiness_text(readiness)] if readiness else []
-        print_before_vote([*meaning(change, planned.before), *nodes], warnings)
+        words = [*meaning(change, planned.before), *nodes, *way_back_lines(planned)]
+        print_before_vote(words, warnings)
         return await ledger.submit(propose_operation(planned.ground, change, reason=reason))
 
     print_outcome(connection.run_up_to_date(work), change, warnings)

@@ -17,7 +17,13 @@ from twinledger.cli.shell.output import (
     wants_json,
 )
 from twinledger.client import Ledger, ListedEvidence, TransactionReceipt
+from twinledger.client.connection.warning import warn
+from twinledger.client.governing.removals import answering_nodes
+from twinledger.client.governing.risks import certifying_warnings
+from twinledger.client.ledger import session_of
 from twinledger.client.operations import submit_evidence
+from twinledger.client.reading.best_effort import best_effort
+from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.records.evidence import check_for_chain
 from twinledger.files.text import as_written
 from twinledger.files.user_files import read_file, write_new_file
@@ -98,7 +104,11 @@ def submit(witness: str | None, file: Path | None, connection: Connection) -> No
 
     async def work(ledger: Ledger) -> TransactionReceipt:
         check_for_chain(content, ledger.chain_id)
-        return await ledger.submit(submit_evidence(content))
+        receipt = await ledger.submit(submit_evidence(content))
+        async with best_effort(session_of(ledger), None):
+            after = (await session_of(ledger).read(read_consortium)).consortium
+            warn(certifying_warnings(after, await answering_nodes(ledger)))
+        return receipt
 
     receipt = connection.run(work)
     named = receipt.events[0].subject

@@ -1,5 +1,6 @@
 """`twinledger consortium`: members and their nodes."""
 
+import re
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -16,8 +17,11 @@ from twinledger.cli.shell.output import print_answer, print_json, print_table, t
 from twinledger.cli.shell.passphrases import ask_passphrase, new_passphrase, sealed_option
 from twinledger.client import Identity, Ledger, Member, Profile
 from twinledger.client.records.consortium import ConsortiumState
+from twinledger.files.user_files import start_of
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.joining import JOIN_FILE, NewMember, make_join
 
+_PROFILE_LINE = re.compile(rb"^\s*(chain_id\s*=|\[\[nodes?]])", re.MULTILINE)
 _JOIN_EXAMPLE = """
 twinledger consortium join init D --member utility --node utility-1 \\
     --peer-address 10.0.0.1:7201 --client-address 10.0.0.1:7101
@@ -146,6 +150,10 @@ def profile(out: Path, key: Path | None, connection: Connection) -> None:
     --peers`). Whoever receives it makes a profile of their own from it, with --key. A profile that
     is written over itself keeps its key.
     """
+    if (start := start_of(out)).strip() and not _PROFILE_LINE.search(start):
+        raise LedgerError(
+            Code.CONFIG_INVALID, f"{out} exists and is no profile; name another --out"
+        )
     target = connection.target
     if key is not None:
         caller = Identity.load(key, ask_passphrase)

@@ -1,5 +1,6 @@
 """`twinledger identity`: admits, lists, revokes and rotates a member's identities."""
 
+import sys
 import time
 from pathlib import Path
 
@@ -11,12 +12,23 @@ from twinledger.cli.shell.arguments import hex_bytes, time_of
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
-from twinledger.cli.shell.output import print_answer, print_json, print_table, time_text, wants_json
+from twinledger.cli.shell.output import (
+    confirm,
+    print_answer,
+    print_json,
+    print_table,
+    time_text,
+    wants_json,
+)
 from twinledger.client import IdentityRecord, Ledger, TransactionReceipt
+from twinledger.client.connection.warning import warn
+from twinledger.client.ledger import session_of
+from twinledger.client.reading.single_node import read_consortium
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.credentials.external.key import ExternalKey
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.keys import PUBLIC_KEY_SIZE, SIGNATURE_SIZE
+from twinledger.ledger.names import member_of
 from twinledger.ledger.roles import Role
 from twinledger.maintenance.new_keys import submit_new_key
 
@@ -190,11 +202,34 @@ def _state(record: IdentityRecord, now_us: int) -> str:
 
 @identity.command(example="twinledger identity revoke utility/gateway-1 --devnet D")
 @click.argument("name", metavar="MEMBER/NAME")
+@click.option("--force", is_flag=True, help="Go on although a sign-off needs it, and ask nothing.")
 @writing_options
-def revoke(name: str, connection: Connection) -> None:
-    """Revokes an identity for ever; its name is never used again."""
-    receipt = connection.signing_for(name).run(lambda ledger: ledger.identities.revoke(name))
+def revoke(name: str, force: bool, connection: Connection) -> None:
+    """Revokes an identity for ever; its name is never used again.
+
+    It refuses if a twin's sign-off could neither be met nor lifted afterwards. `identity rotate`
+    stops a lost or stolen key too, and keeps the identity.
+    """
+    signing = connection.signing_for(name)
+    if not force and [each.name for each in signing.signers] == [name]:
+        _check_others_remain(name, signing)
+    receipt = signing.run_up_to_date(lambda ledger: ledger.identities.revoke(name, force=force))
     print_answer(receipt, f"Revoked {name} in block {receipt.height}.")
+
+
+def _check_others_remain(name: str, connection: Connection) -> None:
+    """Warns an admin who revokes itself, and asks a person: nothing shows that another can sign."""
+    now = connection.run(lambda ledger: session_of(ledger).read(read_consortium))
+    admins = [each.identity(it) for each in now.consortium.members for it in each.admins]
+    others = [each for each in admins if each != name and member_of(each) == name.partition("/")[0]]
+    if name in admins and others:
+        text = (
+            f"You are revoking yourself. Unless somebody has the key of {' or '.join(others)}, your"
+            " member is locked out for ever. To be sure, let that admin sign this."
+        )
+        warn([text])
+        if sys.stdin.isatty() and not wants_json():
+            confirm(f"Revoke {name}?", "revoked")
 
 
 @identity.command(

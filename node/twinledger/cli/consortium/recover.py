@@ -1,10 +1,12 @@
 """`twinledger consortium recover`: a new epoch, after a quorum was lost for good."""
 
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import click
 
+from twinledger.cli.nodes.backup import doubt_warnings
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.failures import storage_errors
@@ -20,6 +22,8 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity
+from twinledger.client.connection.warning import warn
+from twinledger.client.node_addresses import node_faults
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.recovery.judging import double_signers
 from twinledger.consortium.recovery.statement import SignedStatement, StatedHead
@@ -166,6 +170,7 @@ def sign(file: Path, key: Path, data: Path | None) -> None:
 
         with storage_errors():
             check_unused(recovery, data)
+        warn(doubt_warnings(data))
     signed = with_signature(recovery, Identity.load(key, ask_passphrase))
     replace_file(file, signed.raw)
     _print(signed)
@@ -255,12 +260,16 @@ def _survivor_folder(config: Path | None, data: Path | None) -> Path:
     if config is not None and data is None:
         return load(config).node.data_dir
     if data is not None and config is None:
+        warn(doubt_warnings(data))
         return data
     raise click.UsageError("name a surviving node with --config, or a backup with --data")
 
 
 def _print(recovery: RecoveryFile) -> None:
-    left = signatures_missing(recovery)
+    left, before = signatures_missing(recovery), at_fork(recovery).consortium
+    after = replace(before, members=tuple(join.member for join in recovery.members))
+    advice = "Make that join file anew, and draft again before anybody signs."
+    warn(f"A node could not be reached: {each}. {advice}" for each in node_faults(before, after))
     if wants_json():
         print_json(recovery_json(recovery, left))
     else:

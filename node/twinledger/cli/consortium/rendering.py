@@ -12,12 +12,12 @@ from twinledger.cli.shell.output import (
     print_fields,
     print_json,
     print_table,
-    print_warnings,
     time_text,
     wants_json,
     warnings_json,
 )
 from twinledger.client import TransactionReceipt
+from twinledger.client.connection.warning import warn
 from twinledger.client.governing.risks import namespace_holders, plan_warnings
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
@@ -26,6 +26,7 @@ from twinledger.consortium.governance.changes import (
     AdmitMember,
     Change,
     ChangeProtocol,
+    ChangeRules,
     GrantNamespaces,
 )
 from twinledger.consortium.governance.plan import Plan, Quorums, change_value
@@ -60,6 +61,7 @@ def print_outcome(
     if event.kind == "PROPOSED":
         vote = next_command(Step.VOTE, number=event.subject)
         text += f"\nOthers vote with --approve or --reject, or see the plan with neither: {vote}"
+        text += f"\nTo take it back: {next_command(Step.WITHDRAW, number=event.subject)}"
     elif event.kind == "PROPOSAL_PASSED" and isinstance(change, ChangeProtocol):
         text = f"Proposal {event.subject} has passed. (block {receipt.height})"
         if change.activation_height > receipt.height + 1:
@@ -71,7 +73,22 @@ def print_before_vote(lines: Iterable[str], warnings: Iterable[str]) -> None:
     """Prints on standard error what is about to be approved or rejected; nothing with --json."""
     if not wants_json():
         click.echo("\n".join(lines), err=True)
-        print_warnings(warnings)
+        warn(warnings)  # the SDK finds some of them again, and each is printed once
+
+
+def way_back_lines(planned: Plan) -> list[str]:
+    """Returns how a change can be taken back once it has passed, or that it cannot."""
+    match planned.change:
+        case ChangeRules(rules, limits):
+            old = asdict(planned.before.rules) | asdict(planned.before.limits)
+            settings = [f"{name}={old[name]}" for name, _ in (*rules, *limits)]
+            command = next_command(Step.PROPOSE_RULES, settings=settings)
+            return [f"Another vote can restore the old values: {command}"]
+        case GrantNamespaces():
+            return ["Another vote can give the namespaces back."]
+        case AdmitMember():
+            return ["Only a removal can take this back, and it ends the member's name for ever."]
+    return ["Once it has passed, it cannot be taken back."]
 
 
 def reason_lines(reason: str) -> list[str]:

@@ -4,7 +4,7 @@ from typing import Any
 
 import click
 
-from twinledger.cli.consortium.rendering import plan_json, print_plan
+from twinledger.cli.consortium.rendering import plan_json, print_plan, way_back_lines
 from twinledger.cli.consortium.upgrading import readiness_json, readiness_text
 from twinledger.cli.shell.output import print_warnings
 from twinledger.client.governing.review import Review
@@ -25,3 +25,4 @@ def print_review(review: Review) -> None:
     print_plan(review.planned, review.answering, own)
     if review.readiness:
         click.echo(f"\n{readiness_text(review.readiness)}")
+    click.echo("\n".join(["", *way_back_lines(review.planned)]))

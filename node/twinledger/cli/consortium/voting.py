@@ -16,6 +16,7 @@ from twinledger.cli.consortium.rendering import (
     proposal_json,
     reason_lines,
     replacement_warnings,
+    way_back_lines,
 )
 from twinledger.cli.consortium.reviewing import print_review, review_json
 from twinledger.cli.consortium.upgrading import force_option, readiness_text
@@ -24,14 +25,27 @@ from twinledger.cli.shell.arguments import hex_bytes
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
-from twinledger.cli.shell.output import print_answer, print_json, print_warnings, wants_json
+from twinledger.cli.shell.output import (
+    print_answer,
+    print_json,
+    print_warnings,
+    wants_json,
+    warnings_json,
+)
 from twinledger.client import Ledger, TransactionReceipt, operations
-from twinledger.client.governing.removals import answering_nodes
+from twinledger.client.connection.warning import warn
+from twinledger.client.consequences import with_node_changed
+from twinledger.client.governing.moves import check_move
+from twinledger.client.governing.removals import answering_nodes, replaced_content_warnings
 from twinledger.client.governing.review import check_approval, proposal_to_vote_on, review
+from twinledger.client.ledger import session_of
+from twinledger.client.reading.best_effort import best_effort
+from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.proposals import HEIGHT_PASSED, Proposal, Status
 from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.json_form import to_json
 from twinledger.maintenance.joining import read_join_file
 
 _PLAN_BYTES = 32
@@ -103,9 +117,10 @@ def vote(
         if approve and (reviewed := await check_approval(ledger, proposal, now, force=force)):
             if reviewed.readiness:
                 print_before_vote([readiness_text(reviewed.readiness)], ())
+            print_before_vote(way_back_lines(reviewed.planned), ())
             warnings.extend(reviewed.warnings)
         if not wants_json():
-            print_warnings(warnings)
+            warn(warnings)  # the SDK finds some of them again, and each is printed once
         return await ledger.submit(operations.vote(number, proposal.plan, approve=approve))
 
     if (receipt := connection.run_up_to_date(work)) is not None:
@@ -161,16 +176,55 @@ def withdraw(number: int, connection: Connection) -> None:
 @click.argument("node_id")
 @click.option("--peer-address", metavar="HOST:PORT", help="Where other nodes reach it.")
 @click.option("--client-address", metavar="HOST:PORT", help="Where clients reach it.")
+@click.option("--force", is_flag=True, help="Go on although an address seems taken or unusable.")
 @writing_options
 def update_node(
-    node_id: str, peer_address: str | None, client_address: str | None, connection: Connection
+    node_id: str,
+    peer_address: str | None,
+    client_address: str | None,
+    force: bool,
+    connection: Connection,
 ) -> None:
-    """Changes the addresses of your member's node on the ledger."""
+    """Changes the addresses of your member's node on the ledger.
+
+    It refuses an address that another node or service has. If nothing answers at a new address, it
+    warns: move the node there next, or take the change back with the command that it prints.
+    """
     operation = operations.update_node(
         node_id, peer_address=peer_address, client_address=client_address
     )
-    receipt = connection.submit(operation)
-    print_answer(receipt, f"Changed the record of {node_id} in block {receipt.height}.")
+    way_back: list[str] = []
+
+    async def work(ledger: Ledger) -> TransactionReceipt:
+        # One node's word is enough, and it is there even while addresses keep the nodes apart.
+        before = (await session_of(ledger).read(read_consortium)).consortium
+        after = with_node_changed(before, operation)
+        uses_tls = not connection.target.trusted.insecure
+        warn(silences := await check_move(before, after, uses_tls=uses_tls, force=force))
+        way_back.extend(
+            next_command(
+                Step.MOVE_NODE,
+                node_id=node_id,
+                peer_address=old.peer_address,
+                client_address=old.client_address,
+            )
+            for _, old in before.nodes
+            if old.node_id == node_id
+        )
+        receipt = await ledger.submit(operation)
+        if len(before.members) == 1 and not silences:
+            # The profile may have learned a wrong address, and no other node would correct it.
+            async with best_effort(session_of(ledger), None):
+                await ledger.consortium()
+        return receipt
+
+    receipt = connection.run_up_to_date(work)
+    if wants_json():
+        print_json(to_json(receipt) | warnings_json([]))
+        return
+    click.echo(f"Changed the record of {node_id} in block {receipt.height}.")
+    for command in way_back:
+        click.echo(f"To take it back: {command}")
 
 
 @exampled_command(example="twinledger consortium replace-node utility-1 join.json --devnet D")
@@ -196,6 +250,7 @@ def replace_node(node_id: str, join_file: Path, connection: Connection) -> None:
         print_warnings(
             replacement_warnings(now.consortium, NodeId(node_id), joining.node_id, answering)
         )
+        print_warnings(await replaced_content_warnings(ledger, file.member.name))
         endorsement = await ledger.endorse(
             node_id, joining.witness_key, successor_id=joining.node_id
         )

@@ -180,6 +180,9 @@ def shut_out(member: str, undo: bool, config: Path | None, operated: Operated | 
     click.echo(f"{node} shuts out: {_listed(done.members)}.")
     for warning in done.warnings:
         click.echo(f"Warning: {warning}")
+    if not undo:
+        unchecked = "The node's status says whether it can still order. " if config else ""
+        click.echo(f"{unchecked}To take it back, repeat this with --undo.", err=True)
     if others:
         click.echo()
         print_table(("OTHER NODE", "SHUTS OUT"), [(n, _listed(m)) for n, m in others.items()])

@@ -1613,13 +1613,15 @@ class SyncIdentities:
         )
 
     def revoke(
-        self, identity: str, *, timeout_seconds: Seconds | None = None
+        self, identity: str, *, force: bool = False, timeout_seconds: Seconds | None = None
     ) -> TransactionReceipt:
         """Revokes an identity permanently; its name is never used again.
 
         See `Identities.revoke`.
         """
-        return self._thread.run(self._async.revoke(identity, timeout_seconds=timeout_seconds))
+        return self._thread.run(
+            self._async.revoke(identity, force=force, timeout_seconds=timeout_seconds)
+        )
 
     def rotate(
         self,

@@ -3,10 +3,11 @@
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from twinledger.client.governing.removals import answering_nodes, check_removal, removal_warnings
+from twinledger.client.consequences import check_removal
+from twinledger.client.governing.removals import answering_nodes, removal_warnings
 from twinledger.client.governing.risks import plan_warnings
 from twinledger.client.governing.upgrades import Readiness, ask_readiness, upgrade_warnings
-from twinledger.client.ledger import Ledger
+from twinledger.client.ledger import Ledger, session_of
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import ChangeProtocol
@@ -90,7 +91,7 @@ async def check_approval(
     if status not in (Status.OPEN, HEIGHT_PASSED) or now.protocol is None:
         return None
     planned = now.plan_of(proposal)
-    await check_removal(ledger, planned)
+    await check_removal(session_of(ledger), planned)
     reviewed = await review(ledger, now, planned, proposal)
     if reviewed.readiness and reviewed.is_deciding and not force:
         reviewed.readiness.require_enough()

@@ -1,7 +1,8 @@
-"""The risks that a plan shows: for the quorums, and for the holders of namespaces."""
+"""The risks that a plan shows: for the quorums, a new node, and the holders of namespaces."""
 
 from collections.abc import Collection
 
+from twinledger.client.node_addresses import node_warnings
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import GrantNamespaces
 from twinledger.consortium.governance.plan import Plan, Quorums
@@ -12,7 +13,8 @@ from twinledger.consortium.rules import default_quorum
 
 def plan_warnings(planned: Plan, answering: Collection[NodeId]) -> list[str]:
     """Returns the risks that a plan shows."""
-    return [*namespace_warnings(planned), *quorum_warnings(planned, answering)]
+    of_nodes = node_warnings(planned.before, planned.after)
+    return [*namespace_warnings(planned), *of_nodes, *quorum_warnings(planned, answering)]
 
 
 def namespace_warnings(planned: Plan) -> list[str]:
@@ -77,3 +79,14 @@ def quorum_warnings(planned: Plan, answering: Collection[NodeId]) -> list[str]:
             "replaced."
         )
     return warnings
+
+
+def certifying_warnings(consortium: Consortium, answering: Collection[NodeId]) -> list[str]:
+    """Returns a warning if too few of the nodes whose keys count are up to certify."""
+    quorums = Quorums.of(consortium)
+    able = len(set(quorums.cosigning).intersection(answering))
+    text = (
+        f"{quorums.certifying} nodes must certify, and {able} can now. Nothing new is certified"
+        " until others are back, or a disqualified key is replaced (docs/operations/evidence.md)."
+    )
+    return [text] if able < quorums.certifying else []

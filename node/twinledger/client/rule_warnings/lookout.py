@@ -7,6 +7,7 @@ from typing import Final
 from twinledger.client.connection.failures import RETRYABLE
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
+from twinledger.client.consequences import GOVERNING, examine
 from twinledger.client.models import Models
 from twinledger.client.operations import Operation
 from twinledger.client.reading.plain_reads import PlainReads
@@ -45,7 +46,8 @@ _ENDING_RULES: Final = frozenset({"migrate_twin", "transfer_twin", "accept_rule"
 _EXAMINED: Final = (
     _IN_STREAMS
     | _ENDING_RULES
-    | {"add_rule", "disable_rule", "end_rule", "register_model", "propose"}
+    | GOVERNING
+    | {"add_rule", "disable_rule", "end_rule", "register_model"}
     | {"put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off"}
     | {"put_fleet_rule", "delete_fleet_rule"}
 )
@@ -74,11 +76,21 @@ class Lookout:
         timeout_seconds: float | None,
         *,
         pipelined: bool = False,
+        refuses: bool = True,
     ) -> None:
-        """Warns about a member's transaction. No failure of a read keeps it from being sent."""
+        """Warns about a member's transaction. No failure of a read keeps it from being sent.
+
+        Raises:
+            LedgerError: if it `refuses`, as `consequences.examine` does.
+        """
         examined = [each for each in operations if _is_examined(each)]
         if not examined:
             return
+        if governing := [each for each in examined if each.WhichOneof("kind") in GOVERNING]:
+            warn(await examine(self._session, governing, timeout_seconds, refuses=refuses))
+            examined = [e for e in examined if e not in governing or e.propose.remove_member.member]
+            if not examined:
+                return
         cache, kinds = self._cache, {each.WhichOneof("kind") for each in examined}
         age, seconds = _PIPELINE_AGE_SECONDS if pipelined else 0.0, _CHANGE_SECONDS_MAX
         is_fresh = False
@@ -110,7 +122,7 @@ class Lookout:
             author, item = body.authors[0].identity if body.authors else "", body.operations
         operations = [item] if isinstance(item, Operation) else item
         member = author.partition("/")[0]
-        await self.before(operations, member, timeout_seconds, pipelined=pipelined)
+        await self.before(operations, member, timeout_seconds, pipelined=pipelined, refuses=False)
 
     async def _warnings(
         self, operations: Sequence[Operation], examined: Sequence[Operation], member: str
@@ -166,6 +178,4 @@ def _is_examined(operation: Operation) -> bool:
         return operation.create_twin.model.startswith(CHECKED_PREFIX)
     if kind == "put_content":
         return not is_file(operation.put_content.path)
-    if kind == "propose":
-        return operation.propose.HasField("remove_member")
     return kind != "put_access_rule" or bool(twin_changes.affected_twin(operation))

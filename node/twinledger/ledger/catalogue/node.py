@@ -114,6 +114,18 @@ NODE: dict[Code, Entry] = {
         "Have those nodes upgraded and running first, or add --force if they will be in time.",
         STATE,
     ),
+    Code.ADDRESS_UNUSABLE: Entry(
+        "The node could not be reached at its new address",
+        "Nothing was sent. Correct the address, or add --force if it will lead to this node.",
+        STATE,
+    ),
+    Code.IDENTITY_NEEDED: Entry(
+        "Revoking the identity would freeze what a sign-off guards",
+        "Nothing was sent. Lift or change that sign-off first, while the identity can still sign."
+        " If its key is lost or stolen, rotate the key instead. To revoke it all the same, add"
+        " --force (force=True).",
+        STATE,
+    ),
     Code.SNAPSHOT_INVALID: Entry(
         "The snapshot (a saved copy of the ledger's data) is damaged or does not match its"
         " description",

@@ -87,7 +87,9 @@ class Step(Enum):
     SHOW_CONSORTIUM = "consortium show --profile PROFILE"
     LIST_PROPOSALS = "consortium proposals --profile PROFILE"
     VOTE = "consortium vote NUMBER --approve --profile THEIR_PROFILE"
+    WITHDRAW = "consortium withdraw NUMBER --profile PROFILE"
     GRANT_NAMESPACE = "consortium propose grant-namespace NAMESPACE MEMBER --profile PROFILE"
+    PROPOSE_RULES = "consortium propose rules SETTINGS --profile PROFILE"
     PROPOSE_PROTOCOL = "consortium propose protocol 2 --profile PROFILE"
     ACTIVATE_PROTOCOL = "consortium activate --profile PROFILE"
     LIST_EVIDENCE = "consortium evidence list --profile PROFILE"
@@ -95,6 +97,10 @@ class Step(Enum):
 
     MAKE_REPLACEMENT = f"{_JOIN_INIT} --key ADMIN_KEY"
     REPLACE_NODE = "consortium replace-node OLD_NODE JOIN_FILE --profile PROFILE"
+    MOVE_NODE = (
+        "consortium update-node NODE_ID --peer-address PEER_ADDRESS --client-address CLIENT_ADDRESS"
+        " --profile PROFILE"
+    )
     WRITE_PEERS = "consortium profile --out PEERS_FILE --profile PROFILE"
     SET_UP_NODE = "node setup FOLDER GENESIS_FILE"
     SET_UP_NEWCOMER = f"{SET_UP_NODE} --peers PEERS_FILE"

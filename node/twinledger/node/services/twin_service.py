@@ -52,6 +52,7 @@ from twinledger.twins.access_rules import (
     read_path,
 )
 from twinledger.twins.fleets import fleet_rules, load_fleet
+from twinledger.twins.policy import POLICIES
 from twinledger.twins.reading import load_twin, relationships
 from twinledger.twins.records import TwinRecord
 from twinledger.twins.series.range_totals import combined, covering_keys, of_periods
@@ -69,6 +70,8 @@ _GROUNDS: Final = {
 }
 _MAX_WATCHED: Final = 100
 """The most twins that one call may watch. Each costs some hundred bytes while it is watched."""
+_POLICIES_A_TWIN: Final = 16
+"""So many policies are searched for a name in the time that it takes to examine one twin."""
 _LIST_SCAN: Final = 10_000
 """The twins examined for one page, so that a narrow filter cannot occupy a thread for long."""
 _BLOCKS_AT_ONCE: Final = 16
@@ -138,6 +141,8 @@ class TwinService:
         size = page_size(request.page_size)
         with self.chain.snapshot() as state:
             rest = _twins(state, request.prefix, request.after_id)
+            if request.sign_off_party:
+                rest = _twins_naming(state, request)
             page, next_after_id = _page(rest, request, size, visibility_of(caller, state))
             return pb.ListTwinsResponse(
                 twins=[summary_message(twin) for twin in page],
@@ -357,6 +362,16 @@ def _twins(state: ChainReader, prefix: str, after: str) -> Iterator[TwinRecord]:
         yield TwinRecord.decode(TwinId(key[len(TWINS) :].decode()), raw)
 
 
+def _twins_naming(state: ChainReader, request: pb.ListTwinsRequest) -> Iterator[TwinRecord]:
+    """Yields the twins whose policy has a party's name, and some others at which a page may end."""
+    name, start = request.sign_off_party.encode(), POLICIES + request.after_id.encode()
+    for number, (key, raw) in enumerate(
+        state.scan_after(POLICIES + request.prefix.encode(), start)
+    ):
+        if name in raw or number % _POLICIES_A_TWIN == 0:
+            yield load_twin(state, TwinId(key[len(POLICIES) :].decode()))
+
+
 def _page(
     twins_after: Iterable[TwinRecord],
     request: pb.ListTwinsRequest,
@@ -374,7 +389,7 @@ def _page(
             return page, last
         if visibility.shows(twin):
             last = twin.twin_id
-            if _matches(twin, request):
+            if _matches(twin, request) and _has_party(visibility, twin, request.sign_off_party):
                 page.append(twin)
     return page, ""
 
@@ -384,6 +399,17 @@ def _matches(twin: TwinRecord, request: pb.ListTwinsRequest) -> bool:
         (not request.owner or twin.owner == request.owner)
         and (not request.model or twin.model == request.model)
         and not (request.only_active and twin.retired)
+    )
+
+
+def _has_party(visibility: Visibility[ChainReader], twin: TwinRecord, name: str) -> bool:
+    if not name:
+        return True
+    _, sign_offs, _ = visibility.policy(twin)
+    return any(
+        name in (party.member, party.identity, (party.identity or "").partition("/")[0])
+        for each in sign_offs
+        for party in each.parties
     )
 
 

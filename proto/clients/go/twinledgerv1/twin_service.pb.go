@@ -1316,7 +1316,11 @@ type ListTwinsRequest struct {
 	// At most this many, 1 to 1,000. 0 means 100.
 	PageSize uint32 `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// Continue after this id; the last page's next_after_id. Empty: from the first.
-	AfterId       string `protobuf:"bytes,6,opt,name=after_id,json=afterId,proto3" json:"after_id,omitempty"`
+	AfterId string `protobuf:"bytes,6,opt,name=after_id,json=afterId,proto3" json:"after_id,omitempty"`
+	// Only twins with a sign-off, visible to the caller, that has this identity (member/name) as a
+	// party, or this member or any of its roles and identities. Empty: all. Nodes up to release 1.1.0
+	// ignore it.
+	SignOffParty  string `protobuf:"bytes,7,opt,name=sign_off_party,json=signOffParty,proto3" json:"sign_off_party,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1389,6 +1393,13 @@ func (x *ListTwinsRequest) GetPageSize() uint32 {
 func (x *ListTwinsRequest) GetAfterId() string {
 	if x != nil {
 		return x.AfterId
+	}
+	return ""
+}
+
+func (x *ListTwinsRequest) GetSignOffParty() string {
+	if x != nil {
+		return x.SignOffParty
 	}
 	return ""
 }
@@ -3219,7 +3230,7 @@ const file_twinledger_v1_twin_service_proto_rawDesc = "" +
 	"\x0fGetTwinsRequest\x129\n" +
 	"\brequests\x18\x01 \x03(\v2\x1d.twinledger.v1.GetTwinRequestR\brequests\"P\n" +
 	"\x10GetTwinsResponse\x12<\n" +
-	"\tresponses\x18\x01 \x03(\v2\x1e.twinledger.v1.GetTwinResponseR\tresponses\"\xaf\x01\n" +
+	"\tresponses\x18\x01 \x03(\v2\x1e.twinledger.v1.GetTwinResponseR\tresponses\"\xd5\x01\n" +
 	"\x10ListTwinsRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
@@ -3227,7 +3238,8 @@ const file_twinledger_v1_twin_service_proto_rawDesc = "" +
 	"\vonly_active\x18\x04 \x01(\bR\n" +
 	"onlyActive\x12\x1b\n" +
 	"\tpage_size\x18\x05 \x01(\rR\bpageSize\x12\x19\n" +
-	"\bafter_id\x18\x06 \x01(\tR\aafterId\"z\n" +
+	"\bafter_id\x18\x06 \x01(\tR\aafterId\x12$\n" +
+	"\x0esign_off_party\x18\a \x01(\tR\fsignOffParty\"z\n" +
 	"\x11ListTwinsResponse\x12)\n" +
 	"\x05twins\x18\x01 \x03(\v2\x13.twinledger.v1.TwinR\x05twins\x12\"\n" +
 	"\rnext_after_id\x18\x02 \x01(\tR\vnextAfterId\x12\x16\n" +

@@ -1,0 +1,91 @@
+"""Finds mistakes in the addresses and certificates that a change gives to nodes.
+
+The ledger accepts any address and any bytes (``consortium.distinct``), so only a client can object.
+"""
+
+import ipaddress
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from twinledger.consortium.members import Consortium
+from twinledger.consortium.nodes import Node
+from twinledger.credentials.certificates import check as check_certificate
+from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.names import host_and_port
+
+
+@dataclass(frozen=True, slots=True)
+class NodeAddress:
+    """A node's address of one kind, `peer` or `client`."""
+
+    node: Node
+    kind: str
+    text: str
+
+    def __str__(self) -> str:
+        return f"the {self.kind} address of {self.node.node_id}"
+
+    @property
+    def host(self) -> str:
+        """Its host, with one spelling for the many that mean the same."""
+        host = host_and_port(self.text)[0].lower().rstrip(".")
+        try:
+            return str(ipaddress.ip_address("127.0.0.1" if host == "localhost" else host))
+        except ValueError:
+            return host
+
+    @property
+    def target(self) -> tuple[str, int]:
+        """Its host and port."""
+        return self.host, host_and_port(self.text)[1]
+
+    @property
+    def is_loopback(self) -> bool:
+        """Whether it leads every caller to the caller's own machine."""
+        try:
+            return ipaddress.ip_address(self.host).is_loopback
+        except ValueError:
+            return False
+
+
+def new_addresses(before: Consortium, after: Consortium) -> list[NodeAddress]:
+    """Returns the addresses that their nodes did not have before."""
+    old = {(each.node.node_id, each.kind, each.text) for each in _addresses(before)}
+    return [it for it in _addresses(after) if (it.node.node_id, it.kind, it.text) not in old]
+
+
+def node_faults(before: Consortium, after: Consortium) -> list[str]:
+    """Returns a clause for each new address or certificate that cannot lead to its node."""
+    faults, addresses = [], [*_addresses(after)]
+    is_remote = not any(each.is_loopback for each in _addresses(before))
+    for new in new_addresses(before, after):
+        if other := next((it for it in addresses if it != new and it.target == new.target), None):
+            faults.append(f"{new.text} would be {new}, but is {other}")
+        elif new.host in ("0.0.0.0", "::") and is_remote:  # noqa: S104 - nothing listens here
+            faults.append(f"{new.text} is an address to listen at, and cannot be {new}")
+        elif new.is_loopback and is_remote:
+            faults.append(f"{new.text} would be {new}, but no other machine reaches it")
+    known = {(node.node_id, it.der) for _, node in before.nodes for it in node.certificates}
+    for _, node in after.nodes:
+        for certificate in node.certificates:
+            try:
+                if (node.node_id, certificate.der) not in known:
+                    check_certificate(certificate.der, node.node_id)
+            except LedgerError as error:
+                faults.append(f"the new certificate of {node.node_id} is unusable ({error.detail})")
+    return faults
+
+
+def node_warnings(before: Consortium, after: Consortium) -> list[str]:
+    """Returns those faults as warnings."""
+    return [
+        f"A node could not be reached: {fault}. Its member can correct the record without a vote"
+        " (docs/operations/replace.md)."
+        for fault in node_faults(before, after)
+    ]
+
+
+def _addresses(consortium: Consortium) -> Iterator[NodeAddress]:
+    for _, node in consortium.nodes:
+        yield NodeAddress(node, "peer", node.peer_address)
+        yield NodeAddress(node, "client", node.client_address)
