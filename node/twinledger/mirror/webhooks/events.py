@@ -225,8 +225,8 @@ def _events(view: View, hook: Hook, span: Span, limit: int) -> tuple[list[_Event
         limit=limit,
     )
     end = min(batch.cursor, horizon or batch.cursor)
+    losses, end = lost_rights.of_updates(view, hook, kinds, cursor, end)
     updates = [it for it in batch.updates if Cursor(it.origin.height, it.origin.index) <= end]
-    losses = [*lost_rights.of_updates(view, hook, kinds, cursor, end)]
     incomplete = {at for at, loss in losses if loss is not Loss.UNCERTAIN}
     decisions = [*_of_receipts(view, hook, cursor, end)]
     losses += _lost_approvals(view, hook, decisions)

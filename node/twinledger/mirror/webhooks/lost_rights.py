@@ -4,7 +4,8 @@ The node's own `Visibility` decides, on the state after that block. Most twins n
 past, because nothing that their rights depend on has changed since.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+import time
+from collections.abc import Iterable, Sequence
 from enum import StrEnum
 from itertools import groupby
 from typing import Any, Final
@@ -31,6 +32,10 @@ from twinledger.v1 import twin_service_pb2 as pb
 
 UPDATES_EXAMINED = 1_000
 """A batch ends with the transaction that takes it to so many updates, readable or not."""
+BATCH_S_MAX = 1.0
+"""It also ends with the transaction whose look at the past takes it over this time."""
+TRANSACTION_S_MAX = 4.0
+"""A transaction that takes longer counts as uncertain, so that its query ends in time."""
 
 _UPDATES: Final = schema.updates.c
 _TRANSACTION: Final = (_UPDATES.height, _UPDATES.transaction_index)
@@ -61,21 +66,35 @@ def horizon(view: View, cursor: Cursor, kinds: Sequence[EventKind] | None) -> Cu
 
 def of_updates(
     view: View, hook: Hook, kinds: Sequence[EventKind] | None, cursor: Cursor, end: Cursor
-) -> Iterator[tuple[Cursor, Loss]]:
-    """Yields the transactions between two cursors in whose updates something is lost."""
+) -> tuple[list[tuple[Cursor, Loss]], Cursor]:
+    """Returns the transactions after a cursor with a loss, and how far to `end` it has looked."""
     if view.visibility.whole:
-        return
+        return [], end
     query = _updates_after(cursor, end.height, kinds).where(tuple_(*_TRANSACTION) <= _pair(end))
     rows = [each for each in view.rows(query) if hook.is_for([each.twin_id])]
     if not rows:
-        return
+        return [], end
     changed = _with_changed_rights(view, {each.twin_id for each in rows}, rows[0].height)
     suspects = (each for each in rows if each.twin_id in changed)
-    for (height, index), group in groupby(suspects, lambda row: row[:2]):
+    losses, started_s = list[tuple[Cursor, Loss]](), time.monotonic()
+    for at, group in groupby(suspects, lambda row: Cursor(row.height, row.transaction_index)):
         operations = {each.operation_index for each in group}
-        for update in history.updates_in(view, height, index)[0]:
-            if update.operation_index in operations and (loss := _of_update(view, update)):
-                yield Cursor(height, index), loss
+        losses += [(at, each) for each in _of_transaction(view, at, operations)]
+        if time.monotonic() - started_s > BATCH_S_MAX:
+            return losses, at
+    return losses, end
+
+
+def _of_transaction(view: View, at: Cursor, operations: set[int]) -> set[Loss]:
+    losses, started_s = set[Loss](), time.monotonic()
+    for update in history.updates_in(view, at.height, at.index)[0]:
+        if time.monotonic() - started_s > TRANSACTION_S_MAX:
+            return losses | {Loss.UNCERTAIN}
+        if update.operation_index in operations and (loss := _of_update(view, update)):
+            losses.add(loss)
+            if loss is Loss.UNREADABLE:
+                break
+    return losses
 
 
 def of_approval(view: View, hook: Hook, number: int, height: int) -> Loss | None:

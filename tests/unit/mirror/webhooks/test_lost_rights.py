@@ -151,14 +151,25 @@ def test_without_the_past_rights_only_the_operator_is_told(scene):
     assert reasons(scene, courier) == [("perhaps no longer readable", 1)]
 
 
-def test_a_batch_examines_few_hidden_updates_and_misses_none(scene, monkeypatch):
-    monkeypatch.setattr(lost_rights, "UPDATES_EXAMINED", 2)
+def test_a_transaction_that_takes_too_long_to_judge_holds_up_nothing(scene, monkeypatch):
+    monkeypatch.setattr(lost_rights, "TRANSACTION_S_MAX", -1)
+    courier = erp(scene)
+    scene.run(op.raise_event("secret", "leak"))
+    scene.run(*restricted("secret", "erp"))
+    scene.run(op.raise_event("open", "last"))
+    scene.deliver(courier)
+    assert (names(scene), courier.report.set_aside) == (["last"], 1)
+
+
+@pytest.mark.parametrize(("limit", "value"), [("UPDATES_EXAMINED", 1), ("BATCH_S_MAX", -1)])
+def test_a_batch_examines_few_hidden_updates_and_misses_none(scene, monkeypatch, limit, value):
+    monkeypatch.setattr(lost_rights, limit, value)
     courier, sign = erp(scene), scene.chain.sign
     twins = ["secret", "secret", "open"] * 2
     scene.mirrored.append(*(sign(op.raise_event(it, f"e{n}")) for n, it in enumerate(twins)))
     scene.run(*restricted("secret", "erp"))
     assert scene.runner.run(courier.step()) == 0
-    assert courier.report.set_aside == 2
+    assert courier.report.set_aside == 1
     scene.deliver(courier)
     assert names(scene) == ["events.skipped", "e2", "e5"]
     assert reasons(scene, courier) == [("no longer readable", 4)]
