@@ -13,7 +13,7 @@ from tests.releases.surface import Surface, breaks, parse
 
 HERE = Path(__file__).resolve().parent
 RELEASES = sorted(HERE.glob("surface-*.txt"))
-SHARED = HERE.parents[2] / "shared" / "released" / "surface-1.0.0.txt"
+SHARED = HERE.parents[2] / "shared" / "released"
 
 
 @pytest.fixture(scope="module")
@@ -83,8 +83,9 @@ def is_inherited(line: str) -> bool:
 
 
 @pytest.mark.skipif(not SHARED.exists(), reason="needs ../shared/released")
-def test_every_line_of_the_shared_list_holds(present: Surface) -> None:
-    lines = SHARED.read_text(encoding="utf-8").splitlines()
+@pytest.mark.parametrize("name", [each.name for each in RELEASES])
+def test_every_line_of_the_shared_list_holds(present: Surface, name: str) -> None:
+    lines = (SHARED / name).read_text(encoding="utf-8").splitlines()
     assert lines
     assert [line for line in lines if not holds(line, present)] == []
     absent = ("cli twinledger twin get --when", "sdk client.Twin.colour", "sql twins.colour")

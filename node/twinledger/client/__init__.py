@@ -22,6 +22,7 @@ Read in this order:
 * ``correcting/``: replaces and withdraws samples.
 * ``governing/``: the checks before a proposal or a vote.
 * ``rule_warnings/``: what a transaction would do to the rules in force.
+* ``rehearsing/``: what the rules would do about an import or old samples.
 * ``blocking/``: the blocking client, generated from the asynchronous one.
 * ``former_names``: what programs used before 1.0.0.
 

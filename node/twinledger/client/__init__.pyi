@@ -67,6 +67,7 @@ from twinledger.client.records.receipts import TransactionReceipt as Transaction
 from twinledger.client.records.receipts import TransactionStatus as TransactionStatus
 from twinledger.client.records.receipts import Wait as Wait
 from twinledger.client.records.rules import FanOutProgress as FanOutProgress
+from twinledger.client.records.rules import RuleFirings as RuleFirings
 from twinledger.client.records.rules import RuleRecord as RuleRecord
 from twinledger.client.records.rules import TriggeredRule as TriggeredRule
 from twinledger.client.records.rules import TwinRule as TwinRule

@@ -45,8 +45,10 @@ from twinledger.client.records.evidence import ListedEvidence
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import TwinUpdate
+from twinledger.client.rehearsing.history_guard import HistoryGuard
 from twinledger.client.rule_warnings.lookout import Lookout
 from twinledger.client.rules import RuleRegistry
+from twinledger.client.sending.consent import consenting
 from twinledger.client.sending.pipeline import Pipeline, Source, results_of
 from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.client.sending.signing import sign_together
@@ -96,8 +98,9 @@ class Ledger:
         self._session = session
         self._sender = sender = Sender(session)
         self._reads = reads
-        self._lookout: Lookout | None = Lookout(session, sender)
-        sender.rule_warnings = self._lookout
+        sender.rule_warnings = lookout = Lookout(session, sender)
+        self._lookout: Lookout | None = lookout
+        sender.history = history = HistoryGuard(session, reads, lookout.cache)
         self._past = Past(session, reads)
         self._opener = Opener(session, reads)
         self.twins: Twins = Twins(session, sender, reads, self._past, self._opener)
@@ -108,7 +111,7 @@ class Ledger:
         self.rules: RuleRegistry = RuleRegistry(session, sender, reads, self.models)
         self.predictions: Predictions = Predictions(session, sender, reads)
         self.identities: Identities = Identities(session, sender, reads)
-        self.imports: Imports = Imports(session, sender, reads)
+        self.imports: Imports = Imports(session, sender, reads, history)
         self.access: AccessControl = AccessControl(session, sender, reads)
         sender.asker = asker = Asker(session, sender, self.content)
         self.approvals: Approvals = Approvals(session, sender, reads, asker)
@@ -155,13 +158,15 @@ class Ledger:
         *operations: Operation,
         authors: Sequence[Identity] = (),
         lifetime_seconds: FiniteSeconds | None = None,
+        public: bool = False,
     ) -> SignedTransaction:
         """Signs a transaction without sending it, as `authors` or as this client's identity.
 
         By default it expires after 300 s, or earlier if the consortium's `max_lifetime_us` requires
-        it.
+        it. `public` is as in `submit`.
         """
-        return self._sender.draft(operations, authors, lifetime_seconds).signed()
+        with consenting(public):
+            return self._sender.draft(operations, authors, lifetime_seconds).signed()
 
     def sign_many(self, items: Sequence[TransactionInput]) -> list[SignedTransaction]:
         """Signs items like those of `submit_many` without sending them, up to 64 at a time.
@@ -175,12 +180,15 @@ class Ledger:
         *operations: Operation,
         authors: Sequence[Identity] = (),
         certified: bool = False,
+        public: bool = False,
+        allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Submits operations that succeed or fail together, and waits until they are in a block.
 
         With `certified` it waits until a quorum of the members has signed a head that covers the
         block, and the receipt is proven. Otherwise the receipt is only the node's claim.
+        `public` and `allow_commands` are as in `Twins.update` and `Twins.record`.
 
         Raises:
             Rejected: the transaction is in a block, but had no effect; or it is kept out of
@@ -195,7 +203,9 @@ class Ledger:
             return await self._send(transaction, wait, timeout_seconds)
 
         wait = Wait.CERTIFIED if certified else Wait.COMMITTED
-        status = await self._sender.write(operations, attempt, timeout_seconds, authors=authors)
+        with consenting(public, allow_commands):
+            await self._sender.check_history([operations])
+            status = await self._sender.write(operations, attempt, timeout_seconds, authors=authors)
         return await self._sender.warn_after(receipt_of(status))
 
     async def send(
@@ -249,6 +259,7 @@ class Ledger:
         self,
         *operations: Operation,
         co_authors: Sequence[str] = (),
+        public: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Simulation:
         """A dry run: returns what `submit` would do now, and changes nothing. It is not proven.
@@ -261,7 +272,8 @@ class Ledger:
             Rejected: it would have no effect; the error is the one that `submit` would raise.
             LedgerError: it would be refused; ACCESS_DENIED if this identity may not simulate it.
         """
-        return await self._sender.simulate(operations, timeout_seconds, co_authors)
+        with consenting(public):
+            return await self._sender.simulate(operations, timeout_seconds, co_authors)
 
     async def prove(
         self,
@@ -542,7 +554,7 @@ class Ledger:
 def relay_only(ledger: Ledger) -> None:
     """Stops all warnings, for a client that sends the transactions of others."""
     ledger._lookout = ledger._sender.rule_warnings = None  # noqa: SLF001 - its own module
-    writer_of(ledger).warns = False
+    sender_of(ledger).history, writer_of(ledger).warns = None, False
 
 
 def writer_of(ledger: Ledger) -> Writer:

@@ -33,6 +33,7 @@ from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
 from twinledger.client.samples import Pairs, Samples, samples_by_series
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.batcher import Batcher
+from twinledger.client.sending.consent import Consent, consenting
 from twinledger.client.sending.recording import Recorder
 from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import Value, microseconds
@@ -119,15 +120,17 @@ class Twins:
         unless_late: bool = False,
         readers: Iterable[str] | None = None,
         copies: Count = 0,
+        public: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Changes properties, all or none; `operations.update_twin` explains the arguments.
 
-        With `readers`, even an empty list, it sets private properties, as `content.set` does.
+        With `readers`, even an empty list, it sets private properties, as `content.set` does. With
+        `public`, an identity that administers an erased private path makes it public.
 
         Raises:
-            LedgerError: PROPERTY_IS_PRIVATE, before anything is sent, for a plain change of a
-                property that this client has seen to be private.
+            LedgerError: PROPERTY_IS_PRIVATE for a plain change of a property that is private, or
+                was. No block gets the value.
         """
         operation = _update_twin(
             twin_id,
@@ -141,8 +144,11 @@ class Twins:
             unless_late=unless_late,
         )
         if readers is None:
-            self._opener.private.check(twin_id, operation.update_twin.changes)
-            return await self._sender.commit(operation, timeout_seconds)
+            with consenting(public):
+                self._opener.private.check(twin_id, operation.update_twin.changes)
+                return await self._sender.commit(operation, timeout_seconds)
+        if public:
+            raise LedgerError(Code.BAD_REQUEST, "pass either readers or public")
         if unless_late:
             raise LedgerError(Code.BAD_REQUEST, "unless_late is not for private values")
         sources = value_sources(operation.update_twin.changes, self._session.limits)
@@ -218,6 +224,8 @@ class Twins:
         samples: Mapping[PathName, Pairs],
         *,
         one_by_one: bool = False,
+        public: bool = False,
+        allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Sequence[TransactionReceipt]:
         """Records any number of samples in their order, and returns each transaction's receipt.
@@ -229,16 +237,21 @@ class Twins:
             samples: For each series, pairs of a time and a value, or `Samples(times, values)`.
             one_by_one: Send a transaction for each time, which is much slower. Otherwise a rule
                 of the first edition sees only the latest sample of each transaction.
+            public: Record a series even if it has the name of a private property. Samples reach
+                every member, and cannot be erased.
+            allow_commands: Record samples that are more than ten minutes old even if a rule then
+                sends a command or sets a desired value, today.
             timeout_seconds: How long to try each transaction.
 
         Raises:
             RecordingError: a transaction failed. It has the samples from there on.
-            LedgerError: a sample is not valid, and nothing was sent.
+            LedgerError: a sample is not valid, or OLD_SAMPLES_WOULD_COMMAND. Nothing was sent.
         """
         recorder = Recorder(self._session, self._sender, timeout_seconds)
         given = samples_by_series(samples)
         ordered = await in_order_for_rules(self._session, twin_id, given, timeout_seconds)
-        return await recorder.record(twin_id, ordered, one_by_one=one_by_one)
+        with consenting(public, allow_commands):
+            return await recorder.record(twin_id, ordered, one_by_one=one_by_one)
 
     async def correct(
         self,
@@ -252,6 +265,8 @@ class Twins:
         samples: Samples | None = None,
         authors: Sequence[Identity] = (),
         dry_run: bool = False,
+        public: bool = False,
+        allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Corrected:
         """Gives the sample of a time another value; `correct_many` explains the arguments.
@@ -259,7 +274,8 @@ class Twins:
         If the time has several values, `old` says which is wrong.
         """
         corrector = self._corrector(twin_id, series, reason, samples, authors, timeout_seconds)
-        return await corrector.run([Wanted.of(time, old, value)], dry_run=dry_run)
+        with consenting(public, allow_commands):
+            return await corrector.run([Wanted.of(time, old, value)], dry_run=dry_run)
 
     async def withdraw(
         self,
@@ -272,11 +288,13 @@ class Twins:
         samples: Samples | None = None,
         authors: Sequence[Identity] = (),
         dry_run: bool = False,
+        allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Corrected:
         """Withdraws the sample of a time, so that it no longer counts; otherwise as `correct`."""
         corrector = self._corrector(twin_id, series, reason, samples, authors, timeout_seconds)
-        return await corrector.run([Wanted.of(time, old, withdrawn=True)], dry_run=dry_run)
+        with consenting(allow_commands=allow_commands):
+            return await corrector.run([Wanted.of(time, old, withdrawn=True)], dry_run=dry_run)
 
     async def correct_many(
         self,
@@ -288,6 +306,8 @@ class Twins:
         samples: Samples | None = None,
         authors: Sequence[Identity] = (),
         dry_run: bool = False,
+        public: bool = False,
+        allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Corrected:
         """Replaces or withdraws samples: all are checked first, then each hour is corrected.
@@ -303,14 +323,19 @@ class Twins:
             samples: A copy of the samples of those hours, if their blocks are pruned.
             authors: All signers, if a sign-off demands several.
             dry_run: Change nothing, and simulate the first hour's correction.
+            public: As in `record`.
+            allow_commands: Correct them even if a rule then sends a command or sets a desired
+                value, today.
             timeout_seconds: How long to try each transaction.
 
         Raises:
-            LedgerError: SAMPLE_NOT_FOUND, SAMPLE_AMBIGUOUS or SAMPLES_NEEDED before anything is
-                sent; HOUR_CHANGED if somebody corrects the same sample meanwhile.
+            LedgerError: SAMPLE_NOT_FOUND, SAMPLE_AMBIGUOUS, SAMPLES_NEEDED or
+                OLD_SAMPLES_WOULD_COMMAND before anything is sent; HOUR_CHANGED if somebody corrects
+                the same sample meanwhile.
         """
         corrector = self._corrector(twin_id, series, reason, samples, authors, timeout_seconds)
-        return await corrector.run(map(Wanted, changes), dry_run=dry_run)
+        with consenting(public, allow_commands):
+            return await corrector.run(map(Wanted, changes), dry_run=dry_run)
 
     async def corrections(
         self,
@@ -331,14 +356,18 @@ class Twins:
         *,
         max_samples: Annotated[int, Between(1, 10**9)] = 50_000,
         max_age_seconds: Seconds = 10.0,
+        public: bool = False,
+        allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Batcher:
         """Returns a context manager that collects samples and records them in the background.
 
         It sends when it has `max_samples`, when the oldest has waited `max_age_seconds`, and at
-        each full hour. It tries each transaction for `timeout_seconds`, and then stops.
+        each full hour. It tries each transaction for `timeout_seconds`, and then stops. `public`
+        and `allow_commands` are as in `record`; it hands back only the samples that need them.
         """
-        return Batcher(self._session, self._sender, max_samples, max_age_seconds, timeout_seconds)
+        limits = max_samples, max_age_seconds, timeout_seconds
+        return Batcher(self._session, self._sender, *limits, Consent(public, allow_commands))
 
     async def migrate(
         self,
@@ -352,11 +381,12 @@ class Twins:
         unrelate: Iterable[str] = (),
         authors: Sequence[Identity] = (),
         dry_run: bool = False,
+        public: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt | Simulation:
         """Moves a twin to another model, in one transaction with the changes that make it fit.
 
-        The changes are those of `update`; `unrelate` removes relationships, each NAME/TARGET.
+        The changes and `public` are as in `update`; `unrelate` removes each NAME/TARGET.
         Devices may keep writing meanwhile. With `dry_run` it changes nothing, and returns what
         `Ledger.simulate` would, which is not proven. `timeout_seconds` applies to each call.
 
@@ -366,7 +396,6 @@ class Twins:
             LedgerError: as `Ledger.submit`; MODEL_UNRELATED if it would become something else.
         """
         update = operations.update_twin(twin_id, changes, set=set, delete=delete, desired=desired)
-        self._opener.private.check(twin_id, update.update_twin.changes)
         migration = Migration(
             sender=self._sender,
             reads=self._reads,
@@ -380,7 +409,9 @@ class Twins:
             authors=authors,
             timeout_seconds=timeout_seconds,
         )
-        return await migration.run(dry_run=dry_run)
+        with consenting(public):
+            self._opener.private.check(twin_id, update.update_twin.changes)
+            return await migration.run(dry_run=dry_run)
 
     async def command(
         self,

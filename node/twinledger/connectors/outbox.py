@@ -16,6 +16,7 @@ from typing import Any, Final, NamedTuple, Self, TypeVar
 
 from twinledger.client import Identity, Profile, PropertyValue, Value, connect
 from twinledger.client.connection.failures import RETRYABLE, cancel_and_wait
+from twinledger.client.sending.consent import consenting
 from twinledger.client.wire import from_message, to_message
 from twinledger.connectors.delivery import LEDGER, Delivery
 from twinledger.connectors.problems import Problem, Problems, log_problem
@@ -64,6 +65,7 @@ class Outbox:
         max_bytes: int = 2**30,
         max_age_seconds: float = 1.0,
         one_by_one: bool = False,
+        public: bool = False,
         on_problem: Callable[[Problem], object] = log_problem,
     ) -> None:
         """Prepares an outbox; entering it opens the file.
@@ -79,6 +81,8 @@ class Outbox:
             max_age_seconds: How long readings are collected for one transaction.
             one_by_one: Send each sample of a series in a transaction of its own, so that rules of
                 the first edition see them all. That is much slower.
+            public: Record a series even if it has the name of a private property. Otherwise its
+                readings are set aside.
             on_problem: Called when a problem begins and when it ends. By default it is logged.
         """
         if not (max_bytes > 0 and max_age_seconds >= 0):
@@ -87,7 +91,7 @@ class Outbox:
         self.problems: Problems = Problems(on_problem)
         self._path, self._profile, self._identity = Path(path), profile, identity
         self._addresses, self._one_by_one, self._inherit_from = addresses, one_by_one, inherit_from
-        self._max_bytes, self._max_age_seconds = max_bytes, max_age_seconds
+        self._max_bytes, self._max_age_seconds, self._is_public = max_bytes, max_age_seconds, public
         self._puts = deque[_Put]()
         self._due_at = 0.0
         """When the next round of sending begins, by the monotonic clock."""
@@ -128,7 +132,8 @@ class Outbox:
             self._marks = await self._on_disk(self._store.marks)
             self._delivery = Delivery(self._store, self._on_disk, self.problems, self._one_by_one)
             self._stopped = None
-            tasks = [asyncio.create_task(each()) for each in (self._write, self._send, self._note)]
+            with consenting(self._is_public):
+                tasks = [asyncio.create_task(it()) for it in (self._write, self._send, self._note)]
             for task in tasks:
                 task.add_done_callback(self._stop)
             stack.push_async_callback(cancel_and_wait, *tasks)

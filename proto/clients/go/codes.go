@@ -484,6 +484,10 @@ const (
 	ErrProtocolUnknown Code = "PROTOCOL_UNKNOWN"
 	// ErrNodesNotReady: The ledger would stop, because too few nodes are ready for the new protocol.
 	ErrNodesNotReady Code = "NODES_NOT_READY"
+	// ErrAddressUnusable: The node could not be reached at its new address.
+	ErrAddressUnusable Code = "ADDRESS_UNUSABLE"
+	// ErrIdentityNeeded: Revoking the identity would freeze what a sign-off guards.
+	ErrIdentityNeeded Code = "IDENTITY_NEEDED"
 	// ErrSnapshotInvalid: The snapshot (a saved copy of the ledger's data) is damaged or does not match its description.
 	ErrSnapshotInvalid Code = "SNAPSHOT_INVALID"
 	// ErrBackupInvalid: The backup is damaged or not the one it should be.
@@ -702,6 +706,8 @@ const (
 	ErrSampleAmbiguous Code = "SAMPLE_AMBIGUOUS"
 	// ErrSamplesNeeded: A correction needs all samples of its hour, and their blocks are pruned.
 	ErrSamplesNeeded Code = "SAMPLES_NEEDED"
+	// ErrOldSamplesWouldCommand: Old samples would make a rule command a machine now.
+	ErrOldSamplesWouldCommand Code = "OLD_SAMPLES_WOULD_COMMAND"
 	// ErrWrongClass: The generated class cannot hold this.
 	ErrWrongClass Code = "WRONG_CLASS"
 	// ErrImportIncomplete: The import recorded only a part of the data.
@@ -868,7 +874,7 @@ var catalogue = []catalogueEntry{
 	{ErrReadersDiffer, "You did not name the present readers of the private value or file", "Name the present readers, or change them first with `twinledger twin share TWIN CONTENT_NAME SUBJECT --profile PROFILE` or `twinledger twin unshare TWIN CONTENT_NAME SUBJECT --profile PROFILE`.", false},
 	{ErrBadReaders, "The readers are not allowed", "Name 1 to 32 members or identities that exist, as member:NAME or identity:MEMBER/NAME, each once; `twinledger consortium show --profile PROFILE` lists the members. What everyone may read is an ordinary property.", false},
 	{ErrReaderLeft, "The reader's member is not in the consortium any more", "Leave that reader out. It gets nothing new, and nobody can make it delete what it has.", false},
-	{ErrPropertyIsPrivate, "The property is private, and cannot be changed in public", "Set it for its readers, erase it, or use another name. If the transaction is in a block, every member can see its values.", false},
+	{ErrPropertyIsPrivate, "The property is private, and cannot be changed in public", "Set it for its readers, or use another name. To publish it, erase it and write it with --public, or with the option public in a program. If the transaction is in a block, every member can see its values.", false},
 	{ErrPropertyIsPublic, "The property is public, and cannot be private as well", "Use another name, or delete the public property first. Its old values stay in the history for every member.", false},
 	{ErrTooMuchContent, "The twin has too many private values and files", "Use a name again, or use another twin. Erased ones count too.", false},
 	{ErrContentMismatch, "The bytes are not those that the ledger vouches for", "Do not use them. If a node sent them, tell its operator and ask another holder; if they are from a file, check that it is the right one and has not changed.", false},
@@ -984,6 +990,8 @@ var catalogue = []catalogueEntry{
 	{ErrOutOfFiles, "The process may open no more files", "Raise the limit of open files (LimitNOFILE, ulimit -n). Nothing is wrong with the disk.", true},
 	{ErrProtocolUnknown, "The members agreed on a protocol version that this program does not know", "Install a version of twinledger that knows it, and start the node or the client again.", false},
 	{ErrNodesNotReady, "The ledger would stop, because too few nodes are ready for the new protocol", "Have those nodes upgraded and running first, or add --force if they will be in time.", false},
+	{ErrAddressUnusable, "The node could not be reached at its new address", "Nothing was sent. Correct the address, or add --force if it will lead to this node.", false},
+	{ErrIdentityNeeded, "Revoking the identity would freeze what a sign-off guards", "Nothing was sent. Lift or change that sign-off first, while the identity can still sign. If its key is lost or stolen, rotate the key instead. To revoke it all the same, add --force (force=True).", false},
 	{ErrSnapshotInvalid, "The snapshot (a saved copy of the ledger's data) is damaged or does not match its description", "Nothing of it was installed. Take it from another node or another backup.", false},
 	{ErrBackupInvalid, "The backup is damaged or not the one it should be", "Nothing was restored. Take another backup, or let the node join again.", false},
 	{ErrSnapshotGone, "This node no longer has that snapshot (a saved copy of the ledger's data)", "Ask it for its newest one; a node that catches up does so by itself.", false},
@@ -1093,6 +1101,7 @@ var catalogue = []catalogueEntry{
 	{ErrImportConflict, "The import has other values for the same times or properties", "Add --correct --reason TEXT if the recorded samples are wrong, or --on-conflict skip to leave the new values out. --on-conflict write replaces properties, and adds samples beside the recorded ones. Only that brings back a withdrawn sample; --correct does not. Nothing was recorded.", false},
 	{ErrSampleAmbiguous, "The series has several values for this time", "Say which one is wrong, with --old VALUE (old= in Python). Nothing was changed.", false},
 	{ErrSamplesNeeded, "A correction needs all samples of its hour, and their blocks are pruned", "Give a copy of them with --samples FILE (samples= in Python): the file that was imported, an export, or a mirror's CSV. It is checked against the ledger. Nothing was changed.", false},
+	{ErrOldSamplesWouldCommand, "Old samples would make a rule command a machine now", "They were not sent. Leave them out, or have the owner disable the rule meanwhile. If the machine should act on them today, add --allow-commands, or the option allow_commands in a program.", false},
 	{ErrWrongClass, "The generated class cannot hold this", "Use the class of the twin's model, generate it again, or read through ledger.twins.", false},
 	{ErrImportIncomplete, "The import recorded only a part of the data", "Remove the cause, and run the same import again. It skips what is already recorded.", false},
 	{ErrExportFailed, "The export could not be written", "Remove the cause, and export again. No partial file was left.", false},

@@ -20,6 +20,7 @@ import (
 // member's node may see it. Any other node gets a plain value only after a node has said that its
 // path is not private. The question is a simulation that sets the paths to null, so it holds no
 // value. It goes to the own member's node, and only if that is down to the recipient itself.
+// A sample counts as a value for its series' name in both sections.
 
 // A twinPath is a twin's id, and a path that begins with its section.
 type twinPath struct{ twin, path string }
@@ -65,6 +66,9 @@ func plainValuesOf(operations []*pb.Operation) (v plainValues) {
 				v.paths, v.operations = append(v.paths, path), append(v.operations, i)
 			}
 		}
+		for _, path := range sampledPaths(operation) {
+			v.paths, v.operations = append(v.paths, path), append(v.operations, i)
+		}
 		for _, asked := range operation.GetAskApproval().GetOperations() { // no erasure frees a path for these
 			for _, path := range plainValuesOf([]*pb.Operation{asked}).paths {
 				v.paths, v.operations = append(v.paths, path), append(v.operations, i)
@@ -77,6 +81,23 @@ func plainValuesOf(operations []*pb.Operation) (v plainValues) {
 		}
 	}
 	return v
+}
+
+// sampledPaths returns the name of each series that gets a new value, in both sections.
+func sampledPaths(operation *pb.Operation) (paths []twinPath) {
+	add := func(twin, series string) {
+		paths = append(paths, twinPath{twin, "reported/" + series}, twinPath{twin, "desired/" + series})
+	}
+	hasValue := func(change *pb.SampleChange) bool { return change.GetNewValue() != nil }
+	for _, batch := range operation.GetRecord().GetBatches() {
+		add(operation.GetRecord().TwinId, batch.Series)
+	}
+	if m := operation.GetCorrectSamples(); slices.ContainsFunc(m.GetChanges(), hasValue) {
+		add(m.TwinId, m.Series)
+	} else if m := operation.GetRecountSamples(); slices.ContainsFunc(m.GetChanges(), hasValue) {
+		add(m.TwinId, m.Series)
+	}
+	return paths
 }
 
 // meets reports whether a path lies at, above or below another.
@@ -305,7 +326,8 @@ func (p *publicPaths) forget(paths []twinPath) {
 	}
 }
 
-// privatePaths remembers the private paths that reads have shown. A node would publish a value for an erased one.
+// privatePaths remembers the private paths that reads have shown. A node of release 1.1.0 would publish
+// a value for an erased one.
 type privatePaths struct {
 	mu     sync.Mutex
 	byTwin map[string][]twinPath
@@ -340,7 +362,7 @@ func (p *privatePaths) check(paths []twinPath) error {
 	defer p.mu.Unlock()
 	for _, path := range paths {
 		if slices.ContainsFunc(p.byTwin[path.twin], path.meets) {
-			const format = "%+.80q of %+.80q was not sent; to publish an erased path, use Ledger.Submit"
+			const format = "%+.80q of %+.80q was not sent; to publish an erased path, set Public"
 			return errorf(ErrPropertyIsPrivate, format, path.path, path.twin)
 		}
 	}

@@ -70,6 +70,18 @@ type SignOptions struct {
 	Authors []*Identity
 	// Lifetime is how long the transaction can take effect, by default five minutes.
 	Lifetime time.Duration
+	// Public shows the values to every member for ever, also those for an erased private path and
+	// samples under the name of a private property. It is implied if every operation is Public.
+	Public bool
+}
+
+// publicSalt begins the salt of a transaction that is declared public.
+const publicSalt = "PUB!"
+
+func isNotPublic(operation Operation) bool {
+	update, _ := operation.(Update)
+	record, _ := operation.(Record)
+	return !update.Public && !record.Public
 }
 
 // Sign builds and signs a transaction, whose operations succeed or fail together. It sends nothing.
@@ -97,6 +109,9 @@ func (l *Ledger) draft(options SignOptions, operations []Operation) (*Transactio
 	body := &pb.TransactionBody{ChainId: l.chainID, ExpiresAtUs: l.Now().Add(lifetime).UnixMicro()}
 	body.Salt = make([]byte, 16)
 	rand.Read(body.Salt)
+	if options.Public || !slices.ContainsFunc(operations, isNotPublic) {
+		copy(body.Salt, publicSalt)
+	}
 	for _, author := range options.Authors {
 		body.Authors = append(body.Authors, &pb.Author{Identity: author.name, PublicKey: author.publicKey, Suite: 1})
 	}
@@ -144,7 +159,9 @@ func newTransaction(body *pb.TransactionBody) (*Transaction, error) {
 		return nil, errorf(ErrTooLarge, "%d of %d bytes, the protocol's hard limit", size, transactionBytesMax)
 	}
 	t := &Transaction{id: sha256.Sum256(inDomain("transaction", raw)), body: raw, expiresAtUs: body.ExpiresAtUs}
-	t.values = plainValuesOf(body.Operations)
+	if !bytes.HasPrefix(body.Salt, []byte(publicSalt)) { // else any node may get it
+		t.values = plainValuesOf(body.Operations)
+	}
 	for _, operation := range body.Operations {
 		switch operation.GetKind().(type) {
 		case *pb.Operation_RevokeIdentity, *pb.Operation_RotateKey, *pb.Operation_Propose, *pb.Operation_Vote,

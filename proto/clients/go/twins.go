@@ -18,7 +18,7 @@ func (t Twins) Create(ctx context.Context, c Create) (*Receipt, error) {
 	return t.ledger.Submit(ctx, c)
 }
 
-// Update changes a twin's properties. It refuses a path that a read has shown to be private, even an erased one.
+// Update changes a twin's properties. A private path is refused, and so is an erased one unless u is Public.
 func (t Twins) Update(ctx context.Context, u Update) (*Receipt, error) {
 	signed, err := t.ledger.Sign(SignOptions{}, u)
 	if err != nil {

@@ -279,6 +279,9 @@ class SimulateRequest(google.protobuf.message.Message):
 
     OPERATIONS_FIELD_NUMBER: builtins.int
     CO_AUTHORS_FIELD_NUMBER: builtins.int
+    IS_PUBLIC_FIELD_NUMBER: builtins.int
+    is_public: builtins.bool
+    """Whether the transaction would be declared public, as TransactionBody.salt describes."""
     @property
     def operations(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.bytes]:
         """Its serialized Operations, in order."""
@@ -292,8 +295,9 @@ class SimulateRequest(google.protobuf.message.Message):
         *,
         operations: collections.abc.Iterable[builtins.bytes] | None = ...,
         co_authors: collections.abc.Iterable[builtins.str] | None = ...,
+        is_public: builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["co_authors", b"co_authors", "operations", b"operations"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["co_authors", b"co_authors", "is_public", b"is_public", "operations", b"operations"]) -> None: ...
 
 global___SimulateRequest = SimulateRequest
 

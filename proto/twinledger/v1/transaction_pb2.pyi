@@ -31,7 +31,10 @@ class TransactionBody(google.protobuf.message.Message):
     expires_at_us: builtins.int
     """The last block time at which this may be executed; microseconds since 1970."""
     salt: builtins.bytes
-    """16 random bytes. They make the id unique and salt the property leaves that this transaction writes."""
+    """16 random bytes. They make the id unique and salt the property leaves that this transaction writes.
+    If the first four are "PUB!" instead, the authors declare it public: nodes then admit a value for
+    an erased private path, and samples under the name of a private property.
+    """
     @property
     def authors(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Author]:
         """The signers: at least one, no identity twice. The first author's member owns new twins."""

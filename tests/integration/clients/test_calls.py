@@ -271,6 +271,23 @@ def test_a_plain_write_does_not_publish_an_erased_path_that_the_client_has_read(
     assert "price" not in ledger.twins.get(twin).reported
 
 
+def test_an_erased_path_and_a_sample_under_a_private_name_need_the_option_public(
+    client: Client, ledger: SyncLedger, twin: str
+):
+    ledger.twins.create(twin, set={"price": 4200, "pulse": 72}, readers=[])
+    ledger.content.erase(twin, "price")
+    samples = {"pulse": [[Timestamp(1_735_732_800_000_000), 73]]}
+    for call, values in (("update", {"set": {"price": 1}}), ("record", {"samples": samples})):
+        height = ledger.linearize()
+        with fails("PROPERTY_IS_PRIVATE"):
+            client.call(call, twin=twin, **values)
+        assert ledger.linearize() == height
+        client.call(call, twin=twin, public=True, **values)
+    ledger.linearize()
+    assert ledger.twins.get(twin).reported["price"] == 1
+    assert ledger.twins.samples(twin, "pulse").values == [73]
+
+
 def test_a_plain_write_to_a_private_path_reaches_no_node_of_another_member(
     site: Site, ledger: SyncLedger, driver: Driver, twin: str
 ):
@@ -279,6 +296,9 @@ def test_a_plain_write_to_a_private_path_reaches_no_node_of_another_member(
     with ForeignNode(site) as proxy, site.connect(driver, profile=trusting(proxy)) as client:
         with fails("PROPERTY_IS_PRIVATE", type="Rejected"):
             client.call("update", twin=twin, set=secret)
+        sample = [Timestamp(1_735_732_800_000_000), "a secret"]
+        with fails("PROPERTY_IS_PRIVATE", type="Rejected"):
+            client.call("record", twin=twin, samples={"price": [sample]})
         updates = messages(*(op.update_twin(twin, set=each) for each in (secret, public)))
         kept_out, sent = client.call("submit_many", operations=updates)
     assert (kept_out["error"]["code"], "error" in sent) == ("PROPERTY_IS_PRIVATE", False)

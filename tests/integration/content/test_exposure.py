@@ -55,6 +55,7 @@ from twinledger.v1.peer_service_pb2_grpc import PeerServiceStub
 CARRIED = defaultdict[Link, bytearray](bytearray)
 PRIVATE = Code.PROPERTY_IS_PRIVATE
 OTHERS = MEMBERS[1:]
+NOON_US = 1_735_732_800_000_000
 
 
 @contextmanager
@@ -199,6 +200,7 @@ def test_every_node_refuses_it_in_every_operation_with_the_code_of_execution(pat
         (PRIVATE, [op.update_twin(twin_id, desired={"vitals/pulse": secret})]),
         (PRIVATE, [op.update_twin(twin_id, set={"a": secret}, increment={"vitals/pulse": 1})]),
         (PRIVATE, [put, patient.plain("new")]),
+        (PRIVATE, [op.record(twin_id, {"vitals/pulse": [(NOON_US, secret)]})]),
         (Code.PROPERTY_IS_PUBLIC, [patient.plain("new"), put]),
         (Code.TWIN_EXISTS, [op.create_twin(twin_id, changes)]),
         (Code.MODEL_NOT_FOUND, [migration]),
@@ -237,10 +239,27 @@ def test_only_an_administrator_makes_a_path_public_and_other_paths_stay_plain(pa
         )
         ledger.submit(erase(patient.id, "reported/vitals/pulse"))
         assert patient.submit(THIRD, patient.signed(patient.plain(), by=device)).code is PRIVATE
-        ledger.submit(op.update_twin(patient.id, set={"vitals/pulse": 4}))
+        assert patient.submit(THIRD, patient.signed(patient.plain())).code is PRIVATE
+        ledger.submit(op.update_twin(patient.id, set={"vitals/pulse": 4}), public=True)
         ledger.submit(op.update_twin(patient.id, set={"vitals/pulse": 5}), authors=[device])
         assert ledger.twins.get(patient.id).reported["vitals/pulse"] == 5
     patient.require_kept(THIRD)
+
+
+@pytest.mark.parametrize("is_erased", [False, True])
+def test_no_other_members_node_is_handed_a_sample_or_an_erased_path(patient: Patient, is_erased):
+    writes = [op.record(patient.id, {"vitals/pulse": [(NOON_US, patient.secret)]})]
+    if is_erased:
+        with patient.at(AUTHOR) as ledger:
+            ledger.content.erase(patient.id, "vitals")
+        writes.append(patient.plain())
+    with patient.at(THIRD) as ledger:
+        for each in writes:
+            with pytest.raises(Rejected) as caught:
+                ledger.submit(each)
+            assert caught.value.code is PRIVATE
+        assert {each.error.code for each in ledger.submit_many(writes)} == {PRIVATE}
+    patient.require_kept(AUTHOR)
 
 
 def test_a_transaction_from_before_its_path_was_private_keeps_its_receipt(patient: Patient):

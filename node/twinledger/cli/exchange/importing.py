@@ -7,6 +7,7 @@ from typing import Any, Final
 import click
 
 from twinledger.cli.shell.connection import Connection, writing_options
+from twinledger.cli.shell.consent import allow_commands_option, public_option
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_json, progress_bar, wants_json, warnings_json
@@ -53,6 +54,8 @@ twinledger import logger.csv --twin pump-7 --correct --reason "recalibrated"
     help="Where to list the refused rows. [default: the first file's name with .refused.csv]",
 )
 @click.option("--save-mapping", type=FILE, help="Save the options for tables, for --mapping.")
+@public_option
+@allow_commands_option
 @table_options
 @writing_options
 def import_files(
@@ -154,5 +157,7 @@ def _print_result(result: ImportResult) -> None:
         click.echo(f"Recorded {result.recorded}, in {transactions} up to block {result.height}.")
     else:
         click.echo("Nothing was recorded.")
+    for each in result.firings:
+        click.echo(each.sentence(is_done=True))
     if result.rejections:
         click.echo("\n  ".join(["Rejected by the ledger:", *map(str, result.rejections)]))

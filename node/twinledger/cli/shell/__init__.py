@@ -5,7 +5,7 @@ Read in this order: ``lazy_group`` (finding and running a command), ``examples``
 ``sample_files`` (parsing), ``connection`` and ``passphrases`` (nodes and keys), ``sending``
 (further signers), ``interrupts`` (Ctrl-C), ``output`` and ``rendering`` (printing, progress,
 confirming), ``streams`` (output that fails), ``dry_runs``, ``asking`` (`--ask`), ``proving``
-(writing proofs), ``completion`` (the Tab key).
+(writing proofs), ``consent`` (`--public`, `--allow-commands`), ``completion`` (the Tab key).
 
 ``lazy_group``, ``examples``, ``failures``, ``advice``, ``options``, ``output`` and ``streams`` must
 import quickly and without any extra: `--help` and `verify` load them.

@@ -34,7 +34,7 @@ async def simulate_lines(ledger: Ledger, file: io.BufferedIOBase, *, check_first
     Raises:
         LedgerError: A line is invalid or would disclose a private value; the only line would fail.
     """
-    screening = Screening(ledger)
+    screening = Screening(ledger, is_dry_run=True)
     if check_first:
         await screening.check_file(file)
     lines = _screened(file, screening)

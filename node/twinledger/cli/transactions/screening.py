@@ -10,7 +10,8 @@ from typing import Final
 from twinledger.cli.transactions.lines import errors_in_line, groups_of
 from twinledger.client import Code, Ledger, LedgerError, Operation
 from twinledger.client.content.private_paths import TWINS_MAX, overlap
-from twinledger.client.ledger import session_of
+from twinledger.client.ledger import sender_of, session_of
+from twinledger.client.sending.consent import current_consent
 from twinledger.client.sending.guards import check_operations
 from twinledger.ledger import names
 from twinledger.ledger.limits import Limits
@@ -31,7 +32,8 @@ class Screening:
     It asks about each twin once, so it misses a property that becomes private during the run.
     """
 
-    def __init__(self, ledger: Ledger) -> None:
+    def __init__(self, ledger: Ledger, *, is_dry_run: bool = False) -> None:
+        self._is_dry_run = is_dry_run
         self._ledger = ledger
         self._private: dict[str, list[str]] = {}
 
@@ -62,8 +64,9 @@ class Screening:
         """
         with errors_in_line(line_number) if line_number else nullcontext():
             check_operations(transaction, self._ledger.now_us)
+            await sender_of(self._ledger).check_history([transaction], dry_run=self._is_dry_run)
         await self.look_up([transaction])
-        for update in _updates(transaction):
+        for update in () if current_consent().public else _updates(transaction):
             for path in map(path_of, update.changes):
                 if any(overlap(path, each) for each in self._private[update.twin_id]):
                     line = f"line {line_number}" if line_number else "it"

@@ -15,6 +15,7 @@ from twinledger.cli.shell.connection import (
     target_options,
     writing_options,
 )
+from twinledger.cli.shell.consent import consent_options, public_option
 from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
@@ -32,6 +33,7 @@ from twinledger.cli.transactions.submitting import (
 from twinledger.client import Identity, Wait, proofs
 from twinledger.client.ledger import WINDOW
 from twinledger.client.sending.asking import asking_terms
+from twinledger.client.sending.consent import consenting
 from twinledger.v1 import transaction_pb2
 
 _ID_BYTES = 32
@@ -77,6 +79,7 @@ One transaction a line: an operation, or a list of operations that succeed or fa
 )
 @click.option("--in-order", is_flag=True, help="Send each line only when the previous one is done.")
 @dry_run_option
+@consent_options
 @writing_options
 @click.pass_context
 def submit(
@@ -127,16 +130,20 @@ def submit(
 
 @tx.command(example="twinledger tx sign one.jsonl --devnet D > signed.json")
 @click.argument("file", type=click.File("rb"), metavar="FILE|-")
+@public_option
 @also_sign_option
 @target_options
-def sign(file: io.BufferedIOBase, target: Target, co_signers: tuple[Identity, ...]) -> None:
+def sign(
+    file: io.BufferedIOBase, public: bool, target: Target, co_signers: tuple[Identity, ...]
+) -> None:
     """Signs one transaction and prints it as JSON, without sending it.
 
     FILE has one line, as for `tx submit`. No node is asked. Post the output to a mirror within five
     minutes (docs/rest.md). Whoever has it can send it, but it takes effect only once. The
     output is JSON in any case; with --json errors are too.
     """
-    signed = sign_line(file, target, co_signers)
+    with consenting(public):
+        signed = sign_line(file, target, co_signers)
     print_json(transaction_pb2.SignedTransaction.FromString(signed.raw))
 
 

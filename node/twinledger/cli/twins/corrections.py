@@ -11,6 +11,7 @@ import click
 from twinledger.cli.shell.arguments import escaping, time_of
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
+from twinledger.cli.shell.consent import consent_options
 from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import (
@@ -59,6 +60,7 @@ twinledger twin correct pack-42 soh 2026-01-01T00:00Z 87 --reason slip --samples
 )
 @series_options
 @dry_run_option
+@consent_options
 @writing_options
 def correct(
     *,

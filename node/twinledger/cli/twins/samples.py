@@ -14,6 +14,7 @@ import click
 from twinledger.cli.shell.arguments import time_of
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
+from twinledger.cli.shell.consent import consent_options
 from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.numerals import digit_warnings, loses_digits
@@ -52,11 +53,14 @@ from twinledger.client import (
     TransactionReceipt,
     operations,
 )
+from twinledger.client.ledger import sender_of, session_of
 from twinledger.client.reading.series.corrected_hours import FormerSamples
+from twinledger.client.reading.twin_rules import in_order_for_rules
 from twinledger.client.records.receipts import possible_notices, without_notices
 from twinledger.client.samples import check_not_ahead
 from twinledger.client.sending.asking import asking_terms, refuse_if_asking
 from twinledger.client.sending.dividing import refused_row
+from twinledger.client.sending.recording import operations_of, pack, readings
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import escape_path, path_name, twin_name
@@ -126,6 +130,7 @@ twinledger twin record pump-7 temperature --csv logger.csv --column Temp --zone 
 )
 @series_options
 @dry_run_option
+@consent_options
 @writing_options
 def record(
     twin_id: str,
@@ -292,6 +297,8 @@ async def _import(
     corrected = None
     if changes and samples:
         refuse_if_asking("the file has both new samples and corrections")
+    if samples and (changes or sending.dry_run):
+        await _check_history(ledger, twin_id, series, samples, changes, sending)
     if changes:
         corrected = await ledger.twins.correct_many(
             twin_id, series, changes, reason=sending.correction_reason, dry_run=sending.dry_run
@@ -319,6 +326,23 @@ async def _import(
         error.detail += _account(error, file, indexes[-left:], is_reordered=is_reordered)
         raise
     return _Recorded(samples, receipts, left_out, file, None, corrected)
+
+
+async def _check_history(
+    ledger: Ledger,
+    twin_id: str,
+    series: str,
+    samples: Samples,
+    changes: Sequence[SampleChange],
+    sending: _Sending,
+) -> None:
+    """Checks a whole file before its corrections are sent, or a dry run takes its beginning."""
+    session, reason = session_of(ledger), sending.correction_reason
+    ordered = await in_order_for_rules(session, twin_id, {series: samples}, None)
+    parts = readings(ordered) if sending.one_by_one else [ordered]
+    records = [operations_of(it) for each in parts for it in pack({twin_id: each}, session.limits)]
+    first = [[operations.correct_samples(twin_id, series, [each], reason)] for each in changes]
+    await sender_of(ledger).check_history([*first, *records], dry_run=sending.dry_run)
 
 
 async def _simulated(ledger: Ledger, twin_id: str, series: str, samples: Samples) -> Simulation:

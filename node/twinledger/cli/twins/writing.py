@@ -50,6 +50,7 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.sending.asking import refuse_if_asking
+from twinledger.client.sending.consent import consenting
 from twinledger.ledger.escapes import escape_path, escape_twin_id, twin_name
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.names import Section, member_of
@@ -301,7 +302,8 @@ def set_properties(*, dry_run: bool, connection: Connection, **typed: Any) -> No
         warnings = await put_warnings(ledger, twin_id, puts, typed["readers"])
         print_result(result, warnings, notes=reader_lines(puts))
 
-    connection.run(send)
+    with consenting(typed["public"]):
+        connection.run(send)
 
 
 def _update(typed: Mapping[str, Any]) -> Operation:

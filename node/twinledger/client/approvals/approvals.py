@@ -35,6 +35,7 @@ from twinledger.client.sending.asking import (
     nothing_to_ask,
     refuse_if_asking,
 )
+from twinledger.client.sending.consent import consenting
 from twinledger.client.sending.sender import Sender, rejected
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import member_of
@@ -70,6 +71,8 @@ class Approvals:
         approvers: Sequence[str] = (),
         expires_seconds: FiniteSeconds = EXPIRES_SECONDS,
         dry_run: bool = False,
+        public: bool = False,
+        allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> AskedApproval:
         """Puts operations up for approval, if they could succeed. It never executes them.
@@ -81,6 +84,8 @@ class Approvals:
                 parties whose signatures the operations need.
             expires_seconds: How long it can be approved; at most 30 days.
             dry_run: Only check it.
+            public: As in `Twins.record`. An approval never holds a value for an erased path.
+            allow_commands: As in `Twins.record`.
             timeout_seconds: The timeout of each read and transaction.
 
         Raises:
@@ -90,7 +95,8 @@ class Approvals:
         """
         terms = AskingTerms(reason, tuple(approvers), expires_seconds, dry_run, timeout_seconds)
         refuse_if_asking("it is about an approval itself")
-        return await self._asker.ask(operations, terms)
+        with consenting(public, allow_commands):
+            return await self._asker.ask(operations, terms)
 
     async def ask_for(
         self,

@@ -197,6 +197,7 @@ class SyncTwins:
         unless_late: bool = False,
         readers: Iterable[str] | None = None,
         copies: Count = 0,
+        public: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Changes properties, all or none; `operations.update_twin` explains the arguments.
@@ -216,6 +217,7 @@ class SyncTwins:
                 unless_late=unless_late,
                 readers=readers,
                 copies=copies,
+                public=public,
                 timeout_seconds=timeout_seconds,
             )
         )
@@ -303,6 +305,8 @@ class SyncTwins:
         samples: Mapping[PathName, Pairs],
         *,
         one_by_one: bool = False,
+        public: bool = False,
+        allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Sequence[TransactionReceipt]:
         """Records any number of samples in their order, and returns each transaction's receipt.
@@ -311,7 +315,12 @@ class SyncTwins:
         """
         return self._thread.run(
             self._async.record(
-                twin_id, samples, one_by_one=one_by_one, timeout_seconds=timeout_seconds
+                twin_id,
+                samples,
+                one_by_one=one_by_one,
+                public=public,
+                allow_commands=allow_commands,
+                timeout_seconds=timeout_seconds,
             )
         )
 
@@ -327,6 +336,8 @@ class SyncTwins:
         samples: Samples | None = None,
         authors: Sequence[Identity] = (),
         dry_run: bool = False,
+        public: bool = False,
+        allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Corrected:
         """Gives the sample of a time another value; `correct_many` explains the arguments.
@@ -344,6 +355,8 @@ class SyncTwins:
                 samples=samples,
                 authors=authors,
                 dry_run=dry_run,
+                public=public,
+                allow_commands=allow_commands,
                 timeout_seconds=timeout_seconds,
             )
         )
@@ -359,6 +372,7 @@ class SyncTwins:
         samples: Samples | None = None,
         authors: Sequence[Identity] = (),
         dry_run: bool = False,
+        allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Corrected:
         """Withdraws the sample of a time, so that it no longer counts; otherwise as `correct`.
@@ -375,6 +389,7 @@ class SyncTwins:
                 samples=samples,
                 authors=authors,
                 dry_run=dry_run,
+                allow_commands=allow_commands,
                 timeout_seconds=timeout_seconds,
             )
         )
@@ -389,6 +404,8 @@ class SyncTwins:
         samples: Samples | None = None,
         authors: Sequence[Identity] = (),
         dry_run: bool = False,
+        public: bool = False,
+        allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Corrected:
         """Replaces or withdraws samples: all are checked first, then each hour is corrected.
@@ -404,6 +421,8 @@ class SyncTwins:
                 samples=samples,
                 authors=authors,
                 dry_run=dry_run,
+                public=public,
+                allow_commands=allow_commands,
                 timeout_seconds=timeout_seconds,
             )
         )
@@ -426,6 +445,8 @@ class SyncTwins:
         *,
         max_samples: Annotated[int, Between(1, 10**9)] = 50000,
         max_age_seconds: Seconds = 10.0,
+        public: bool = False,
+        allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> SyncBatcher:
         """Returns a context manager that collects samples and records them in the background.
@@ -436,6 +457,8 @@ class SyncTwins:
             self._async.batcher(
                 max_samples=max_samples,
                 max_age_seconds=max_age_seconds,
+                public=public,
+                allow_commands=allow_commands,
                 timeout_seconds=timeout_seconds,
             ),
             self._thread,
@@ -453,6 +476,7 @@ class SyncTwins:
         unrelate: Iterable[str] = (),
         authors: Sequence[Identity] = (),
         dry_run: bool = False,
+        public: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt | Simulation:
         """Moves a twin to another model, in one transaction with the changes that make it fit.
@@ -470,6 +494,7 @@ class SyncTwins:
                 unrelate=unrelate,
                 authors=authors,
                 dry_run=dry_run,
+                public=public,
                 timeout_seconds=timeout_seconds,
             )
         )
@@ -1209,6 +1234,7 @@ class SyncTypedTwins:
         unless_late: bool = False,
         readers: Iterable[str] | None = None,
         copies: Count = 0,
+        public: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Sets the properties and fields that are not None. A list, map or geometry is replaced.
@@ -1225,6 +1251,7 @@ class SyncTypedTwins:
                 unless_late=unless_late,
                 readers=readers,
                 copies=copies,
+                public=public,
                 timeout_seconds=timeout_seconds,
             )
         )
@@ -1234,6 +1261,8 @@ class SyncTypedTwins:
         twin_id: TwinName,
         *series: TypedSamples,
         one_by_one: bool = False,
+        public: bool = False,
+        allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Sequence[TransactionReceipt]:
         """Records the samples of some series, each like `Pump.temperature([(now, 20.5)])`.
@@ -1242,7 +1271,12 @@ class SyncTypedTwins:
         """
         return self._thread.run(
             self._async.record(
-                twin_id, *series, one_by_one=one_by_one, timeout_seconds=timeout_seconds
+                twin_id,
+                *series,
+                one_by_one=one_by_one,
+                public=public,
+                allow_commands=allow_commands,
+                timeout_seconds=timeout_seconds,
             )
         )
 
@@ -1670,6 +1704,8 @@ class SyncImports:
         create_missing: bool = False,
         correct: bool = False,
         reason: str = "",
+        public: bool = False,
+        allow_commands: bool = False,
         entries_max: Count | None = None,
         progress: ProgressCallback | None = None,
         timeout_seconds: Seconds | None = None,
@@ -1688,6 +1724,8 @@ class SyncImports:
                 create_missing=create_missing,
                 correct=correct,
                 reason=reason,
+                public=public,
+                allow_commands=allow_commands,
                 entries_max=entries_max,
                 progress=progress,
                 timeout_seconds=timeout_seconds,
@@ -2014,6 +2052,8 @@ class SyncApprovals:
         approvers: Sequence[str] = (),
         expires_seconds: FiniteSeconds = EXPIRES_SECONDS,
         dry_run: bool = False,
+        public: bool = False,
+        allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> AskedApproval:
         """Puts operations up for approval, if they could succeed. It never executes them.
@@ -2027,6 +2067,8 @@ class SyncApprovals:
                 approvers=approvers,
                 expires_seconds=expires_seconds,
                 dry_run=dry_run,
+                public=public,
+                allow_commands=allow_commands,
                 timeout_seconds=timeout_seconds,
             )
         )
@@ -2241,12 +2283,15 @@ class SyncLedger:
         *operations: Operation,
         authors: Sequence[Identity] = (),
         lifetime_seconds: FiniteSeconds | None = None,
+        public: bool = False,
     ) -> SignedTransaction:
         """Signs a transaction without sending it, as `authors` or as this client's identity.
 
         See `Ledger.sign`.
         """
-        return self._async.sign(*operations, authors=authors, lifetime_seconds=lifetime_seconds)
+        return self._async.sign(
+            *operations, authors=authors, lifetime_seconds=lifetime_seconds, public=public
+        )
 
     def sign_many(self, items: Sequence[TransactionInput]) -> list[SignedTransaction]:
         """Signs items like those of `submit_many` without sending them, up to 64 at a time.
@@ -2260,6 +2305,8 @@ class SyncLedger:
         *operations: Operation,
         authors: Sequence[Identity] = (),
         certified: bool = False,
+        public: bool = False,
+        allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Submits operations that succeed or fail together, and waits until they are in a block.
@@ -2268,7 +2315,12 @@ class SyncLedger:
         """
         return self._thread.run(
             self._async.submit(
-                *operations, authors=authors, certified=certified, timeout_seconds=timeout_seconds
+                *operations,
+                authors=authors,
+                certified=certified,
+                public=public,
+                allow_commands=allow_commands,
+                timeout_seconds=timeout_seconds,
             )
         )
 
@@ -2300,6 +2352,7 @@ class SyncLedger:
         self,
         *operations: Operation,
         co_authors: Sequence[str] = (),
+        public: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Simulation:
         """A dry run: returns what `submit` would do now, and changes nothing. It is not proven.
@@ -2308,7 +2361,7 @@ class SyncLedger:
         """
         return self._thread.run(
             self._async.simulate(
-                *operations, co_authors=co_authors, timeout_seconds=timeout_seconds
+                *operations, co_authors=co_authors, public=public, timeout_seconds=timeout_seconds
             )
         )
 

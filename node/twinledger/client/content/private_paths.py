@@ -1,7 +1,7 @@
 """Remembers which properties are private, so that a forgotten `readers=` discloses nothing.
 
-A node refuses a plain value for a private path (``sending.disclosure``), but not where an erasure
-lets its author make the path public. What a client has seen to be private, it refuses itself.
+A node refuses a plain value for a private path (``sending.disclosure``). What a client has seen to
+be private, it refuses itself, since nodes of release 1.1.0 let an erased path be published.
 """
 
 from collections.abc import Iterable
@@ -13,8 +13,10 @@ from twinledger.client.content.holders import Holders
 from twinledger.client.operations import Change
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
+from twinledger.client.sending.consent import current_consent
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import Section
 from twinledger.twins.content.records import Content
 from twinledger.twins.operations.exposure import path_of
 from twinledger.v1.ledger_service_pb2 import GetReadHeightRequest
@@ -51,6 +53,13 @@ def private_paths_of(twin: Twin, own: str) -> list[str]:
         )
 
     return [each.path for each in twin.contents if not (is_file(each.path) or is_released(each))]
+
+
+def has_private_name(twin: Twin, series: str) -> bool:
+    """Returns whether nodes refuse the samples of a series unless they are declared public."""
+    paths = {f"{each}/{series}" for each in Section}
+    paths -= {f"{each.section}/{each.path}" for each in twin.properties}
+    return any(overlap(path, each.path) for path in paths for each in twin.contents)
 
 
 async def own_twin(holders: Holders, twin_id: str, seconds: float | None) -> Twin | None:
@@ -114,6 +123,6 @@ class PrivatePaths:
         """Raises PROPERTY_IS_PRIVATE for a change on, above or below a private property."""
         for private in self._by_twin.get(twin_id, ()):
             for path in map(path_of, changes):
-                if overlap(path, private):
+                if overlap(path, private) and not current_consent().public:
                     detail = f"{private} of {twin_id}; nothing was sent"
                     raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)

@@ -123,6 +123,8 @@ class SeriesCorrector:
         result = Corrected(tuple(it for each in recountings for it in each.changes))
         if not recountings:
             return result
+        corrections = [[self._correction(each.changes)] for each in recountings]
+        await self.sender.check_history(corrections, dry_run=dry_run)
         warn(doubts[:_NAMED_MAX])
         if rest := doubts[_NAMED_MAX:]:
             warn([f"Likewise for {plural(len(rest), 'more sample')} of {self.series}."])

@@ -58,6 +58,7 @@ class Comparison:
         changes: Those that need the twins: updates and relationships.
         replacements: Those that give existing relationships other properties.
         protocol: The protocol version in force.
+        is_public: Whether names that are or were private may be published.
         compared_at_us: The ledger's time before the twins were read.
         denial: Why the importer's member may not register the new models, if so.
         retirements: Those that come last, since a retired twin takes nothing more.
@@ -85,6 +86,7 @@ class Comparison:
         self.changes: list[Write] = []
         self.replacements: list[Write] = []
         self.protocol: int = 1
+        self.is_public: bool = False
         self.compared_at_us: int = 0
         self.retirements: list[Write] = []
         self.corrections: PlannedCorrections = PlannedCorrections()

@@ -31,9 +31,10 @@ from twinledger.client.importing.sample_writes import (
     samples_of,
 )
 from twinledger.client.importing.staging import Staging
-from twinledger.client.operations import Operation
+from twinledger.client.operations import Operation, correct_samples
 from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.receipts import TransactionReceipt, without_notices
+from twinledger.client.records.rules import RuleFirings
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.dividing import ABOUT_SAMPLES, Divider, is_violation, refused_row
 from twinledger.client.sending.packing import Cost, Room
@@ -81,6 +82,17 @@ def transactions_of(writes: Iterable[Write], limits: Limits) -> Iterator[Sequenc
     return Room.of(limits, per_block=PER_BLOCK).pack(items)
 
 
+def planned_transactions(comparison: Comparison) -> Iterator[list[Operation]]:
+    """Yields the transactions that rules will see, in an order that `Importer` could send."""
+    for write in (*comparison.creations, *comparison.changes):
+        yield [write.message()]
+    packer = SamplePacker(comparison.staging, comparison.limits)
+    yield from map(operations_of, packer.transactions(in_turns=True))
+    for twin_id, series, changes in comparison.corrections.groups():
+        for _, of_hour in groupby(changes, lambda each: each.time_us // HOUR_US):
+            yield [correct_samples(twin_id, series, [*of_hour], comparison.corrections.reason)]
+
+
 class Delivery:
     """The transactions of one run."""
 
@@ -104,6 +116,7 @@ class Delivery:
         self._timeout_seconds = timeout_seconds
         self._skips_rejections = skips_rejections
         self._recorded = Counter[str]()
+        self._firings = Counter[str]()
         self._transactions = self._height = self._rejection_count = 0
         self._existing: set[str] = set()
         self._window = _IN_FLIGHT[0]
@@ -115,13 +128,21 @@ class Delivery:
     def result(self) -> ImportResult:
         """The result so far."""
         counts = ImportCounts(**self._recorded)
-        return ImportResult(counts, self._transactions, self._height, self._rejections.grouped())
+        firings = tuple(RuleFirings(*each) for each in sorted(self._firings.items()))
+        rejections = self._rejections.grouped()
+        return ImportResult(counts, self._transactions, self._height, rejections, firings)
+
+    def _note_receipt(self, receipt: TransactionReceipt) -> None:
+        self._transactions += 1
+        self._height = max(self._height, receipt.height)
+        fired = (each for each in without_notices(receipt) if not (each.failed or each.related_id))
+        self._firings.update(each.rule for each in fired)
 
     def note_corrected(self, count: int, receipts: Sequence[TransactionReceipt]) -> None:
         """Counts the samples of a correction, which took these transactions."""
         self._recorded["corrections"] += count
-        self._transactions += len(receipts)
-        self._height = max(self._height, receipts[-1].height)
+        for each in receipts:
+            self._note_receipt(each)
         self._note(count)
 
     async def send_stages(self, comparison: Comparison) -> None:
@@ -200,8 +221,7 @@ class Delivery:
             await self._deliver_rejected(writes, rejection)
             return
         self._divider.note_recorded({each.twins[0] for each in writes if each.kind == "samples"})
-        self._transactions += 1
-        self._height = max(self._height, receipt.height)
+        self._note_receipt(receipt)
         for each in writes:
             self._recorded[each.kind] += each.number
             if each.kind == "twins":

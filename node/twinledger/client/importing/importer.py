@@ -14,6 +14,7 @@ from twinledger.client.correcting.corrector import SeriesCorrector, Wanted
 from twinledger.client.importing.delivery import (
     Delivery,
     incomplete,
+    planned_transactions,
     transactions_of,
 )
 from twinledger.client.importing.journal import Journal
@@ -30,6 +31,8 @@ from twinledger.client.importing.sample_writes import SamplePacker
 from twinledger.client.importing.staging import Staging
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.rehearsing.history_guard import HistoryGuard
+from twinledger.client.sending.consent import consenting
 from twinledger.client.sending.sender import Sender
 from twinledger.exchange.sources import read_source
 from twinledger.exchange.tables.mapping import TableMapping
@@ -47,6 +50,7 @@ class Importer:
     session: Session
     sender: Sender
     reads: Reads
+    history: HistoryGuard
     progress: ProgressCallback | None
     timeout_seconds: float | None
     entries_max: int | None = None
@@ -83,7 +87,11 @@ class Importer:
                 if exactly and plan != earlier:
                     raise LedgerError(Code.CONFIRMATION_OUTDATED, "the ledger has changed since")
                 plan.check()
-            return await self._send(plan, journal)
+            elif not plan.allow_commands:  # a rule may have been accepted meanwhile
+                (await self._with_firings(plan)).check()
+            # The plan was checked as a whole, so no correction may stop it half way.
+            with consenting(work.request.choices.public, allow_commands=True):
+                return await self._send(plan, journal)
 
     async def _is_outdated(self, work: Work) -> bool:
         """Returns whether a twin has changed since it was compared, as while a user reads a plan.
@@ -136,7 +144,13 @@ class Importer:
 
     async def _compare(self, request: Request, mark: str) -> ImportPlan:
         planner = Planner(self.session, self.sender, self.reads, request, self.timeout_seconds)
-        return await planner.plan(mark, self.progress)
+        with consenting(request.choices.public):
+            return await self._with_firings(await planner.plan(mark, self.progress))
+
+    async def _with_firings(self, plan: ImportPlan) -> ImportPlan:
+        comparison = _work_of(plan).comparison
+        transactions = planned_transactions(comparison)
+        return replace(plan, firings=await self.history.firings(transactions, comparison.existing))
 
     async def _send(self, plan: ImportPlan, journal: Journal) -> ImportResult:
         work = _work_of(plan)
@@ -150,7 +164,7 @@ class Importer:
             self.timeout_seconds,
             skips_rejections=plan.skip_refused,
         )
-        if comparison.creations or comparison.changes:
+        if comparison.creations or comparison.changes or plan.new.samples:
             # Before another member's node gets a value, a simulation asks whether its path is
             # private. That would double the work.
             await self.session.nodes.prefer(self.session.is_own)
@@ -176,7 +190,11 @@ class Importer:
             await delivery.send(transactions_of(comparison.retirements, limits))
         except LedgerError as error:
             raise incomplete(error, delivery.result) from error
-        return delivery.result
+        result = delivery.result
+        firings = (
+            replace(each, actions=self.history.actions(each.rule)) for each in result.firings
+        )
+        return replace(result, firings=tuple(firings))
 
 
 def _work_of(plan: ImportPlan) -> Work:

@@ -15,6 +15,7 @@ from twinledger.client.importing.plan import (
     ProgressCallback,
 )
 from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.rehearsing.history_guard import HistoryGuard
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.sender import Sender
 from twinledger.consortium.operations.kind import read_reason
@@ -25,7 +26,10 @@ from twinledger.ledger.errors import Code, LedgerError
 class Imports:
     """Imports into a ledger, available as `ledger.imports`."""
 
-    def __init__(self, session: Session, sender: Sender, reads: Reads) -> None:
+    def __init__(
+        self, session: Session, sender: Sender, reads: Reads, history: HistoryGuard
+    ) -> None:
+        self._history = history
         self._session = session
         self._sender = sender
         self._reads = reads
@@ -39,6 +43,8 @@ class Imports:
         create_missing: bool = False,
         correct: bool = False,
         reason: str = "",
+        public: bool = False,
+        allow_commands: bool = False,
         entries_max: Count | None = None,
         progress: ProgressCallback | None = None,
         timeout_seconds: Seconds | None = None,
@@ -54,6 +60,9 @@ class Imports:
             create_missing: Whether to create the twins that only relationships name.
             correct: Whether a sample whose time has another value corrects that (protocol 2).
             reason: Why, with `correct`.
+            public: Whether to publish series and properties whose names are or were private.
+            allow_commands: Whether old samples may make a rule send a command or set a desired
+                value, today.
             entries_max: The most twins, relationships and series, which stay in memory.
             progress: Called with a stage's name, the number done and the total (0 if unknown).
             timeout_seconds: How long to try each read.
@@ -75,9 +84,17 @@ class Imports:
             raise LedgerError(Code.BAD_REQUEST, "correct and reason need each other")
         read_reason(reason, is_required=correct)
         importer = Importer(
-            self._session, self._sender, self._reads, progress, timeout_seconds, entries_max
+            self._session,
+            self._sender,
+            self._reads,
+            self._history,
+            progress,
+            timeout_seconds,
+            entries_max,
         )
-        choices = Choices(OnConflict(on_conflict), skip_refused, create_missing, reason)
+        choices = Choices(
+            OnConflict(on_conflict), skip_refused, create_missing, reason, public, allow_commands
+        )
         return await importer.plan(sources, mapping, options, choices)
 
     async def run(
@@ -101,7 +118,9 @@ class Imports:
         from twinledger.client.importing.importer import Importer  # noqa: PLC0415
 
         refuse_if_asking("an import is many transactions")
-        importer = Importer(self._session, self._sender, self._reads, progress, timeout_seconds)
+        importer = Importer(
+            self._session, self._sender, self._reads, self._history, progress, timeout_seconds
+        )
         return await importer.run(plan, exactly=exactly)
 
     async def load(

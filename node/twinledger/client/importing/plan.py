@@ -7,6 +7,8 @@ from enum import StrEnum
 from pathlib import Path
 from typing import Any, Final, NamedTuple, TypeAlias
 
+from twinledger.client.records.rules import RuleFirings
+from twinledger.client.rehearsing.tally import refusal
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
@@ -32,6 +34,8 @@ class Choices(NamedTuple):
     skip_refused: bool
     create_missing: bool
     reason: str = ""
+    public: bool = False
+    allow_commands: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,6 +117,8 @@ class ImportPlan:
         on_conflict: What will happen to the conflicts.
         skip_refused: Whether the rest is recorded in spite of refusals.
         corrections: The first few of `new.corrections`, in words.
+        firings: What each rule would do about the import.
+        allow_commands: Whether old samples may make a rule command a machine.
     """
 
     notes: tuple[str, ...]
@@ -129,12 +135,15 @@ class ImportPlan:
     skip_refused: bool
     _work: Any = field(default=None, repr=False, compare=False)
     corrections: tuple[str, ...] = ()
+    firings: tuple[RuleFirings, ...] = ()
+    allow_commands: bool = False
 
     def check(self) -> None:
         """Raises what `Imports.run` would raise before it sends anything.
 
         Raises:
-            LedgerError: NAMESPACE_DENIED, IMPORT_REFUSED or IMPORT_CONFLICT.
+            LedgerError: NAMESPACE_DENIED, IMPORT_REFUSED, IMPORT_CONFLICT or
+                OLD_SAMPLES_WOULD_COMMAND.
         """
         if self._work is not None and self._work.comparison.denial:
             raise LedgerError(Code.NAMESPACE_DENIED, self._work.comparison.denial)
@@ -142,6 +151,8 @@ class ImportPlan:
             raise LedgerError(Code.IMPORT_REFUSED, _summary(self.refusals))
         if self.conflicts and self.on_conflict is OnConflict.STOP:
             raise LedgerError(Code.IMPORT_CONFLICT, _summary(self.conflicts))
+        if not self.allow_commands and (error := refusal(self.firings)):
+            raise error
 
     def write_refused(self, path: str | os.PathLike[str]) -> None:
         """Lists each refused row, and the first 100,000 conflicts that are left out, as CSV."""
@@ -170,6 +181,7 @@ class ImportPlan:
             yield f"{plural(count, 'sample')} to correct; the old values stay on the ledger:"
             yield from (f"  {each}" for each in self.corrections)
             yield from [f"  and {more:,} more"] if (more := count - len(self.corrections)) else ()
+        yield from (each.sentence() for each in self.firings)
         if self.losses:
             yield "Not imported:"
             yield from (f"  {what}: {count:,}" for what, count in self.losses.items())
@@ -209,9 +221,11 @@ class ImportResult:
         height: The block of the last of them; 0 if there was none.
         rejections: What the ledger rejected although the plan did not foresee it. Only an import
             with `skip_refused` goes on after that, except after a value that has become late.
+        firings: What each rule did.
     """
 
     recorded: ImportCounts
     transactions: int
     height: int
     rejections: tuple[ImportProblem, ...] = ()
+    firings: tuple[RuleFirings, ...] = ()

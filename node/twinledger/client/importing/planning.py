@@ -161,6 +161,7 @@ class Planner:
             skip_refused=request.choices.skip_refused,
             _work=Work(request, self._session.chain_id, mark, height, models, comparison),
             corrections=comparison.corrections.examples(),
+            allow_commands=request.choices.allow_commands,
         )
 
     async def _compare(
@@ -184,6 +185,7 @@ class Planner:
             staging, agreed.limits, self._request.choices.on_conflict, existing, library
         )
         comparison.protocol, comparison.compared_at_us = state.protocol_in_force, now_us
+        comparison.is_public = self._request.choices.public
         new = await self._new_models(comparison, models, agreed)
         entries = staging.twins | self._implied_twins(comparison)
         labels = {entry.model for of_twin in entries.values() for entry in of_twin}

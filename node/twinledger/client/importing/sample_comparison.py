@@ -13,6 +13,7 @@ from operator import eq
 from typing import Any, Final, TypeAlias
 
 from twinledger.client.connection.session import Session
+from twinledger.client.content.private_paths import has_private_name
 from twinledger.client.importing.comparison import Comparison
 from twinledger.client.importing.corrections import CORRECTIONS_MAX
 from twinledger.client.importing.findings import TWIN_REFUSED, value_text
@@ -57,6 +58,10 @@ _WITHDRAWN: Final = "the sample was withdrawn by a correction"
 _REPLACED: Final = (
     "a correction has replaced this value; --on-conflict skip keeps the correction; --correct with"
     " --on-conflict write undoes it, but also brings back withdrawn samples and replaces properties"
+)
+_PRIVATE: Final = (
+    "the series has the name of a private property; --public shows it to every member for ever, and"
+    " --ignore leaves it out"
 )
 _UNCLEAR: Final = "the time has several values, so it is not clear which to correct"
 _TOO_MANY: Final = f"an import corrects at most {CORRECTIONS_MAX:,} samples; check zone and unit"
@@ -119,6 +124,8 @@ class SampleComparison:
             except LedgerError as error:
                 return f"{error.detail}; --column renames a column, and --ignore leaves it out"
         twin = whole(comparison.existing.get(twin_id))
+        if twin and not comparison.is_public and has_private_name(twin, series.path):
+            return _PRIVATE
         known = [each.name for each in twin.series] if twin else []
         if series.path not in known:
             self._new_series[twin_id] += 1

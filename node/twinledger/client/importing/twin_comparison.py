@@ -128,7 +128,7 @@ class TwinComparison:
         stored: _Values = {(each.section, each.path): each.value for each in twin.properties}
         values, changed, added = self._values(twin.id, entries), [], 0
         for key, value in values.items():
-            _refuse_private(twin, key)
+            _refuse_private(twin, key, is_public=comparison.is_public)
             previous = _value_at(stored, key)
             if previous is _ABSENT:
                 added += 1
@@ -252,10 +252,11 @@ def _paths_above(path: str) -> Iterator[str]:
         yield path
 
 
-def _refuse_private(twin: Twin, key: _Key) -> None:
+def _refuse_private(twin: Twin, key: _Key, *, is_public: bool) -> None:
     path = f"{key[0]}/{key[1]}/"
     for each in twin.contents:
-        # An erased one too: the file may be older than the erasure.
+        if is_public and each.erased:  # else the file may be older than the erasure
+            continue
         if path.startswith(f"{each.path}/") or each.path.startswith(path):
             cause = "the property is private in the ledger, and an import would make it public"
             raise _RefusedError(f"{cause}; --ignore leaves out a column", path_name(key[1]))

@@ -9,6 +9,8 @@ from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json
+from twinledger.ledger.untrusted import printable
+from twinledger.proofs.wording import phrases
 from twinledger.twins.records import Origin
 from twinledger.twins.rules import listing, records
 from twinledger.twins.rules.printing import print_rule
@@ -172,6 +174,32 @@ class TriggeredRule:
     id: str
     receipts: tuple[TransactionReceipt, ...]
     progress: FanOutProgress | None
+
+
+@dataclass(frozen=True, slots=True)
+class RuleFirings:
+    """What one rule would do about an import, or did.
+
+    Attributes:
+        rule: Its version, such as `acme/service@2`.
+        count: How often it fires. A plan takes it to have all its rights.
+        actions: What it does each time, such as `sends stop`.
+        old_commands: In a plan, how often old samples may make it send a command or set a desired
+            value.
+        twins: The twins of those samples.
+    """
+
+    rule: str
+    count: int
+    actions: tuple[str, ...] = ()
+    old_commands: int = 0
+    twins: tuple[str, ...] = ()
+
+    def sentence(self, *, is_done: bool = False) -> str:
+        """Returns it in words."""
+        times = f"{'fired' if is_done else 'would fire'} {phrases.plural(self.count, 'time')}"
+        actions = f": it {phrases.listing(self.actions)}" if self.actions else ""
+        return printable(f"The rule {self.rule} {times if self.count else 'may fire'}{actions}.")
 
 
 def rule_names(state: Mapping[bytes, bytes]) -> list[str]:

@@ -69,6 +69,11 @@ class Lookout:
         self._session = session
         self._cache = RuleCache(session, reads, Models(sender, reads))
 
+    @property
+    def cache(self) -> RuleCache:
+        """The rules that it has read. It outdates them when this client changes one."""
+        return self._cache
+
     async def before(
         self,
         operations: Sequence[Operation],

@@ -12,5 +12,6 @@ Read in this order: ``transactions`` (a signed transaction and its deliveries), 
 never signed), ``signing`` (alone or in groups), ``disclosure`` (which node may get it), ``sender``
 (one for each call), ``window`` and ``pipeline`` (many for one call), ``packing`` (many operations
 into few transactions), ``recording`` (samples, in order), ``dividing`` (after a rejection) and
-``batcher`` (in the background). ``asking`` turns a call's transaction into an approval.
+``batcher`` (in the background). ``asking`` turns a call's transaction into an approval,
+and ``consent`` holds the refusals that the call overrides.
 """

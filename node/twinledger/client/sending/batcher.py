@@ -20,6 +20,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import LedgerWarning
 from twinledger.client.samples import Pairs, Samples, sample_of, samples_by_series
 from twinledger.client.sending.asking import refuse_if_asking
+from twinledger.client.sending.consent import NO_CONSENT, OLD_US, Consent, consenting
 from twinledger.client.sending.recording import Recorder, Unrecorded
 from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import Value
@@ -44,7 +45,11 @@ class Batcher:
         max_samples: int,
         max_age_seconds: float,
         timeout_seconds: float | None,
+        consent: Consent = NO_CONSENT,
     ) -> None:
+        self._consent, self._time = consent, session.time
+        self._begun_us = 0
+        """When the first sample of the buffer was added, by the ledger's time."""
         self._recorder = Recorder(session, sender, timeout_seconds)
         self._skipped_us = session.time.skipped_us
         self._max_samples = max_samples
@@ -62,7 +67,8 @@ class Batcher:
     async def __aenter__(self) -> Self:
         if self._task is not None:
             raise LedgerError(Code.BAD_REQUEST, "a batcher is used for one `with` block only")
-        self._task = asyncio.create_task(self._run())
+        with consenting(*self._consent):
+            self._task = asyncio.create_task(self._run())
         self._task.add_done_callback(self._note_end)
         self._is_open = True
         return self
@@ -130,6 +136,7 @@ class Batcher:
 
     async def _after_adding(self, count: int) -> None:
         if self._added == self._taken:
+            self._begun_us = self._time.now_us
             to_full_hour = (HOUR_US - self._now_us() % HOUR_US) / 1e6
             self._send_by(time.monotonic() + min(self._max_age_seconds, to_full_hour))
         self._added += count
@@ -174,6 +181,7 @@ class Batcher:
             self._recorder.enqueue(self._buffer)
             self._buffer, self._taken, self._due_at = {}, self._added, math.inf
             self._wake_callers.set()
+            await self._recorder.hold_back_history(self._begun_us - OLD_US)
             await self._recorder.send_around_rejections()
             self._settled = self._taken
             self._wake_callers.set()

@@ -3,7 +3,8 @@
 A node refuses a plain value for a private path, but by then it has seen the value. The own member's
 node may: it gets all that this member writes in private. Any other node gets a plain value only
 after a node has said that its path is not private. The question is a simulation that sets the paths
-to null, so it has no value in it.
+to null, so it has no value in it. A sample counts as a value for its series' name in both sections.
+A transaction that is declared public may go to any node.
 
 The own member's node is asked, since another could deny that a path is private. Only if that one
 does not answer is the recipient's word taken.
@@ -26,6 +27,7 @@ from twinledger.client.connection.failures import (
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
+from twinledger.client.sending.consent import current_consent
 from twinledger.client.sending.transactions import SignedTransaction, read_body
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
@@ -33,6 +35,8 @@ from twinledger.ledger.names import Section
 from twinledger.ledger.untrusted import excerpt
 from twinledger.twins.operations.exposure import (
     CARRIERS,
+    HOW_TO_PUBLISH,
+    PUBLIC_SALT,
     PutPaths,
     kept_out,
     kept_out_operation,
@@ -42,25 +46,31 @@ from twinledger.v1 import ledger_service_pb2 as pb
 from twinledger.v1 import operation_pb2, value_pb2
 
 TwinPath: TypeAlias = tuple[str, str]
-"""A twin's id, and a path that begins with its section."""
+"""A twin's id, and a path that begins with its section, or with `SERIES`."""
+SERIES: Final = "telemetry/"
 
 _CARRYING_FIELDS: Final = frozenset(
     field.name
     for field in Operation.DESCRIPTOR.oneofs_by_name["kind"].fields
     if field.message_type in {each.DESCRIPTOR for each in CARRIERS}
 )
+_SAMPLE_FIELDS: Final = ("record", "correct_samples", "recount_samples")
 _PATHS_AT_ONCE: Final = 128
 """The most paths in one question."""
-_PATH_BYTES: Final = 1 << 10
-"""More than the longest path takes in a question, with its twin."""
-_PATH_WORK: Final = 300
-"""More than the work of the deepest path."""
+_PATH_BYTES: Final = 2 << 10
+"""More than the longest path takes in a question, in both sections and with its twin."""
+_PATH_WORK: Final = 600
+"""More than the work of the deepest path in both sections."""
 _OWN_SECONDS: Final = LATE_SECONDS / 2
 _OTHER_SECONDS: Final = LATE_SECONDS * 2
 """How long the own member's node, and the recipient, may take for each step of catching up."""
 _SPARED_SECONDS: Final = 15.0
 """How long the own member's node is not asked after it failed to answer."""
 _NULL: Final = value_pb2.Value(null_value=True)
+_SECTIONS: Final = {
+    "reported": operation_pb2.SECTION_UNSPECIFIED,
+    "desired": operation_pb2.SECTION_DESIRED,
+}
 
 
 class PlainValues:
@@ -88,6 +98,9 @@ class PlainValues:
                         self.deleted.append(message.twin_id)
                     elif (path := (message.twin_id, path_of(change))) not in erased:
                         self.paths.setdefault(path, index)
+            elif kind in _SAMPLE_FIELDS:
+                series = _series_with_values(operation)
+                self.paths.update({it: index for it in series if it not in self.paths})
             elif kind == "ask_approval":  # no erasure frees a path for it
                 waiting = [PlainValues([each]) for each in operation.ask_approval.operations]
                 self.paths = {it: index for each in waiting for it in each.paths} | self.paths
@@ -95,15 +108,19 @@ class PlainValues:
                 puts.append((operation.put_content.twin_id, operation.put_content.path))
             elif kind == "erase_content":
                 erased.add((operation.erase_content.twin_id, operation.erase_content.path))
-        self.put: TwinPath | None = None
-        if puts:
-            meets = PutPaths(puts).meets
-            self.put = next((each for each in self.paths if meets(*each)), None)
+        self.put: TwinPath | None = self._first_meeting(PutPaths(puts)) if puts else None
+
+    def _first_meeting(self, puts: PutPaths) -> TwinPath | None:
+        for twin_id, path in self.paths:
+            if any(puts.meets(twin_id, each) for each in _as_properties(path)):
+                return twin_id, path
+        return None
 
     @classmethod
     def of(cls, transaction: SignedTransaction) -> "PlainValues":
-        """Returns those of a signed transaction; none if its bytes are no transaction."""
-        return cls(read_body(transaction).operations[:])
+        """Returns those of a signed transaction; none if it is declared public, or malformed."""
+        body = read_body(transaction)
+        return cls(() if body.salt.startswith(PUBLIC_SALT) else body.operations[:])
 
 
 class Disclosure:
@@ -170,7 +187,7 @@ class Disclosure:
         self, node: RemoteNode, operations: Sequence[Operation], seconds: float
     ) -> RemoteNode:
         """Does what `recipient` does, for the operations of a simulation."""
-        if self._session.is_own(node.endpoint):
+        if self._session.is_own(node.endpoint) or current_consent().public:
             return node
         refusal = await self._refusal(node, PlainValues(operations), seconds)
         if refusal is None:
@@ -179,12 +196,10 @@ class Disclosure:
             return own
         raise KeptOut.of(refusal, bytes(32))
 
-    def failure(
-        self, error: LedgerError, transaction: SignedTransaction, node: RemoteNode
-    ) -> LedgerError:
+    def failure(self, error: LedgerError, transaction_id: bytes, node: RemoteNode) -> LedgerError:
         """Returns a node's error for a transaction, as `KeptOut` if it is such a refusal."""
         if isinstance(error, NotAccepted) and kept_out_operation(error) is not None:
-            return KeptOut.of(error, transaction.id, is_final=self._session.is_own(node.endpoint))
+            return KeptOut.of(error, transaction_id, is_final=self._session.is_own(node.endpoint))
         return error
 
     def forget(self, transaction: SignedTransaction) -> None:
@@ -201,6 +216,8 @@ class Disclosure:
         for (twin_id, path), operation in values.paths.items():
             if (twin_id, path) in private:
                 subject = f"{excerpt(path)} of {excerpt(twin_id)} was not sent"
+                if path.startswith(SERIES):
+                    subject += f": it has the name of a private property. {HOW_TO_PUBLISH}"
                 return kept_out(Code.PROPERTY_IS_PRIVATE, operation, subject)
         return None
 
@@ -278,18 +295,32 @@ class Disclosure:
 
         A path that is invalid or too deep may still lie below a private one, so it is cut short.
         """
-        top, *segments = path.split("/")
+        segments = path.split("/")[1:]
+        sections = [_SECTIONS[each.partition("/")[0]] for each in _as_properties(path)]
         depth = self._session.limits.max_path_depth
         for count in range(min(depth, len(segments)), 0, -1):
             with suppress(LedgerError):
-                change = operation_pb2.PropertyChange(
-                    path=names.path("/".join(segments[:count]), depth), set=_NULL
-                )
-                if top == Section.DESIRED:
-                    change.section = operation_pb2.SECTION_DESIRED
-                update = operation_pb2.UpdateTwin(twin_id=names.twin_id(twin_id), changes=[change])
+                name = names.path("/".join(segments[:count]), depth)
+                update = operation_pb2.UpdateTwin(twin_id=names.twin_id(twin_id))
+                for section in sections:
+                    update.changes.add(path=name, section=section, set=_NULL)
                 return Operation(update_twin=update).SerializeToString()
         return None
+
+
+def _series_with_values(operation: Operation) -> list[TwinPath]:
+    message = getattr(operation, operation.WhichOneof("kind") or "")
+    if operation.HasField("record"):
+        return [(message.twin_id, SERIES + each.series) for each in message.batches]
+    has_values = any(each.HasField("new_value") for each in message.changes)
+    return [(message.twin_id, SERIES + message.series)] if has_values else []
+
+
+def _as_properties(path: str) -> list[str]:
+    """Returns the paths that must not be private: its own, or those with the name of its series."""
+    if path.startswith(SERIES):
+        return [f"{each}/{path.removeprefix(SERIES)}" for each in Section]
+    return [path]
 
 
 async def _is_ordered(node: RemoteNode, transaction: SignedTransaction, deadline: Deadline) -> bool:

@@ -158,6 +158,7 @@ class Recorder:
             self.enqueue_readings(twin_id, samples)
         else:
             self.enqueue({twin_id: samples})
+        await self._sender.check_history([*map(operations_of, self._queue)])
         if len(self._queue) > 1:
             refuse_if_asking(f"the samples need {len(self._queue):,} transactions")
         elif self._queue:
@@ -167,6 +168,26 @@ class Recorder:
             return await self.send()
         except LedgerError as error:
             raise self.give_up(error) from error
+
+    async def hold_back_history(self, old_before_us: int) -> None:
+        """Rejects the old samples of each twin on which they would command a machine."""
+        is_old = any(it.samples.times_us[0] < old_before_us for each in self._queue for it in each)
+        if not (is_old and self._sender.history):
+            return
+        transactions = [*map(operations_of, self._queue)]
+        if not (errors := await self._sender.history.refusals(transactions, old_before_us)):
+            return
+        kept: dict[str, dict[str, Samples]] = {}
+        for (twin_id, series), samples in _samples(chain(*self._queue)).items():
+            old, rest = checked_samples([], []), checked_samples([], [])
+            for time_us, value in zip(samples.times_us, samples.values, strict=True):
+                part = old if twin_id in errors and time_us < old_before_us else rest
+                part.times_us.append(time_us)
+                part.values.append(value)
+            self._rejected += [Unrecorded(twin_id, series, old, errors[twin_id])] if old else []
+            kept.setdefault(twin_id, {})[series] = rest
+        self._queue.clear()
+        self.enqueue(kept)
 
     async def _warn(self) -> None:
         """Warns of the whole queue's repeated times, before any of it is signed."""

@@ -8,8 +8,16 @@ from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
 from typing import Final, Protocol, TypeAlias, TypeVar
 
+import grpc
+
 from twinledger.client.connection.attempts import Begun, Deadline
-from twinledger.client.connection.failures import Expired, NotAccepted, Rejected, RuleLacksRight
+from twinledger.client.connection.failures import (
+    Expired,
+    NotAccepted,
+    Rejected,
+    RuleLacksRight,
+    from_answer,
+)
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.shared_streams import CHECK_SECONDS, SLOW_SECONDS, Streamed
@@ -25,6 +33,7 @@ from twinledger.client.records.receipts import (
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.asking import Asked, AskingTerms, asking_terms, refuse_if_asking
+from twinledger.client.sending.consent import current_consent
 from twinledger.client.sending.disclosure import Disclosure
 from twinledger.client.sending.guards import check_operations
 from twinledger.client.sending.signing import Draft, SigningQueue
@@ -110,6 +119,20 @@ class Writing(Protocol):
         """Continues `send` after a first attempt that the caller has made."""
 
 
+class History(Protocol):
+    """The part of `rehearsing.history_guard` that this folder and those above it call."""
+
+    async def check(
+        self, transactions: Sequence[Sequence[Operation]], /, *, dry_run: bool = False
+    ) -> None:
+        """Raises OLD_SAMPLES_WOULD_COMMAND unless the call allows it; a dry run only warns."""
+
+    async def refusals(
+        self, transactions: Sequence[Sequence[Operation]], old_before_us: int, /
+    ) -> dict[str, LedgerError]:
+        """Returns the error of each twin for which `check` would raise."""
+
+
 class Asking(Protocol):
     """The part of `approvals.asker` that a sender calls."""
 
@@ -128,6 +151,7 @@ class Sender:
         around_submit: Entered for each single submission, so that a program can account for them.
         rule_warnings: Sees the transactions of `sign` and `simulate`; None if nobody is warned.
         writer: Sees those of `write`; None if they are sent only as they are.
+        history: Sees all the transactions of a call with samples; None if nothing is checked.
         asker: Gets those of `write` instead, while a call asks for approval.
     """
 
@@ -142,6 +166,7 @@ class Sender:
         self.around_submit = nullcontext
         self.rule_warnings: RuleWarnings | None = None
         self.writer: Writing | None = None
+        self.history: History | None = None
         self.asker: Asking | None = None
 
     def draft(
@@ -197,6 +222,13 @@ class Sender:
             return self.draft(sent, (), lifetime_seconds).signed()
 
         return await (self.around_sign(operations, sign) if self.around_sign else sign(operations))
+
+    async def check_history(
+        self, transactions: Sequence[Sequence[Operation]], *, dry_run: bool = False
+    ) -> None:
+        """Stops a call whose old samples would command a machine, before any of it is sent."""
+        if self.history:
+            await self.history.check(transactions, dry_run=dry_run)
 
     async def warn_before(
         self,
@@ -336,7 +368,7 @@ class Sender:
         attempts = self._session.attempts(seconds)
         if refused:
             by, refusal = refused
-            attempts.refusals.note(by, self.disclosure.failure(refusal, transaction, by))
+            attempts.refusals.note(by, self.disclosure.failure(refusal, transaction.id, by))
         try:
             return await attempts.run(attempt, first)
         except asyncio.CancelledError:
@@ -364,7 +396,7 @@ class Sender:
                 request = ledger_service_pb2.SubmitRequest(transaction=raw, wait_for=wait_for)
                 return (await node.ledger.Submit(request, timeout=seconds)).status
         except NotAccepted as error:
-            raise self.disclosure.failure(error, transaction, node) from error.__cause__
+            raise self.disclosure.failure(error, transaction.id, node) from error.__cause__
 
     def _shares_stream(self, transaction: SignedTransaction) -> bool:
         # The stream ends with the caller's key, and gRPC may drop the last answers before an error.
@@ -452,6 +484,7 @@ class Sender:
         request = ledger_service_pb2.SimulateRequest(
             operations=[each.SerializeToString() for each in operations],
             co_authors=[*co_authors, *(each.name for each in self.co_signers)],
+            is_public=current_consent().public,
         )
         check_size(request.ByteSize())
         await self.warn_before(operations, (), timeout_seconds)
@@ -459,7 +492,11 @@ class Sender:
         async def attempt(node: RemoteNode, seconds: float) -> Simulation:
             deadline = Deadline(seconds)
             node = await self.disclosure.simulator(node, operations, seconds)
-            answer = await node.ledger.Simulate(request, timeout=deadline.remaining)
+            try:
+                answer = await node.ledger.Simulate(request, timeout=deadline.remaining)
+            except grpc.aio.AioRpcError as error:
+                refusal = from_answer(error, node.address)
+                raise self.disclosure.failure(refusal, bytes(32), node) from error
             # Later reads are no older than the state that it ran on, so they can explain it.
             self._session.seen.claim(answer.receipt.height - 1, node.endpoint)
             return Simulation.from_message(answer)

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from twinledger.client.operations import Operation
+from twinledger.client.sending.consent import current_consent
 from twinledger.client.sending.transactions import Deliveries, SignedTransaction
 from twinledger.credentials.identity import Identity
 from twinledger.ledger import names
@@ -28,6 +29,7 @@ from twinledger.ledger.transaction import (
 )
 from twinledger.ledger.trees.signed_group import SIGNATURE_BYTES_MAX, TRANSACTIONS_MAX, sign_group
 from twinledger.twins.operations import registry
+from twinledger.twins.operations.exposure import PUBLIC_SALT
 
 _GROUPED_BYTES_MAX: Final = RANGES["max_transaction_bytes"][0]
 """A larger transaction is signed alone, because a path might take it over a consortium's limit."""
@@ -65,6 +67,8 @@ class Draft:
             raise LedgerError(Code.BAD_REQUEST, detail)
         named = [Author(names.IdentityName(a.name), a.public_key, SUITE_ED25519) for a in authors]
         salt = os.urandom(SALT_SIZE)
+        if current_consent().public:
+            salt = PUBLIC_SALT + salt[len(PUBLIC_SALT) :]
         self.body: bytes = build_body(chain_id, named, operations, expires_at_us, salt)
         self.id: TransactionId = transaction_id(self.body)
         self.authors: Sequence[Identity] = authors

@@ -88,6 +88,7 @@ class TypedTwins:
         unless_late: bool = False,
         readers: Iterable[str] | None = None,
         copies: Count = 0,
+        public: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
         """Sets the properties and fields that are not None. A list, map or geometry is replaced.
@@ -103,6 +104,7 @@ class TypedTwins:
             expected_version=expected_version,
             observed_at=observed_at,
             unless_late=unless_late,
+            public=public,
             readers=readers,
             copies=copies,
             timeout_seconds=timeout_seconds,
@@ -115,6 +117,8 @@ class TypedTwins:
         twin_id: TwinName,
         *series: TypedSamples,
         one_by_one: bool = False,
+        public: bool = False,
+        allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> Sequence[TransactionReceipt]:
         """Records the samples of some series, each like `Pump.temperature([(now, 20.5)])`."""
@@ -124,7 +128,12 @@ class TypedTwins:
         kinds = [each.owner for each in series]
         await self._checks.before_write(twin_id, kinds, timeout_seconds)
         receipts = await self._twins.record(
-            twin_id, samples, one_by_one=one_by_one, timeout_seconds=timeout_seconds
+            twin_id,
+            samples,
+            one_by_one=one_by_one,
+            public=public,
+            allow_commands=allow_commands,
+            timeout_seconds=timeout_seconds,
         )
         await self._checks.after_write(twin_id, kinds, receipts, timeout_seconds)
         return receipts

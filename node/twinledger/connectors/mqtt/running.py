@@ -51,6 +51,7 @@ async def run(
         max_bytes=settings.outbox.max_mib << 20,
         max_age_seconds=settings.outbox.max_age_seconds,
         one_by_one=settings.outbox.one_by_one,
+        public=settings.outbox.public,
         on_problem=on_problem,
     )
     async with outbox:

@@ -122,6 +122,7 @@ class OutboxSection(Section):
     max_mib: int = Field(default=1024, ge=1)
     max_age_seconds: float = Field(default=1.0, gt=0, le=3600)
     one_by_one: bool = False
+    public: bool = False
     inherit_from: str = ""
 
 

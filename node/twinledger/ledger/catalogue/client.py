@@ -137,6 +137,13 @@ EXCHANGE: dict[Code, Entry] = {
         " an export, or a mirror's CSV. It is checked against the ledger. Nothing was changed.",
         STATE,
     ),
+    Code.OLD_SAMPLES_WOULD_COMMAND: Entry(
+        "Old samples would make a rule command a machine now",
+        "They were not sent. Leave them out, or have the owner disable the rule meanwhile. If the"
+        " machine should act on them today, add --allow-commands, or the option allow_commands in a"
+        " program.",
+        STATE,
+    ),
     Code.WRONG_CLASS: Entry(
         "The generated class cannot hold this",
         "Use the class of the twin's model, generate it again, or read through ledger.twins.",

@@ -62,7 +62,8 @@ CONTENT: dict[Code, Entry] = {
     ),
     Code.PROPERTY_IS_PRIVATE: Entry(
         "The property is private, and cannot be changed in public",
-        "Set it for its readers, erase it, or use another name. If the transaction is in a block,"
+        "Set it for its readers, or use another name. To publish it, erase it and write it with"
+        " --public, or with the option public in a program. If the transaction is in a block,"
         " every member can see its values.",
         STATE,
     ),

@@ -21,6 +21,7 @@ from twinledger.client.ledger import Ledger, sender_of, writer_of
 from twinledger.client.operations import Operation
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
+from twinledger.client.sending.consent import consenting
 from twinledger.client.sending.sender import Sign
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.ledger.errors import Code, LedgerError
@@ -125,7 +126,7 @@ class Signer:
         actor.check()
         warnings: dict[str, None] = {}
         async with self._clients.of(actor.identity) as ledger:
-            with redirected(warnings.setdefault):
+            with redirected(warnings.setdefault), consenting(*action.consent):
                 transaction = await _first_transaction(ledger, action)
                 sent, simulation = transaction, None
                 if action.is_simulated:
@@ -138,7 +139,8 @@ class Signer:
         if draft.action.trial is None:
             return draft.simulation
         async with self._clients.of(actor.identity) as ledger:
-            with redirected(lambda _text: None):  # the draft has these warnings
+            # The draft has these warnings.
+            with redirected(lambda _text: None), consenting(*draft.action.consent):
                 return await draft.action.trial(ledger)
 
     async def confirm(self, actor: Actor, draft: Draft) -> Result:
@@ -255,7 +257,7 @@ class Signer:
                     await self._store.put(name, Stored(once.fingerprint, height, transaction))
             return transaction
 
-        with _gated(gate), redirected(request.warnings.setdefault):
+        with _gated(gate), redirected(request.warnings.setdefault), consenting(*action.consent):
             try:
                 receipt = await action.call(ledger, False)
             except Rejected as error:

@@ -1,9 +1,10 @@
 """Keeps plain values of private properties out of blocks, and from other nodes.
 
 A transaction is *suspect* if it has a plain value at, above or below a path that is private, was
-erased, or is put by the transaction itself. A suspect is executed on an overlay. If it would take
-effect, as when an administrator makes a path public, it is admitted. Otherwise it is refused with
-the code of that execution, whatever the fault is: a block would publish the value all the same.
+erased, or is put by the transaction itself. So is one with a sample under such a name, unless it is
+declared public. A suspect is executed on an overlay. If that fails, it is refused with the code of
+the failure, whatever the fault is: a block would publish the value all the same. If it would take
+effect, it is admitted only if its writer means that (`exposure.undeclared_value`).
 
 Nearly every twin has no content, and the node remembers that, so a plain write costs one lookup in
 a set. Only a suspect waits until the node has executed all that was acknowledged.
@@ -17,6 +18,7 @@ A node that lags does not know every private path. Three things make up for that
 """
 
 import asyncio
+import itertools
 import time
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, field
@@ -43,12 +45,17 @@ from twinledger.storage.chain.store import ChainStore
 from twinledger.twins import tallies
 from twinledger.twins.operations.exposure import (
     CARRIERS,
+    PUBLIC_SALT,
+    SAMPLE_CARRIERS,
     PlainValue,
     PutPaths,
     is_public,
     kept_out,
     meets_content,
+    plain_samples,
     plain_values,
+    undeclared_detail,
+    undeclared_value,
 )
 from twinledger.v1.content_pb2 import PutContent
 from twinledger.v1.operation_pb2 import AskApproval
@@ -205,12 +212,12 @@ class Screening:
         operations = prepared.transaction.operations
         for operation in operations:
             message = operation.kind.message
-            if message in CARRIERS:
+            if message in CARRIERS or message in SAMPLE_CARRIERS:
                 twin_id = operation.value.twin_id
                 is_plain = twin_id in self._without_content.twins and (
                     puts == b"" or not _may_hold(puts, twin_id)
                 )
-                if not is_plain and operation.value.changes:
+                if not is_plain and (message in SAMPLE_CARRIERS or operation.value.changes):
                     return False
             elif message is AskApproval or (message is PutContent and len(operations) > 1):
                 return False
@@ -241,9 +248,11 @@ class Screening:
         self, chain: ChainReader, prepared: Prepared, puts: bytes | None, learnt: _WithoutContent
     ) -> bool:
         """Reads the disk, in any thread. `learnt` gains what it finds to be without content."""
-        operations = _transaction(prepared).operations
+        transaction = _transaction(prepared)
+        operations = transaction.operations
         own_puts = PutPaths.of(operations) if len(operations) > 1 else None
-        for value in plain_values(operations):
+        samples = () if transaction.salt.startswith(PUBLIC_SALT) else plain_samples(operations)
+        for value in itertools.chain(plain_values(operations), samples):
             twin_id = value.twin_id
             if (
                 self._is_private(chain, value, learnt)
@@ -293,6 +302,11 @@ class Screening:
                 judge.execute(prepared)
                 if not Receipt.decode(judge.receipts[0]).committed:
                     refusals[transaction.id] = _refusal(judge.refusals[0])
+                elif not transaction.salt.startswith(PUBLIC_SALT) and (
+                    value := undeclared_value(state, transaction.operations)
+                ):
+                    reason = value.operation, undeclared_detail(value)
+                    refusals[transaction.id] = kept_out(Code.PROPERTY_IS_PRIVATE, *reason)
         return refusals
 
 

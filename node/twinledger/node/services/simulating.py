@@ -39,7 +39,14 @@ from twinledger.storage.chain.records import after_prefix
 from twinledger.twins import tallies
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.approvals import ApprovalRecord
-from twinledger.twins.operations.exposure import PlainValue, is_public, meets_content, plain_values
+from twinledger.twins.operations.exposure import (
+    PlainValue,
+    is_private,
+    kept_out,
+    plain_values,
+    undeclared_detail,
+    undeclared_value,
+)
 from twinledger.twins.reading import find_twin, load_twin
 from twinledger.twins.state_kinds import TABLE, Readers, kind_of, leaf_records
 from twinledger.twins.visibility import Visibility
@@ -59,7 +66,8 @@ def simulate(
             read; any refusal that a node gives such a transaction before it is in a block.
     """
     authors = [visibility.reader, *_co_authors(request.co_authors, visibility)]
-    return simulate_signed(request.operations, authors, visibility, chain_id)[0]
+    operations, is_public = request.operations, request.is_public
+    return simulate_signed(operations, authors, visibility, chain_id, is_public=is_public)[0]
 
 
 def simulate_signed(
@@ -67,6 +75,8 @@ def simulate_signed(
     authors: Sequence[IdentityRecord],
     visibility: Visibility[ChainReader],
     chain_id: bytes,
+    *,
+    is_public: bool = True,
 ) -> tuple[pb.SimulateResponse, bool]:
     """Simulates for any authors. Also returns whether no twin that it met can have been hidden."""
     state, agreed = _ReadableState(visibility), load_consortium(visibility.state)
@@ -77,10 +87,14 @@ def simulate_signed(
     for fault in judge.faults:
         logger.error("unexpected error in a simulation, please report it", exc_info=fault.error)
     settled = Settled.of(height, 0, time_us, judge.receipts[0], judge.refusals)
-    if settled.refusal and (value := _private_null(transaction, visibility)):
-        detail = f"a private property lies at, above or below {value.change.rule_path}"
-        code, author = Code.PROPERTY_IS_PRIVATE.value, visibility.reader.identity
-        settled.refusal = Refusal(0, code, value.operation, author, f"{detail} of {value.twin_id}")
+    code, author = Code.PROPERTY_IS_PRIVATE.value, visibility.reader.identity
+    if settled.refusal:
+        if value := _private_null(transaction, visibility, is_public=is_public):
+            path = f"{value.change.rule_path} of {value.twin_id}"
+            detail = f"a private property lies at, above or below {path}"
+            settled.refusal = Refusal(0, code, value.operation, author, detail)
+    elif not is_public and (value := undeclared_value(visibility.state, transaction.operations)):
+        raise kept_out(Code.PROPERTY_IS_PRIVATE, value.operation, undeclared_detail(value))
     receipt = block_pb2.Receipt()
     render_receipt(receipt, settled, visibility.reader)
     twin_ids = sorted({update.twin_id for update in judge.updates})
@@ -93,20 +107,22 @@ def simulate_signed(
 
 
 def _private_null(
-    transaction: Transaction, visibility: Visibility[ChainReader]
+    transaction: Transaction, visibility: Visibility[ChainReader], *, is_public: bool
 ) -> PlainValue | None:
-    """Returns the first null for a path that is private to the caller, if it may know that."""
+    """Returns the first null for a path that is private to the caller, if it may know that.
+
+    It may if it can read or write the path, or record samples under its name.
+    """
     state, caller = visibility.state, visibility.reader
     for value in plain_values(transaction.operations):
         twin_id, path = value.twin_id, value.change.rule_path
-        if value.change.value is not None or not tallies.content_count(state, twin_id):
-            continue
-        if meets_content(state, value) and not is_public(state, value):
+        if value.change.value is None and is_private(state, value):
             access = visibility.access(load_twin(state, twin_id))
             may = {each for each in Permission if access.decide(caller, each, path).allowed}
             is_erased = not tallies.meets_content(state, twin_id, path, erased=False)
-            may_release = is_erased and Permission.ADMINISTER in may
-            if may & {Permission.READ, Permission.WRITE} and not may_release:
+            releases = is_public and is_erased and Permission.ADMINISTER in may
+            records = access.decide(caller, Permission.WRITE, f"telemetry/{value.change.path}")
+            if (may & {Permission.READ, Permission.WRITE} or records.allowed) and not releases:
                 return value
     return None
 

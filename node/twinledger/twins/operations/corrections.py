@@ -65,6 +65,11 @@ class RecountSamples:
     changes: tuple[SampleChange, ...]
     changes_work: int
 
+    @property
+    def twin_id(self) -> TwinId:
+        """The twin of its series."""
+        return self.hour.twin_id
+
 
 def _read_recount(message: telemetry_pb2.RecountSamples, limits: Limits) -> RecountSamples:
     hour = _read_hour(message.twin_id, message.series, message.hour_us, limits)

@@ -2,7 +2,11 @@
 
 Execution rejects such a transaction, but a rejected transaction is in a block too, where every
 member reads it for ever. So nodes refuse it before that, and clients keep it from the nodes of
-other members. Nothing here is part of execution.
+other members.
+
+Execution accepts two kinds of such values: one for an erased path, and a sample under the name of a
+private property. Nodes refuse those too, unless the writer declares the transaction public. It does
+so in the salt, which is signed, travels with the transaction, and means nothing to execution.
 """
 
 from __future__ import annotations
@@ -14,29 +18,45 @@ from typing import Final, NamedTuple
 from google.protobuf.message import Message
 
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.names import TwinId
+from twinledger.ledger.names import PropertyPath, Section, TwinId
 from twinledger.ledger.state import CountedState
 from twinledger.twins import state_keys, tallies
 from twinledger.twins.operations.lifecycle import Change
 from twinledger.twins.operations.parsed import ParsedOperation
 from twinledger.twins.records import Action
-from twinledger.v1 import content_pb2, operation_pb2
+from twinledger.v1 import content_pb2, operation_pb2, telemetry_pb2
 
 CARRIERS: Final[frozenset[type[Message]]] = frozenset(
     {operation_pb2.CreateTwin, operation_pb2.UpdateTwin, operation_pb2.MigrateTwin}
 )
 """The operations that carry values of properties. Each has a `twin_id` and `changes`."""
 
+SAMPLE_CARRIERS: Final[frozenset[type[Message]]] = frozenset(
+    {telemetry_pb2.Record, telemetry_pb2.RecountSamples, telemetry_pb2.CorrectSamples}
+)
+"""The operations that carry new values of samples. Each has a `twin_id`."""
+
+PUBLIC_SALT: Final = b"PUB!"
+"""The beginning of the salt of a transaction that its writer declares public."""
+HOW_TO_PUBLISH: Final = (
+    "To show it to every member for ever, add --public, or the option public of the SDK, REST or"
+    " connector, which release 1.1.0 lacks"
+)
+
 _KEPT_OUT: Final = "it was kept out of the blocks (operation {}, counted from 0)"
 _KEPT_OUT_END: Final = re.compile(re.escape(_KEPT_OUT).replace(r"\{\}", r"(\d{1,9})") + "$")
 
 
 class PlainValue(NamedTuple):
-    """A change that sets or increments a property, with the position of its operation."""
+    """A change that sets or increments a property, with the position of its operation.
+
+    With `is_sample`, the change stands for the samples of the series with its path.
+    """
 
     operation: int
     twin_id: TwinId
     change: Change
+    is_sample: bool = False
 
 
 def path_of(change: operation_pb2.PropertyChange) -> str:
@@ -59,6 +79,60 @@ def plain_values(operations: Sequence[ParsedOperation]) -> Iterator[PlainValue]:
             for change in operation.value.changes:
                 if change.kind is not Action.DELETE:
                     yield PlainValue(index, operation.value.twin_id, change)
+
+
+def plain_samples(operations: Sequence[ParsedOperation]) -> Iterator[PlainValue]:
+    """Yields each series that gets a new value, as a change of its name in either section."""
+    for index, operation in enumerate(operations):
+        if operation.kind.message is operation_pb2.AskApproval:
+            yield from (
+                it._replace(operation=index) for it in plain_samples(operation.value.operations)
+            )
+        elif operation.kind.message in SAMPLE_CARRIERS:
+            for series in _series_with_values(operation):
+                for section in Section:
+                    change = Change(series, section, Action.SET, None)
+                    yield PlainValue(index, operation.value.twin_id, change, is_sample=True)
+
+
+def _series_with_values(operation: ParsedOperation) -> Iterable[PropertyPath]:
+    value = operation.value
+    if operation.kind.message is telemetry_pb2.Record:
+        return dict.fromkeys(each.series for each in value.batches)
+    return () if all(each.withdrawn for each in value.changes) else (value.hour.series,)
+
+
+def undeclared_value(
+    state: CountedState, operations: Sequence[ParsedOperation]
+) -> PlainValue | None:
+    """Returns the first value that only a transaction declared public may have.
+
+    The operations must succeed on the state. Erasing a path earlier among them declares it too.
+    """
+    puts = PutPaths.of(operations)
+    for value in plain_samples(operations):
+        if is_private(state, value) or puts.meets(value.twin_id, value.change.rule_path):
+            return value
+    erasures = [it.value for it in operations if it.kind.message is content_pb2.EraseContent]
+    erased = PutPaths((each.twin_id, each.path) for each in erasures)
+    for value in plain_values(operations):
+        if is_private(state, value) and not erased.meets(value.twin_id, value.change.rule_path):
+            return value
+    return None
+
+
+def undeclared_detail(value: PlainValue) -> str:
+    """Returns why the result of `undeclared_value` is refused, and how to publish it."""
+    if value.is_sample:
+        subject = f"the series {value.change.path} of {value.twin_id}"
+        return f"{subject} has the name of a private property. {HOW_TO_PUBLISH}"
+    return f"{value.change.rule_path} of {value.twin_id} was private. {HOW_TO_PUBLISH}"
+
+
+def is_private(state: CountedState, value: PlainValue) -> bool:
+    """Returns whether its path is private, or was erased and has not been made public."""
+    has_content = tallies.content_count(state, value.twin_id) > 0
+    return has_content and meets_content(state, value) and not is_public(state, value)
 
 
 def meets_content(state: CountedState, value: PlainValue) -> bool:

@@ -592,7 +592,9 @@ type SimulateRequest struct {
 	// Its serialized Operations, in order.
 	Operations [][]byte `protobuf:"bytes,1,rep,name=operations,proto3" json:"operations,omitempty"`
 	// Its other authors, member/name each. Only admins and auditors may name any.
-	CoAuthors     []string `protobuf:"bytes,2,rep,name=co_authors,json=coAuthors,proto3" json:"co_authors,omitempty"`
+	CoAuthors []string `protobuf:"bytes,2,rep,name=co_authors,json=coAuthors,proto3" json:"co_authors,omitempty"`
+	// Whether the transaction would be declared public, as TransactionBody.salt describes.
+	IsPublic      bool `protobuf:"varint,3,opt,name=is_public,json=isPublic,proto3" json:"is_public,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -639,6 +641,13 @@ func (x *SimulateRequest) GetCoAuthors() []string {
 		return x.CoAuthors
 	}
 	return nil
+}
+
+func (x *SimulateRequest) GetIsPublic() bool {
+	if x != nil {
+		return x.IsPublic
+	}
+	return false
 }
 
 // What a transaction would do as the only one of the next block.
@@ -2674,13 +2683,14 @@ const file_twinledger_v1_ledger_service_proto_rawDesc = "" +
 	"\ftransactions\x18\x01 \x03(\fR\ftransactions\x121\n" +
 	"\bwait_for\x18\x02 \x01(\x0e2\x16.twinledger.v1.WaitForR\awaitFor\"M\n" +
 	"\x14SubmitStreamResponse\x125\n" +
-	"\aresults\x18\x01 \x03(\v2\x1b.twinledger.v1.SubmitResultR\aresults\"P\n" +
+	"\aresults\x18\x01 \x03(\v2\x1b.twinledger.v1.SubmitResultR\aresults\"m\n" +
 	"\x0fSimulateRequest\x12\x1e\n" +
 	"\n" +
 	"operations\x18\x01 \x03(\fR\n" +
 	"operations\x12\x1d\n" +
 	"\n" +
-	"co_authors\x18\x02 \x03(\tR\tcoAuthors\"\x9c\x01\n" +
+	"co_authors\x18\x02 \x03(\tR\tcoAuthors\x12\x1b\n" +
+	"\tis_public\x18\x03 \x01(\bR\bisPublic\"\x9c\x01\n" +
 	"\x10SimulateResponse\x120\n" +
 	"\areceipt\x18\x01 \x01(\v2\x16.twinledger.v1.ReceiptR\areceipt\x12+\n" +
 	"\x06before\x18\x02 \x03(\v2\x13.twinledger.v1.TwinR\x06before\x12)\n" +

@@ -34,6 +34,8 @@ type TransactionBody struct {
 	// The last block time at which this may be executed; microseconds since 1970.
 	ExpiresAtUs int64 `protobuf:"varint,3,opt,name=expires_at_us,json=expiresAtUs,proto3" json:"expires_at_us,omitempty"`
 	// 16 random bytes. They make the id unique and salt the property leaves that this transaction writes.
+	// If the first four are "PUB!" instead, the authors declare it public: nodes then admit a value for
+	// an erased private path, and samples under the name of a private property.
 	Salt []byte `protobuf:"bytes,4,opt,name=salt,proto3" json:"salt,omitempty"`
 	// The operations, executed in order; all take effect or none.
 	Operations    []*Operation `protobuf:"bytes,5,rep,name=operations,proto3" json:"operations,omitempty"`

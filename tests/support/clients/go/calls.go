@@ -34,6 +34,7 @@ var calls = map[string]func(context.Context, *client, request) (any, error){
 		return receiptJSON(c.Twins.Update(ctx, tl.Update{
 			Twin: r.Twin, Delete: r.Delete, Set: r.Set.values(), Increment: r.Increment.values(),
 			Desired: r.Desired.values(), ExpectedVersion: r.ExpectedVersion, ObservedAt: r.ObservedAt.time(),
+			Public: r.Public,
 		}))
 	},
 	"relate": func(ctx context.Context, c *client, r request) (any, error) {
@@ -68,7 +69,7 @@ func record(ctx context.Context, c *client, r request) (any, error) {
 			return tl.Sample{Time: pair.([]any)[0].(time.Time), Value: pair.([]any)[1]}
 		})
 	}
-	_, err := c.Twins.Record(ctx, tl.Record{Twin: r.Twin, Samples: samples})
+	_, err := c.Twins.Record(ctx, tl.Record{Twin: r.Twin, Samples: samples, Public: r.Public})
 	return nil, err
 }
 

@@ -32,6 +32,7 @@ type request struct {
 	Samples                                    value
 	ObservedAt                                 value   `json:"observed_at"`
 	ExpectedVersion                            *uint64 `json:"expected_version"`
+	Public                                     bool
 	AfterVersion                               uint64  `json:"after_version"`
 	TimeoutSeconds                             float64 `json:"timeout_seconds"`
 	LifetimeSeconds                            float64 `json:"lifetime_seconds"`

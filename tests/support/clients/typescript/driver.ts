@@ -18,6 +18,7 @@ type Request = Record<Texts, string> &
   Partial<Record<"model" | "error" | "after", string>> &
   Partial<Record<"signer" | "discover" | "verify" | "certified", boolean>> &
   Partial<Record<"expected_version" | "after_version", number>> &
+  Partial<Record<"public", boolean>> &
   Partial<Record<"timeout_seconds" | "lifetime_seconds", number>> &
   Pick<tl.operations.Update, "set" | "desired" | "increment" | "delete"> &
   Pick<tl.operations.Relation, "properties"> & {
@@ -44,13 +45,13 @@ const CALLS: Record<string, (ledger: tl.Ledger, request: Request) => Promise<unk
   async update({ twins }, request) {
     const { twin, set, desired, increment, expected_version, observed_at } = request;
     const changes = { set, desired, increment, delete: request.delete };
-    const options = { expectedVersion: expected_version, observedAt: observed_at };
+    const options = { expectedVersion: expected_version, observedAt: observed_at, public: request.public };
     return receiptJson(await twins.update(twin, { ...changes, ...options, ...timeout(request) }));
   },
   relate: ({ twins }, { twin, name, target, properties }) =>
     twins.relate(twin, name, target, { properties }).then(receiptJson),
-  async record({ twins }, { twin, samples }) {
-    await twins.record(twin, samples);
+  async record({ twins }, { twin, samples, public: isPublic }) {
+    await twins.record(twin, samples, { public: isPublic });
   },
   async command({ twins }, { twin, name, value, within_seconds }) {
     const outcome = await twins.command(twin, name, value, { withinMs: within_seconds * 1000 });

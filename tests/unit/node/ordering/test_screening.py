@@ -26,9 +26,10 @@ PUT = op.put_content("a", "reported/x", bytes(range(32)), ["member:utility"])
 PLAIN = op.update_twin("a", set={"x": "secret"})
 
 
-def signed(here: World, *operations: op.Operation) -> bytes:
+def signed(here: World, *operations: op.Operation, mark: bytes = b"") -> bytes:
+    salt = mark + os.urandom(16 - len(mark))
     expires_at_us = time.time_ns() // 1000 + 600_000_000
-    return sign(here.chain.genesis.chain_id, [ADMIN], operations, expires_at_us, os.urandom(16))
+    return sign(here.chain.genesis.chain_id, [ADMIN], operations, expires_at_us, salt)
 
 
 async def execute(here: World, *operations: op.Operation) -> None:
@@ -45,8 +46,8 @@ def leader_has_committed(here: World, height: int) -> AsyncMock:
     return question
 
 
-async def status_of(here: World, *operations: op.Operation) -> Any:
-    ((_, status),) = await here.submission.submit([signed(here, *operations)], CALLER)
+async def status_of(here: World, *operations: op.Operation, mark: bytes = b"") -> Any:
+    ((_, status),) = await here.submission.submit([signed(here, *operations, mark=mark)], CALLER)
     return status.code if isinstance(status, LedgerError) else status
 
 
@@ -88,10 +89,26 @@ async def test_a_node_that_lags_behind_an_erasure_does_not_refuse_by_it(tmp_path
     with world(tmp_path) as here:
         await execute(here, op.create_twin("a"), PUT)
         leader_has_committed(here, 2)
-        waiting = asyncio.create_task(status_of(here, PLAIN))
+        waiting = asyncio.create_task(status_of(here, PLAIN, mark=b"PUB!"))
         await asyncio.sleep(0)
         await execute(here, op.erase_content("a", "reported/x"))
         assert await waiting == Waiting()
+        assert await status_of(here, PLAIN) is Code.PROPERTY_IS_PRIVATE
+
+
+@looped
+async def test_a_put_in_the_log_holds_up_the_samples_of_its_name(tmp_path: Path) -> None:
+    sample = op.record("a", {"x": [(1_735_732_800_000_000, 1.5)]})
+    with world(tmp_path) as here:
+        await execute(here, op.create_twin("a"))
+        assert await status_of(here, sample) == Waiting()
+        leader_has_committed(here, 2)
+        here.node.replica.unexecuted_puts.logged([logged(2, signed(here, PUT))], Block.of)
+        waiting = asyncio.create_task(status_of(here, sample))
+        await asyncio.sleep(0)
+        await execute(here, PUT)
+        assert await waiting is Code.PROPERTY_IS_PRIVATE
+        assert await status_of(here, sample, mark=b"PUB!") == Waiting()
 
 
 @looped

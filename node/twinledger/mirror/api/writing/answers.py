@@ -77,7 +77,7 @@ class UnknownOutcome(ErrorBody):
 
 async def run(write: Write, action: Action, twin_id: str = "") -> Written:
     """Submits an action, asks for its approval or tries it out, as the request says."""
-    signer, actor = write.signer, write.actor
+    signer, actor, action = write.signer, write.actor, replace(action, consent=write.consent)
     if (reason := write.request.query_params.get("ask")) is not None:
         action = ask_approval(action, reason, write.subjects("approvers") or ())
     try:

@@ -54,6 +54,14 @@ _OPTIONS: Final[dict[str, tuple[Schema, str]]] = {
         _SUBJECTS,
         "Keep it private, for your member and these subjects, such as `member:maker`.",
     ),
+    "public": (
+        {"type": "boolean", "default": False},
+        "Record it for every member and for ever, though it has the name of a private property.",
+    ),
+    "allow_commands": (
+        {"type": "boolean", "default": False},
+        "Go on even if old samples make a rule send a command or set a desired value, today.",
+    ),
     "ask": (
         _TEXT,
         "Only ask for the approval of those whose signatures it needs, for this reason.",

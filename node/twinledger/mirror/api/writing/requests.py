@@ -14,6 +14,7 @@ from typing import Final, TypeVar, TypeVarTuple
 from fastapi import Request
 
 from twinledger.client.records.receipts import Wait
+from twinledger.client.sending.consent import Consent
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import escape_twin_id
@@ -106,6 +107,11 @@ class Write:
     def is_dry_run(self) -> bool:
         """Whether nothing is to be signed."""
         return self._choice("dry_run", "false", "true") == "true"
+
+    @property
+    def consent(self) -> Consent:
+        """The refusals that the caller overrides."""
+        return Consent(*(self._choice(it, "false", "true") == "true" for it in Consent._fields))
 
     @cached_property
     def waits_for_mirror(self) -> bool:

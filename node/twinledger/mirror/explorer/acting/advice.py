@@ -37,6 +37,10 @@ _ADVICE: Final = {
     Code.NOT_APPROVABLE: "Make this change without the private value or file.",
     Code.NODES_NOT_READY: "Vote for it once those nodes are upgraded and running.",
     Code.NO_OPEN_ALARM: "Somebody has closed it meanwhile.",
+    Code.OLD_SAMPLES_WOULD_COMMAND: (
+        "Nothing was changed. Have the owner disable the rule meanwhile, or go back and choose"
+        " “Go on” if the machine should act today."
+    ),
     Code.PROTOCOL_TOO_OLD: "The members must first vote for the newer protocol.",
     Code.RULE_VIOLATED: "Enter what the rule allows. If it is wrong, tell the twin's owner.",
     Code.VERSION_MISMATCH: f"Somebody else has changed it meanwhile. {_RELOAD}",

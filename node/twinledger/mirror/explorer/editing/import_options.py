@@ -63,6 +63,8 @@ OPTIONS: Final = {
     "correct": _Option("Reason to correct conflicting readings"),
     "skip_refused": _Option("Skip refused rows", "", _YES),
     "create_missing": _Option("Create missing twins", "", _YES),
+    "public": _Option("Publish private names", "", _YES),
+    "allow_commands": _Option("Let old readings command machines", "", _YES),
 }
 TAGS: Final = "Table of tags"
 _LABELS: Final = {key: each.label for key, each in OPTIONS.items()} | {"tags": TAGS}
@@ -150,4 +152,6 @@ def choices_of(texts: forms.Fields) -> Choices:
         skip_refused=texts.get("skip_refused") == "yes",
         create_missing=texts.get("create_missing") == "yes",
         reason=forms.one_line(texts.get("correct", "")),
+        public=texts.get("public") == "yes",
+        allow_commands=texts.get("allow_commands") == "yes",
     )

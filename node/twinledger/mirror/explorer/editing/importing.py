@@ -36,12 +36,17 @@ _ADVICE: Final = {
     Code.FILE_AMBIGUOUS: "Fill in the fields above, and show the plan again.",
     Code.IMPORT_REFUSED: "Correct these rows in the file, or set “Skip refused rows”.",
     Code.IMPORT_CONFLICT: "Check the time zone and the twin, or set “On a conflict”.",
+    Code.OLD_SAMPLES_WOULD_COMMAND: (
+        "Nothing was recorded. Have the owner disable the rule meanwhile, or set “Let old readings"
+        " command machines”."
+    ),
     Code.IMPORT_INCOMPLETE: "Show the plan again: it has only what is missing.",
     Code.CONFIRMATION_OUTDATED: "Nothing was recorded. Show the plan again.",
 }
 _DECIDING: Final = {
     Code.IMPORT_REFUSED: ["skip_refused"],
     Code.IMPORT_CONFLICT: ["on_conflict", "correct"],
+    Code.OLD_SAMPLES_WOULD_COMMAND: ["allow_commands"],
 }
 
 _logger = logging.getLogger(__name__)
@@ -276,6 +281,8 @@ def _result(result: ImportResult) -> None:
                 elements.text(f", in {plural(result.transactions, 'transaction')} up to ")
                 elements.block_link(result.height)
             elements.text(".")
+        for each in result.firings:
+            elements.line(each.sentence(is_done=True))
         if result.rejections:
             elements.alarm("The ledger rejected a part of it.")
             _lines([*map(str, result.rejections)])

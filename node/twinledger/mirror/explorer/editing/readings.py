@@ -4,6 +4,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
+from twinledger.client.sending.consent import Consent
 from twinledger.ledger.canonical import Timestamp
 from twinledger.mirror.explorer import elements, vocabulary, words
 from twinledger.mirror.explorer.acting import forms, wording
@@ -19,6 +20,8 @@ from twinledger.mirror.reading.view import View
 from twinledger.mirror.signing.actions import twins as actions
 
 _LISTED: Final = 8
+_ALLOW: Final = "allow_commands"
+_ALLOW_LABEL: Final = "If a rule would command a machine"
 
 
 def _listed(view: View, twin_id: str, key: str, from_us: int | None) -> list[Sample]:
@@ -90,6 +93,7 @@ def _open_form(visit: Visit, twin_id: str, key: str, model: Vocabulary, sample: 
             raise inputs.missing("give a reason")
         reading = twin_id, key.partition("/")[2], Timestamp(sample.time_us), value
         action = actions.correct(*reading, reason=reason, old=sample.value, withdrawn=is_withdrawn)
+        action = replace(action, consent=Consent(allow_commands=fields.get(_ALLOW) == "yes"))
         verb = "Withdraw" if is_withdrawn else "Correct"
         rows = [wording.Row(f"Recorded for {when}", _text(model, key, sample))]
         details = partial(wording.add_rows, rows)
@@ -101,6 +105,7 @@ def _open_form(visit: Visit, twin_id: str, key: str, model: Vocabulary, sample: 
             inputs.add(entry)
             forms.reason_area("Reason", required=True)
             elements.note("The old value stays in the history, with your name and your reason.")
+            forms.select(_ALLOW_LABEL, _ALLOW, {"": "Stop", "yes": "Go on: it acts today"}, "")
             with elements.line(classes="beside decision"):
                 forms.submit_button("Review")
                 forms.submit_button("Withdraw it instead", "button", name="withdraw", value="yes")

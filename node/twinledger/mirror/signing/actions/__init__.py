@@ -14,6 +14,7 @@ from twinledger.client.records.approvals import AskedApproval
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.sending.asking import EXPIRES_SECONDS
+from twinledger.client.sending.consent import NO_CONSENT, Consent
 from twinledger.ledger.errors import Code, LedgerError
 
 
@@ -27,11 +28,13 @@ class Action:
             staged any content. Both calls must come to the same operations.
         is_simulated: False if the call tries its operations out by itself.
         trial: Returns the effect of such a call, or None if the actor may not see it.
+        consent: The refusals that the actor has chosen to override.
     """
 
     call: Callable[[Ledger, bool], Awaitable[TransactionReceipt]]
     is_simulated: bool = True
     trial: Callable[[Ledger], Awaitable[Simulation | None]] | None = None
+    consent: Consent = NO_CONSENT
 
 
 def submit(*operations: Operation) -> Action:
@@ -62,7 +65,7 @@ def ask_approval(
     async def trial(ledger: Ledger) -> Simulation | None:
         return (await ask(ledger, dry_run=True)).preview.simulation
 
-    return Action(call, is_simulated=False, trial=trial)
+    return Action(call, is_simulated=False, trial=trial, consent=action.consent)
 
 
 def present(receipt: TransactionReceipt | None) -> TransactionReceipt:

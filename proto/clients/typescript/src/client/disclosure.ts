@@ -3,7 +3,8 @@
  *
  * A node refuses a plain value for a private path, but by then it has seen the value. The own
  * member's node may see it. Any other node gets a plain value only after a node has said that its
- * path is not private. The question is a simulation that sets the paths to null.
+ * path is not private. The question is a simulation that sets the paths to null. A sample
+ * counts as a value for its series' name in both sections. Any node may get what is declared public.
  *
  * The own member's node is asked, since another could deny that a path is private. Only if that one
  * does not answer is the recipient's word taken.
@@ -23,7 +24,7 @@ import { Limit } from "./limit.js";
 import type { RemoteNode } from "./nodes.js";
 import { isPublic, overlap, type Twin } from "./records.js";
 import type { Session } from "./session.js";
-import type { OperationInput, SignedTransaction } from "./signing.js";
+import { type OperationInput, PUBLIC_SALT, type SignedTransaction } from "./signing.js";
 
 const { getHead, getReadHeight, getTransaction, simulate } = LedgerService.method;
 
@@ -59,6 +60,12 @@ export class PlainValues {
           if (change.case === "delete") this.deleted.push(twinId);
           else if (!erased.has(whole)) this.paths.add(whole);
         }
+      } else if (kind.case === "record") {
+        for (const { series } of kind.value.batches) this.#addSeries(kind.value.twinId, series);
+      } else if (kind.case === "correctSamples" || kind.case === "recountSamples") {
+        const { twinId, series, changes } = kind.value;
+        if (changes.some(({ change }) => change.case === "newValue"))
+          this.#addSeries(twinId, series);
       } else if (kind.case === "askApproval") {
         // No erasure frees a path for an operation that waits.
         for (const each of kind.value.operations) {
@@ -72,6 +79,10 @@ export class PlainValues {
     }
   }
 
+  #addSeries(twinId: string, series: string): void {
+    this.paths.add(`${twinId}/reported/${series}`).add(`${twinId}/desired/${series}`);
+  }
+
   /** One of the paths that lies at, above or below one that the transaction makes private. */
   get put(): string | undefined {
     const meets = (path: string) => this.puts.some((put) => overlap(path, put));
@@ -79,7 +90,7 @@ export class PlainValues {
   }
 }
 
-/** The private paths that reads have shown. A node would publish a value for an erased one. */
+/** The private paths that reads have shown. A node of 1.1.0 would publish an erased one. */
 export class PrivatePaths {
   readonly #byTwin = new Map<string, string[]>();
 
@@ -102,7 +113,7 @@ export class PrivatePaths {
   /** Throws PROPERTY_IS_PRIVATE if an operation has a plain value for one of them. */
   check(operation: Operation): void {
     const path = [...new PlainValues([operation]).paths].find((each) => this.has(each));
-    const detail = "was not sent; to publish an erased path, use ledger.submit";
+    const detail = "was not sent; to publish an erased path or such a sample, pass public: true";
     if (path) fail("PROPERTY_IS_PRIVATE", `${excerpt(path)} ${detail}`);
   }
 }
@@ -128,6 +139,7 @@ export class Disclosure {
   ): Promise<RemoteNode> {
     if (node.isOwn) return node;
     const body = bodyOf(transaction);
+    if (PUBLIC_SALT.every((byte, index) => body.salt[index] === byte)) return node;
     const values = new PlainValues(body.operations);
     for (const twinId of values.deleted) this.#public.delete(twinId);
     let hidden: string | undefined;

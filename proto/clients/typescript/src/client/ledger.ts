@@ -166,9 +166,9 @@ export class Ledger {
     options: Omit<WriteOptions, "certified"> & { lifetimeMs?: number } = {},
   ): Promise<SignedTransaction> {
     checkCount(arguments, 2);
-    const limit = this.#session.limit(options, "authors", "lifetimeMs");
+    const limit = this.#session.limit(options, "authors", "lifetimeMs", "public");
     const lifetimeMs = positive("lifetimeMs", options.lifetimeMs ?? LIFETIME_MS, LIFETIME_MS_MAX);
-    return this.#sender.sign(this.#sender.draft(operations, options.authors, lifetimeMs), limit);
+    return this.#sender.sign(this.#sender.draft(operations, options, lifetimeMs), limit);
   }
 
   /** Sends a signed transaction, and ends as `submit` does. Sending it again is always safe. */

@@ -41,6 +41,11 @@ export interface SendOptions extends CallOptions {
 export interface WriteOptions extends SendOptions {
   /** All who sign. The first one's member owns new twins. Default: the client's identity. */
   authors?: readonly Identity[];
+  /**
+   * Show the values to every member for ever, also those for an erased private path and samples
+   * under the name of a private property.
+   */
+  public?: boolean;
 }
 
 /** Every consortium allows twice this lifetime. */
@@ -66,14 +71,15 @@ export class Sender {
     this.#disclosure = new Disclosure(session, reads.privatePaths);
   }
 
-  draft(operations: Operations, authors?: readonly Identity[], lifetimeMs = LIFETIME_MS): Draft {
+  draft(operations: Operations, options: WriteOptions = {}, lifetimeMs = LIFETIME_MS): Draft {
     const { chainId, identity } = this.session.nodes.caller;
-    return new Draft(chainId, authors ?? [identity], operations, this.session.nowUs, lifetimeMs);
+    const authors = options.authors ?? [identity];
+    return new Draft(chainId, authors, operations, this.session.nowUs, lifetimeMs, options.public);
   }
 
   async submit(operations: Operations, options: WriteOptions): Promise<Receipt> {
-    const limit = this.session.limit(options, "authors", "certified");
-    const transaction = await this.sign(this.draft(operations, options.authors), limit);
+    const limit = this.session.limit(options, "authors", "certified", "public");
+    const transaction = await this.sign(this.draft(operations, options), limit);
     return this.send(transaction, limit, options);
   }
 

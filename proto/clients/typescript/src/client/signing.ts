@@ -27,6 +27,8 @@ import { checkText } from "./values.js";
 export type OperationInput = MessageInitShape<typeof OperationSchema>;
 
 const SALT_BYTES = 16;
+/** The beginning of the salt of a transaction that is declared public. */
+export const PUBLIC_SALT: Uint8Array = Buffer.from("PUB!");
 const GROUP_MAX = 64;
 /** The first byte of a group's signature. */
 const GROUP_SUITE = Uint8Array.of(2);
@@ -120,17 +122,19 @@ export class Draft {
     input: OperationInput | readonly OperationInput[],
     nowUs: bigint,
     lifetimeMs: number,
+    isPublic: unknown = false,
   ) {
     const operations = [input].flat().map((each) => checkOperation(each, nowUs));
     if (operations.length === 0) fail("NO_OPERATIONS");
     if (!Array.isArray(authors) || !authors[0]) fail("BAD_REQUEST", "authors lists all who sign");
+    if (typeof isPublic !== "boolean") fail("BAD_REQUEST", "public is true or false");
     const body = create(TransactionBodySchema, {
       chainId,
       authors: authors
         .map(checkIdentity)
         .map(({ name, publicKey }) => ({ identity: name, publicKey, suite: 1 })),
       expiresAtUs: nowUs + BigInt(Math.round(lifetimeMs * 1000)),
-      salt: nextSalt(),
+      salt: isPublic ? Buffer.concat([PUBLIC_SALT, nextSalt()], SALT_BYTES) : nextSalt(),
       operations,
     });
     try {

@@ -47,7 +47,7 @@ export interface WatchOptions extends CallOptions {
   after?: string;
 }
 
-export interface CommandOptions extends Omit<WriteOptions, "certified"> {
+export interface CommandOptions extends Omit<WriteOptions, "certified" | "public"> {
   /** How long a device has to answer; at most a day. Default: 30 seconds. */
   withinMs?: number;
   /** The one identity that may answer. */
@@ -116,10 +116,11 @@ export class Twins {
     build: (rest: Omit<T, keyof WriteOptions>) => Operation,
   ): Promise<Receipt> {
     checkObject(options);
-    const { authors, certified, timeoutMs, signal, ...rest } = options;
+    const { authors, certified, timeoutMs, signal, public: isPublic, ...rest } = options;
     const operation = build(rest);
-    this.#reads.privatePaths.check(operation);
-    return this.#sender.submit(operation, { authors, certified, timeoutMs, signal });
+    if (!isPublic) this.#reads.privatePaths.check(operation);
+    const sending = { authors, certified, timeoutMs, signal, public: isPublic };
+    return this.#sender.submit(operation, sending);
   }
 
   /** Returns a twin, no older than this client's last write. Throws TWIN_NOT_FOUND. */

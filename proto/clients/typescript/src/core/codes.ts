@@ -241,6 +241,8 @@ export type Code =
   | "OUT_OF_FILES"
   | "PROTOCOL_UNKNOWN"
   | "NODES_NOT_READY"
+  | "ADDRESS_UNUSABLE"
+  | "IDENTITY_NEEDED"
   | "SNAPSHOT_INVALID"
   | "BACKUP_INVALID"
   | "SNAPSHOT_GONE"
@@ -350,6 +352,7 @@ export type Code =
   | "IMPORT_CONFLICT"
   | "SAMPLE_AMBIGUOUS"
   | "SAMPLES_NEEDED"
+  | "OLD_SAMPLES_WOULD_COMMAND"
   | "WRONG_CLASS"
   | "IMPORT_INCOMPLETE"
   | "EXPORT_FAILED"
@@ -501,7 +504,7 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   READERS_DIFFER: {"sentence": "You did not name the present readers of the private value or file", "nextStep": "Name the present readers, or change them first with `twinledger twin share TWIN CONTENT_NAME SUBJECT --profile PROFILE` or `twinledger twin unshare TWIN CONTENT_NAME SUBJECT --profile PROFILE`."},
   BAD_READERS: {"sentence": "The readers are not allowed", "nextStep": "Name 1 to 32 members or identities that exist, as member:NAME or identity:MEMBER/NAME, each once; `twinledger consortium show --profile PROFILE` lists the members. What everyone may read is an ordinary property."},
   READER_LEFT: {"sentence": "The reader's member is not in the consortium any more", "nextStep": "Leave that reader out. It gets nothing new, and nobody can make it delete what it has."},
-  PROPERTY_IS_PRIVATE: {"sentence": "The property is private, and cannot be changed in public", "nextStep": "Set it for its readers, erase it, or use another name. If the transaction is in a block, every member can see its values."},
+  PROPERTY_IS_PRIVATE: {"sentence": "The property is private, and cannot be changed in public", "nextStep": "Set it for its readers, or use another name. To publish it, erase it and write it with --public, or with the option public in a program. If the transaction is in a block, every member can see its values."},
   PROPERTY_IS_PUBLIC: {"sentence": "The property is public, and cannot be private as well", "nextStep": "Use another name, or delete the public property first. Its old values stay in the history for every member."},
   TOO_MUCH_CONTENT: {"sentence": "The twin has too many private values and files", "nextStep": "Use a name again, or use another twin. Erased ones count too."},
   CONTENT_MISMATCH: {"sentence": "The bytes are not those that the ledger vouches for", "nextStep": "Do not use them. If a node sent them, tell its operator and ask another holder; if they are from a file, check that it is the right one and has not changed."},
@@ -617,6 +620,8 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   OUT_OF_FILES: {"sentence": "The process may open no more files", "nextStep": "Raise the limit of open files (LimitNOFILE, ulimit -n). Nothing is wrong with the disk.", "waitingHelps": true},
   PROTOCOL_UNKNOWN: {"sentence": "The members agreed on a protocol version that this program does not know", "nextStep": "Install a version of twinledger that knows it, and start the node or the client again."},
   NODES_NOT_READY: {"sentence": "The ledger would stop, because too few nodes are ready for the new protocol", "nextStep": "Have those nodes upgraded and running first, or add --force if they will be in time."},
+  ADDRESS_UNUSABLE: {"sentence": "The node could not be reached at its new address", "nextStep": "Nothing was sent. Correct the address, or add --force if it will lead to this node."},
+  IDENTITY_NEEDED: {"sentence": "Revoking the identity would freeze what a sign-off guards", "nextStep": "Nothing was sent. Lift or change that sign-off first, while the identity can still sign. If its key is lost or stolen, rotate the key instead. To revoke it all the same, add --force (force=True)."},
   SNAPSHOT_INVALID: {"sentence": "The snapshot (a saved copy of the ledger's data) is damaged or does not match its description", "nextStep": "Nothing of it was installed. Take it from another node or another backup."},
   BACKUP_INVALID: {"sentence": "The backup is damaged or not the one it should be", "nextStep": "Nothing was restored. Take another backup, or let the node join again."},
   SNAPSHOT_GONE: {"sentence": "This node no longer has that snapshot (a saved copy of the ledger's data)", "nextStep": "Ask it for its newest one; a node that catches up does so by itself."},
@@ -726,6 +731,7 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   IMPORT_CONFLICT: {"sentence": "The import has other values for the same times or properties", "nextStep": "Add --correct --reason TEXT if the recorded samples are wrong, or --on-conflict skip to leave the new values out. --on-conflict write replaces properties, and adds samples beside the recorded ones. Only that brings back a withdrawn sample; --correct does not. Nothing was recorded."},
   SAMPLE_AMBIGUOUS: {"sentence": "The series has several values for this time", "nextStep": "Say which one is wrong, with --old VALUE (old= in Python). Nothing was changed."},
   SAMPLES_NEEDED: {"sentence": "A correction needs all samples of its hour, and their blocks are pruned", "nextStep": "Give a copy of them with --samples FILE (samples= in Python): the file that was imported, an export, or a mirror's CSV. It is checked against the ledger. Nothing was changed."},
+  OLD_SAMPLES_WOULD_COMMAND: {"sentence": "Old samples would make a rule command a machine now", "nextStep": "They were not sent. Leave them out, or have the owner disable the rule meanwhile. If the machine should act on them today, add --allow-commands, or the option allow_commands in a program."},
   WRONG_CLASS: {"sentence": "The generated class cannot hold this", "nextStep": "Use the class of the twin's model, generate it again, or read through ledger.twins."},
   IMPORT_INCOMPLETE: {"sentence": "The import recorded only a part of the data", "nextStep": "Remove the cause, and run the same import again. It skips what is already recorded."},
   EXPORT_FAILED: {"sentence": "The export could not be written", "nextStep": "Remove the cause, and export again. No partial file was left."},

@@ -46,6 +46,8 @@ export type TransactionBody = Message<"twinledger.v1.TransactionBody"> & {
 
   /**
    * 16 random bytes. They make the id unique and salt the property leaves that this transaction writes.
+   * If the first four are "PUB!" instead, the authors declare it public: nodes then admit a value for
+   * an erased private path, and samples under the name of a private property.
    *
    * @generated from field: bytes salt = 4;
    */

@@ -68,6 +68,34 @@ def test_samples_are_recorded_corrected_and_withdrawn(rig, erp):
     assert "already has" in warning
 
 
+def test_a_sample_under_a_private_name_needs_public(rig, erp):
+    twin_id = erp.twin()
+    erp.write(f"PATCH /twins/{twin_id}?readers=member:utility", {"reported": {"flow": 1}})
+    record = f"POST /twins/{twin_id}/samples/flow"
+    for query in ("", "?dry_run=true"):
+        answer = erp.send(record + query, {"value": 2.5})
+        assert (answer.status_code, answer.json()["code"]) == (409, Code.PROPERTY_IS_PRIVATE)
+    erp.write(f"{record}?public=true&dry_run=true", {"value": 3.5})
+    erp.write(f"{record}?public=true", {"value": 3.5})
+    assert values(rig, twin_id) == [3.5]
+
+
+def test_old_samples_and_corrections_that_would_command_need_allow_commands(rig, erp):
+    twin_id = erp.twin()
+    rule = f'rule stop for twin "{twin_id}" when telemetry.flow > 90 then send stop within 1m'
+    rig.ledger.rules.add(rule, accept=True)
+    record, correct = f"POST /twins/{twin_id}/samples/flow", f"POST /twins/{twin_id}/corrections"
+    erp.write(record, [{"time_us": DAY_US + n * 10**10, "value": 1.0} for n in (0, 2)])
+    for line, body in (
+        (record, {"time_us": DAY_US + 10**10, "value": 95.0}),
+        (correct, {"time_us": DAY_US, "value": 95.0, "series": "flow", "reason": "slip"}),
+    ):
+        answer = erp.send(line, body)
+        assert (answer.status_code, answer.json()["code"]) == (409, Code.OLD_SAMPLES_WOULD_COMMAND)
+        erp.write(f"{line}?allow_commands=true", body)
+    assert len(rig.get(f"/twins/{twin_id}")["commands"]) == 2
+
+
 def test_a_command_has_the_number_of_its_version(rig, erp):
     twin_id = erp.twin()
     written = erp.write(f"POST /twins/{twin_id}/commands", {"name": "motor/start", "value": 3})

@@ -1,0 +1,44 @@
+"""The harm that the caller of a write has agreed to, for every transaction of that call.
+
+Like the terms of ``asking`` it is a context variable, since one call may sign in many places.
+"""
+
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextvars import ContextVar
+from typing import Final, NamedTuple
+
+OLD_US: Final = 600_000_000
+"""A sample is old if it was taken longer than this before the caller handed it over."""
+
+
+class Consent(NamedTuple):
+    """The options of a call that override a refusal.
+
+    Attributes:
+        public: Its plain values are meant for every member, also where a path is or was private.
+        allow_commands: Its old samples may make rules send commands and set desired values.
+    """
+
+    public: bool = False
+    allow_commands: bool = False
+
+
+NO_CONSENT: Final = Consent()
+_consent: Final = ContextVar("consent", default=NO_CONSENT)
+_UNCHANGED: Final = nullcontext()
+current_consent: Final = _consent.get
+
+
+def consenting(public: bool = False, allow_commands: bool = False) -> AbstractContextManager[None]:
+    """Adds to the consent of the current call, for a block and the tasks that it starts."""
+    return _added(Consent(public, allow_commands)) if public or allow_commands else _UNCHANGED
+
+
+@contextmanager
+def _added(more: Consent) -> Iterator[None]:
+    token = _consent.set(Consent(*map(max, current_consent(), more)))
+    try:
+        yield
+    finally:
+        _consent.reset(token)

@@ -1,0 +1,139 @@
+"""An erased path, and a series with a private name, are published only if the writer says so."""
+
+import asyncio
+import json
+from datetime import UTC, datetime, timedelta
+from itertools import count
+
+import pytest
+
+from tests.support.cli.commands import invoke, refusal, run
+from twinledger import testing
+from twinledger.client import Code, LedgerError, RecordingError, Role
+from twinledger.client import operations as op
+from twinledger.connectors import Outbox, Reading
+from twinledger.ledger.json_form import to_json
+
+PRIVATE = Code.PROPERTY_IS_PRIVATE
+SECRET = "a secret of the patient"
+NUMBERS = count()
+
+
+@pytest.fixture(scope="module")
+def site():
+    with testing.TestLedger(["clinic"]) as made:
+        made.admit("clinic/doctor", Role.OPERATOR)
+        yield made
+
+
+@pytest.fixture
+def ledger(site):
+    return site.client("clinic")
+
+
+@pytest.fixture
+def twin(ledger):
+    """A twin whose `vitals/pulse` is private, and whose `tenant` was."""
+    twin_id = f"patient-{next(NUMBERS)}"
+    ledger.twins.create(twin_id, set={"vitals/pulse": 72, "tenant": "Ana"}, readers=[])
+    height = ledger.content.erase(twin_id, "tenant").height
+    yield twin_id
+    blocks = ledger.blocks(height, ledger.linearize())
+    assert SECRET.encode() not in b"".join(raw for each in blocks for raw in each.transactions)
+
+
+def now(minutes=0):
+    return datetime.now(UTC) - timedelta(minutes=minutes)
+
+
+def test_a_program_that_has_not_read_the_twin_publishes_an_erased_path_only_on_purpose(site, twin):
+    async def write():
+        async with site.connect("clinic") as ledger:
+            operation = op.update_twin(twin, set={"tenant": SECRET})
+            for call in (ledger.simulate, ledger.submit, lambda it: ledger.send(ledger.sign(it))):
+                with pytest.raises(LedgerError, match=r"was private.*--public") as caught:
+                    await call(operation)
+                assert caught.value.code is PRIVATE
+            await ledger.twins.update(twin, set={"tenant": "vacant"}, public=True)
+            await ledger.twins.update(twin, set={"tenant": "still vacant"})
+            return await ledger.twins.get(twin)
+
+    assert asyncio.run(write()).reported["tenant"] == "still vacant"
+
+
+@pytest.mark.parametrize("series", ["vitals/pulse", "vitals", "vitals/pulse/low", "tenant"])
+def test_a_sample_under_a_private_name_is_refused_each_time_unless_it_is_public(
+    ledger, twin, series
+):
+    for _ in range(2):
+        with pytest.raises(RecordingError, match=r"name of a private property.*--public"):
+            ledger.twins.record(twin, {series: [(now(), SECRET)]})
+        ledger.twins.record(twin, {series: [(now(), "for all")]}, public=True)
+    ledger.twins.record(twin, {"vitals/pulses": [(now(), 1)]})
+    assert ledger.twins.samples(twin, series).values == ["for all"] * 2
+
+
+def test_declaring_it_public_does_not_publish_a_property_that_is_private(ledger, twin):
+    with pytest.raises(LedgerError) as caught:
+        ledger.twins.update(twin, set={"vitals/pulse": SECRET}, public=True)
+    assert caught.value.code is PRIVATE
+
+
+def test_a_correction_or_an_approval_publishes_no_such_sample_either(ledger, twin):
+    time, sample = now(5), op.record(twin, {"tenant": [(now(), SECRET)]})
+    ledger.twins.record(twin, {"tenant": [(time, "for all")]}, public=True)
+    put = op.put_content(twin, "desired/dose", bytes(range(32)), ["member:clinic"])
+    for call in (
+        lambda: ledger.twins.correct(twin, "tenant", time, SECRET, reason="r"),
+        lambda: ledger.approvals.ask(sample, reason="r", approvers=["member:clinic"]),
+        lambda: ledger.submit(put, op.record(twin, {"dose": [(now(), SECRET)]})),
+    ):
+        with pytest.raises(LedgerError) as caught:
+            call()
+        assert caught.value.code is PRIVATE
+    ledger.twins.correct(twin, "tenant", time, "for all, really", reason="r", public=True)
+    assert ledger.twins.withdraw(twin, "tenant", time, reason="r").receipts
+
+
+def test_a_batcher_hands_back_that_series_and_records_the_others(ledger, twin):
+    def record(value, **options):
+        with ledger.twins.batcher(**options) as batcher:
+            batcher.record(twin, {"steps": [(now(), 1)], "tenant": [(now(), value)]})
+
+    with pytest.raises(RecordingError) as caught:
+        record(SECRET)
+    assert [(it.series, it.error.code) for it in caught.value.unrecorded] == [("tenant", PRIVATE)]
+    record("for all", public=True)
+    assert [len(ledger.twins.samples(twin, each)) for each in ("steps", "tenant")] == [2, 1]
+
+
+def test_an_outbox_sets_that_series_aside_and_records_the_others(site, ledger, twin, tmp_path):
+    async def send(value, **options):
+        problems, keys = [], {"profile": site.profile_file("clinic"), "identity": ledger.identity}
+        file = tmp_path / f"{len(options)}.sqlite"
+        async with Outbox(file, on_problem=problems.append, **keys, **options) as outbox:
+            await outbox.put(
+                [Reading(twin, "steps", now(), 1), Reading(twin, "tenant", now(), value)]
+            )
+            await outbox.flush()
+        return [each.code for each in problems]
+
+    assert asyncio.run(send(SECRET)) == [PRIVATE]
+    assert asyncio.run(send("for all", public=True)) == []
+    assert [len(ledger.twins.samples(twin, each)) for each in ("steps", "tenant")] == [2, 1]
+
+
+def test_each_command_refuses_it_and_takes_public(site, ledger, twin, tmp_path):
+    access, file = ("--profile", site.profile_file("clinic")), tmp_path / "log.csv"
+    record, load = ("twin", "record", twin, "tenant"), ("import", file, "--twin", twin, "--yes")
+    file.write_text(f"time,steps,tenant\n{now(9).isoformat()},1,2\n")
+    assert refusal(*record, SECRET, *access) == PRIVATE
+    assert refusal(*record, SECRET, "--dry-run", *access) == PRIVATE
+    assert "--public" in invoke(*load, "--refused", tmp_path / "refused.csv", *access).stderr
+    assert not ledger.twins.get(twin).series
+    file.write_text(f"time,tenant\n{now(9).isoformat()},1\n")
+    line = json.dumps(to_json(op.record(twin, {"tenant": [(now(8), 2)]})))
+    for command in (load, ("tx", "submit", "-"), (*record, 3), ("twin", "set", twin, "tenant=4")):
+        assert run(*command, "--public", *access, text=line).exit_code == 0
+    assert ledger.twins.samples(twin, "tenant").values == [1, 2, 3]
+    assert ledger.twins.get(twin).reported["tenant"] == 4
