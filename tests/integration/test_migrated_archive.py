@@ -189,3 +189,14 @@ def test_a_twin_in_use_is_not_migrated_back(exports: Path, target: TestLedger):
     ledger.twins.create("renamed", model=V2, set={"size": 2.0})
     (refusal,) = ledger.imports.plan(exports / "renamed.zip").refusals
     assert (refusal.count, "under an earlier model" in refusal.cause) == (3, True)
+
+
+def test_the_samples_of_an_earlier_model_count_for_its_rules(exports, target):
+    ledger = target.client("utility")
+    ledger.models.add(MODELS)
+    ledger.rules.add(
+        f'rule high for model "{V2}" when pressureBar > 4 then raise high', accept=True
+    )
+    plan = ledger.imports.plan(exports / "all.zip")
+    assert [each.count for each in plan.firings] == [2]
+    assert ledger.imports.run(plan).firings == plan.firings

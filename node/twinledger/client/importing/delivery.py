@@ -84,9 +84,12 @@ def transactions_of(writes: Iterable[Write], limits: Limits) -> Iterator[Sequenc
 
 def planned_transactions(comparison: Comparison) -> Iterator[list[Operation]]:
     """Yields the transactions that rules will see, in an order that `Importer` could send."""
-    for write in (*comparison.creations, *comparison.changes):
-        yield [write.message()]
     packer = SamplePacker(comparison.staging, comparison.limits)
+    for stage, writes in comparison.stages:
+        yield from ([each.message()] for each in writes)
+        if stage != PRESENT:
+            yield from map(operations_of, packer._replace(stage=stage).transactions(in_turns=True))
+    yield from ([each.message()] for each in (*comparison.creations, *comparison.changes))
     yield from map(operations_of, packer.transactions(in_turns=True))
     for twin_id, series, changes in comparison.corrections.groups():
         for _, of_hour in groupby(changes, lambda each: each.time_us // HOUR_US):

@@ -87,7 +87,8 @@ class Importer:
                 if exactly and plan != earlier:
                     raise LedgerError(Code.CONFIRMATION_OUTDATED, "the ledger has changed since")
                 plan.check()
-            elif not plan.allow_commands:  # a rule may have been accepted meanwhile
+            elif not plan.allow_commands and await self.history.may_command(0.0):
+                # A rule may have been accepted while the user read the plan.
                 (await self._with_firings(plan)).check()
             # The plan was checked as a whole, so no correction may stop it half way.
             with consenting(work.request.choices.public, allow_commands=True):

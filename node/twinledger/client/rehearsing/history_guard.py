@@ -52,10 +52,8 @@ class HistoryGuard:
         self, transactions: Sequence[Sequence[Operation]], old_before_us: int
     ) -> Sequence[RuleFirings]:
         is_old = any(_has_history(it, old_before_us) for each in transactions for it in each)
-        if not is_old or current_consent().allow_commands:
-            return ()
-        await self._cache.refresh(_RULES_AGE_SECONDS)
-        if not self._may_command():
+        is_checked = is_old and not current_consent().allow_commands
+        if not (is_checked and await self.may_command(_RULES_AGE_SECONDS)):
             return ()
         firings = await self._rehearse(transactions, old_before_us, {})
         return [each for each in firings if each.old_commands]
@@ -74,7 +72,9 @@ class HistoryGuard:
         rules = (read_definition(it.definition) for it in self._cache.rules if it.id == rule_id)
         return tuple(action for each in rules for action in tally.actions_of(each))
 
-    def _may_command(self) -> bool:
+    async def may_command(self, age_seconds: float) -> bool:
+        """Returns whether any rule may command a machine, by rules read at most so long ago."""
+        await self._cache.refresh(age_seconds)
         rules = self._cache.rules
         if self._commanding[0] is not rules:
             definitions = (read_definition(each.definition) for each in rules)

@@ -30,7 +30,7 @@ _TARGETS_MAX: Final = 100
 """The most twins of one relationship whose own rules are followed."""
 _WIDENING: Final = 16
 _NO_SAMPLE: Final = Leaf(MISSING, NO_TIME)
-_KINDS: Final = ("create_twin", "update_twin", "record", "correct_samples")
+_KINDS: Final = ("create_twin", "update_twin", "migrate_twin", "record", "correct_samples")
 
 
 class Rehearsal:
@@ -55,6 +55,8 @@ class Rehearsal:
         self._links = defaultdict[str, list[tuple[str, str]]](list)
         """The name and target of each twin's relationships that are not followed yet."""
         self._linked: set[str] = set()
+        self._unbound: set[str] = set()
+        """The twins whose values no rule reads. They have no lasting stand-in."""
         self._is_read_along = any(read_along(self._definition(each)) for each in cache.rules)
 
     async def take(self, operations: Iterable[Operation]) -> None:
@@ -63,27 +65,30 @@ class Rehearsal:
         for each in operations:
             if (kind := each.WhichOneof("kind")) in _KINDS:
                 by_twin[getattr(each, kind).twin_id].append(each)
-            elif kind == "relate":
-                await self._twin(each.relate.source_id)
+            elif kind == "relate" and (await self._twin(each.relate.source_id)).bindings:
                 self._links[each.relate.source_id].append((each.relate.name, each.relate.target_id))
         for twin_id, own in by_twin.items():
             creation = own[0].create_twin if own[0].HasField("create_twin") else None
             twin = await self._twin(twin_id, creation)
-            await self._link(twin, with_sources=creation is None)
+            for model in filter(None, (each.migrate_twin.model for each in own)):
+                twin.rebind(self._bindings(await self._accepted(twin_id, model)))
+                self._twins[twin_id] = twin
             if twin.bindings or self._is_read_along:
+                await self._link(twin, with_sources=creation is None)
                 await self._write(twin, own)
 
     def finish(self) -> list[tuple[str, Binding]]:
         """Returns each twin's id with each of its rules that would act."""
         for twin in self._twins.values():
             twin.finish()
-        bound = ((twin.id, each) for twin in self._twins.values() for each in twin.bindings)
+        bound = ((twin.id, each) for twin in self._twins.values() for each in twin.ever_bound)
         return [(twin_id, each) for twin_id, each in bound if each.count or each.old_count]
 
     async def _write(self, twin: StandIn, operations: Sequence[Operation]) -> None:
         leaves, details = dict[str, Leaf](), list[Detail]()
         for each in operations:
-            for change in (*each.create_twin.changes, *each.update_twin.changes):
+            carriers = each.create_twin, each.update_twin, each.migrate_twin
+            for change in (it for carrier in carriers for it in carrier.changes):
                 value = from_message(change.set) if change.HasField("set") else HIDDEN
                 leaves[path_of(change)] = Leaf(MISSING if change.delete else value, self._now_us)
             for batch in each.record.batches:
@@ -139,26 +144,35 @@ class Rehearsal:
         if twin_id in self._twins:
             return self._twins[twin_id]
         cache, twin = self._cache, None
-        rules: Sequence[RuleVersion]
+        rules: Sequence[RuleVersion] = ()
         if creation is not None:
-            owner = self._session.identity.member if self._session.identity else ""
-            accepted = (each for each in cache.rules if owner in each.accepted_by)
-            rules = [it for it in accepted if await cache.is_for(it, twin_id, creation.model)]
-        else:
+            rules = await self._accepted(twin_id, creation.model)
+        elif twin_id not in self._unbound:
             known = self._known.get(twin_id)
             twin = known if isinstance(known, Twin) else await cache.twin(twin_id)
             possible = [each for each in cache.rules if each.definition.twin_id in ("", twin_id)]
             rules = possible if twin is None else await cache.binding(twin)
-        # The ledger runs a model's rules before the twin's own.
-        ordered = sorted(rules, key=lambda each: (bool(each.definition.twin_id), each.name))
-        bindings = [Binding(it.id, self._definition(it)) for it in ordered if it.kind != "require"]
-        stand_in = StandIn(twin_id, bindings, self._now_us, self._old_before_us)
+        stand_in = StandIn(twin_id, self._bindings(rules), self._now_us, self._old_before_us)
+        if not (stand_in.bindings or self._is_read_along):  # an import may have millions
+            self._unbound.add(twin_id)
+            return stand_in
         if creation is None:
             stand_in.begin(twin)
-        if twin is not None and bindings:
+        if twin is not None and stand_in.bindings:
             self._links[twin_id] = [(each.name, each.target_id) for each in twin.relationships]
         self._twins[twin_id] = stand_in
         return stand_in
+
+    async def _accepted(self, twin_id: str, model: str) -> list[RuleVersion]:
+        """Returns the rules that would bind a twin of the writer's member that has a model."""
+        owner = self._session.identity.member if self._session.identity else ""
+        accepted = (each for each in self._cache.rules if owner in each.accepted_by)
+        return [each for each in accepted if await self._cache.is_for(each, twin_id, model)]
+
+    def _bindings(self, rules: Iterable[RuleVersion]) -> list[Binding]:
+        """Returns those that can act, a model's before the twin's own, as the ledger runs them."""
+        ordered = sorted(rules, key=lambda each: (bool(each.definition.twin_id), each.name))
+        return [Binding(it.id, self._definition(it)) for it in ordered if it.kind != "require"]
 
     async def _link(self, twin: StandIn, *, with_sources: bool = False) -> None:
         """Gives a twin those that its rules reach, and those whose rules read it."""

@@ -71,7 +71,7 @@ class Binding:
     Attributes:
         count: The number of the certain ones.
         old_count: The number of those whose cause is old.
-        present: The firing that began the present run, if that is old.
+        is_run_old: Whether the firing that began the present run is one of those.
     """
 
     rule_id: str
@@ -79,13 +79,15 @@ class Binding:
     watch: Watch = field(default_factory=Watch)
     count: int = 0
     old_count: int = 0
-    present: Firing | None = None
+    is_run_old: bool = False
 
 
 class StandIn:
     """The values of a twin, as a write and its rules would change them.
 
     Attributes:
+        bindings: Its rules.
+        ever_bound: Those, and the rules of its earlier models.
         targets: The twins to which its rules read or act, by relationship.
         sources: The twins whose rules read this one.
     """
@@ -95,18 +97,27 @@ class StandIn:
     ) -> None:
         """It has no values until `begin`. A cause before `old_before_us` is old."""
         self.id = twin_id
-        self.bindings = bindings
+        self.bindings: Sequence[Binding] = ()
+        self.ever_bound: list[Binding] = []
         self.leaves: Leaves = {}
         self.targets = defaultdict[str, list[StandIn]](list)
         self.sources: list[StandIn] = []
-        self.exists = self.is_partial = False
+        self.exists = self.is_partial = self._is_hidden = False
         self.now_us, self._old_before_us = now_us, old_before_us
         self.budget = Budget(INT_MAX)
+        self.rebind(bindings)
+
+    def rebind(self, bindings: Sequence[Binding]) -> None:
+        """Sets its rules, as a migration does. A rule that stays keeps its memory."""
+        known = {each.rule_id: each for each in self.ever_bound}
+        self.bindings = [known.get(each.rule_id, each) for each in bindings]
+        self.ever_bound += [each for each in bindings if each.rule_id not in known]
         self._tests_presence = any(_tests_presence(it.definition.expression) for it in bindings)
 
     def begin(self, twin: Twin | None) -> None:
         """Takes the values of an existing twin; None for one that is hidden."""
         self.exists, self.is_partial = True, twin is None or twin.partial
+        self._is_hidden = twin is None
         if twin is not None:
             leaves = {f"{it.section}/{it.path}": Leaf(it.value, NO_TIME) for it in twin.properties}
             series = {SERIES + it.name: Leaf(it.value, it.latest_us) for it in twin.series}
@@ -144,16 +155,20 @@ class StandIn:
                 self.count(each, Firing(late.until_us, is_certain=False), is_late=True)
             if run is not None and not run.acted_us:
                 self.count(each, Firing(known_us))
-            if each.present and known_us >= self._old_before_us and self.holds(each, self.leaves):
+            if (
+                each.is_run_old
+                and known_us >= self._old_before_us
+                and self.holds(each, self.leaves)
+            ):
                 each.old_count -= 1
 
     def count(self, binding: Binding, firing: Firing, *, is_late: bool = False) -> None:
         """Counts a firing."""
         is_old = firing.is_superseded or firing.time_us < self._old_before_us
-        binding.count += firing.is_certain
+        binding.count += firing.is_certain and not self._is_hidden
         binding.old_count += is_old
         if not is_late:
-            binding.present = firing if is_old and firing.is_certain else None
+            binding.is_run_old = is_old
 
     def reader(self, leaves: Leaves) -> Read:
         """Returns a reader of these values. One that is hidden fails what depends on it."""
