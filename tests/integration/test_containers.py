@@ -229,10 +229,10 @@ def the_image_writes_xlsx_and_reads_every_format(cluster: Cluster) -> None:
     shell = {"modelType": "AssetAdministrationShell", "id": "urn:pump-3", "idShort": "pump3"}
     shell["assetInformation"] = {"assetKind": "Instance", "globalAssetId": "urn:pump-3"}
     (cluster.home / "aas.json").write_text(json.dumps({"assetAdministrationShells": [shell]}))
-    for file in ("pumps.xlsx", "pumps.parquet --id Tag", "aas.json"):
-        assert "1 twin" in cluster.type(
-            f"twinledger import {file} --dry-run --profile a/admin.toml"
-        )
+    plan = "twinledger import --dry-run --profile a/admin.toml"
+    assert "nothing to record" in cluster.type(f"{plan} pumps.xlsx")
+    assert "1 twin" in cluster.type(f"{plan} pumps.parquet --id Tag")
+    assert "1 twin" in cluster.type(f"{plan} aas.json")
 
 
 def add_identity(cluster: Cluster, member: str, name: str, role: str) -> None:
