@@ -47,6 +47,7 @@ from twinledger.mirror.reading.series import (
     samples,
     totals,
     units,
+    unranked,
 )
 from twinledger.mirror.reading.series.corrections import CorrectedSample
 from twinledger.mirror.reading.series.ranking import Statistic
@@ -397,7 +398,9 @@ async def rank_twins(
         warnings.append(
             f"Retired twins are ranked: {some_of(unmarked)}; all_columns=true marks them."
         )
-    if result.total > len(result.twins) and form != "json":  # a file has no `total`
+    if form != "json":  # a file has neither `unranked` nor `total`
+        warnings += unranked.other_kinds_warning(result, path)
+    if form != "json" and result.total > len(result.twins):
         warnings.append(
             f"These are the first {len(result.twins):,} of {result.total:,} twins; raise limit."
         )

@@ -81,3 +81,10 @@ def test_the_next_page_of_a_period_that_ends_now_is_of_the_same_period(rig: Rig)
 def test_a_ranking_without_the_column_retired_names_the_retired(rig: Rig):
     answer = rig.request("/ranking/mass?model=ZScrap&format=csv")
     assert "z-scrap" in answer.headers["Twinledger-Warnings"]
+
+
+def test_a_file_says_which_twins_its_ranking_lacks(rig: Rig):
+    rig.write(op.create_twin("z-bolt", model="ZBolt", set={"mass": 1}))
+    warnings = rig.request("/ranking/mass?limit=1&format=csv").headers["Twinledger-Warnings"]
+    assert "These are the first 1 of" in warnings
+    assert "since their kind has no mass" in warnings

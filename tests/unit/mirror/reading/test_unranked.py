@@ -78,6 +78,9 @@ def test_each_twin_without_a_figure_is_named_with_its_reason(mirrored: Mirrored)
     for each in result.unranked:
         is_warned = any(text.endswith(f": {', '.join(each.twins)}.") for text in result.warnings)
         assert is_warned is (each.reason != "other_kind")
+    assert [*unranked.other_kinds_warning(result, "kwh")] == [
+        "Not ranked, since their kind has no kwh: 1 twin."
+    ]
 
 
 def test_a_twin_that_a_filter_chose_is_warned_of_whatever_its_kind(mirrored: Mirrored):
@@ -101,4 +104,6 @@ def test_a_reader_learns_what_is_hidden_from_it_but_not_what_is_there(mirrored: 
 def test_a_count_that_is_cut_short_says_so(mirrored: Mirrored, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(unranked, "COUNTED_MAX", 1)
     monkeypatch.setattr(unranked, "_NAMED_MAX", 1)
-    assert any(each.endswith("texts and at least 1 more.") for each in rank(mirrored).warnings)
+    assert any(
+        each.endswith("texts and 1 more, and perhaps others.") for each in rank(mirrored).warnings
+    )

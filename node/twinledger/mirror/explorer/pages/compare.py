@@ -28,7 +28,7 @@ from twinledger.mirror.reading import facets
 from twinledger.mirror.reading.answers import Quantity, RankedTwin, Ranking, is_series
 from twinledger.mirror.reading.filtering import filters, model_scope
 from twinledger.mirror.reading.filtering.filters import Filter
-from twinledger.mirror.reading.series import plots, ranking
+from twinledger.mirror.reading.series import plots, ranking, unranked
 from twinledger.mirror.reading.series.plots import Plot
 from twinledger.mirror.reading.series.ranking import Statistic
 from twinledger.mirror.reading.view import View
@@ -318,6 +318,8 @@ def _draw(visit: Visit, query: _Query, loaded: _Answer) -> None:
     with elements.card():
         _table(visit, query, ranked)
     with elements.note(f"{len(ranked):,} of {plural(answer.total, 'twin')}. "):
+        for text in unranked.other_kinds_warning(answer, name):
+            elements.text(f"{text} ")
         if query.order == _AMOUNT:
             elements.text("An amount is the mean of the readings times the time that they cover. ")
             if answer.total > len(answer.twins):

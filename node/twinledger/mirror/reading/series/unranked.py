@@ -4,22 +4,30 @@ Nothing here depends on a twin or a value that the reader may not see.
 """
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Select, and_, func, or_, select
 
 from twinledger.ledger.untrusted import first_few
 from twinledger.mirror.database import schema
-from twinledger.mirror.reading.answers import SERIES_PREFIX, Unranked, UnrankedReason, is_series
+from twinledger.mirror.reading.answers import (
+    SERIES_PREFIX,
+    Ranking,
+    Unranked,
+    UnrankedReason,
+    is_series,
+)
 from twinledger.mirror.reading.filtering import declarations, model_scope
 from twinledger.mirror.reading.filtering.filters import Filter, keys_of
 from twinledger.mirror.reading.series import corrections
-from twinledger.mirror.reading.sql import rights, sample_values
+from twinledger.mirror.reading.sql import rights, sample_values, typed_lookups
 from twinledger.mirror.reading.sql.aliases import Sql, alias
 from twinledger.mirror.reading.sql.lookups import Rows
 from twinledger.mirror.reading.sql.periods import Numbers, Period
 from twinledger.mirror.reading.sql.selecting import Selection
 from twinledger.mirror.reading.view import View
+from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.models.family import short_name
 
 COUNTED_MAX: Final = 10_000
@@ -35,6 +43,14 @@ _CAUSES: Final = {
     UnrankedReason.MISSING: "they have no {path}, or have it under another name",
 }
 _RESTRICTED: Final = "Only twins that this identity may see are ranked."
+
+
+def other_kinds_warning(result: Ranking, path: str) -> Iterator[str]:
+    """Yields the sentence about the twins without a warning, for where `unranked` is not shown."""
+    for each in result.unranked:
+        if each.reason is UnrankedReason.OTHER_KIND:
+            count = f"{'' if each.complete else 'at least '}{plural(each.count, 'twin')}"
+            yield f"Not ranked, since their kind has no {path}: {count}."
 
 
 class Absentees(NamedTuple):
@@ -60,9 +76,12 @@ class Absentees(NamedTuple):
         counts = (select(func.count()).select_from(it.subquery()) for it in self.holders.values())
         groups = [*self._of_holders()] if sum(map(self.view.scalar, counts)) > ranked else []
         by_reason = {reason: set[str]() for reason in UnrankedReason}
-        for reason, twin_ids in (*groups, *self._of_others()):
+        all_groups = [*groups, *self._of_others()]
+        for reason, twin_ids in all_groups:
             by_reason[reason].update(twin_ids)
-        is_complete = all(len(twin_ids) <= COUNTED_MAX for _, twin_ids in groups)
+        cut = {reason for reason, twin_ids in all_groups if len(twin_ids) > COUNTED_MAX}
+        if UnrankedReason.OTHER_KIND in cut:  # these are looked for among the same twins
+            cut |= {UnrankedReason.UNREADABLE, UnrankedReason.PRIVATE}
         if absent := sorted({each for _, twin_ids in groups for each in twin_ids}):
             with_figures = self.ranked_among(absent)
             for members in by_reason.values():
@@ -72,8 +91,9 @@ class Absentees(NamedTuple):
             if own := sorted(members - seen):
                 for twin_id in own[:_NAMED_MAX]:
                     rights.confirm(self.view, twin_id)
-                complete = is_complete and len(members) <= COUNTED_MAX
-                result.append(Unranked(reason, len(own), tuple(own[:_NAMED_MAX]), complete))
+                result.append(
+                    Unranked(reason, len(own), tuple(own[:_NAMED_MAX]), reason not in cut)
+                )
             seen |= members
         return tuple(result)
 
@@ -83,8 +103,8 @@ class Absentees(NamedTuple):
         for each in groups:
             if cause := _CAUSES.get(each.reason, "").format(path=self.path, kind=kind):
                 names, more = first_few(each.twins, _NAMED_MAX), each.count - len(each.twins)
-                if more or not each.complete:
-                    names += f" and {'' if each.complete else 'at least '}{more:,} more"
+                names += f" and {more:,} more" if more else ""
+                names += "" if each.complete else ", and perhaps others"
                 yield f"Not ranked, since {cause}: {names}."
         if not self.view.visibility.whole:
             yield _RESTRICTED
@@ -106,27 +126,35 @@ class Absentees(NamedTuple):
     def _of_others(self) -> Iterator[tuple[UnrankedReason, list[str]]]:
         """Yields the twins that lack the path now, and those whose samples were withdrawn."""
         view, keys, selection = self.view, keys_of(self.path), Selection.of(self.view, self.where)
-        ids = selection.ids()
-        (twin_id,) = ids.selected_columns
-        if withdrawn := self._withdrawn(ids):
+        if withdrawn := self._withdrawn(selection.ids()):
             yield UnrankedReason.WITHDRAWN, sorted({*withdrawn} - {*self.ranked_among(withdrawn)})
-        ids = ids.where(*(twin_id.not_in(each) for each in self.holders.values()))
-        if view.row(ids.limit(1)) is None:
+        if not (others := self._lacking(selection)):
             return
-        if not view.visibility.whole:
-            hidden = or_(*(~rights.reads(view, twin_id, key) for key in keys))
-            yield UnrankedReason.UNREADABLE, self._first(ids, hidden)
+        # A filter that says more than the owner has chosen its twins.
+        is_chosen = self.where != Filter(owner=self.where.owner, retired=self.where.retired)
+        expected = others
+        if not is_chosen:
+            expected = self._lacking(replace(selection, models=frozenset(self._kinds(selection))))
+        # Only these are examined: a few pumps may be ranked among a million other twins.
+        ids = typed_lookups.listed_ids(view, sorted({*others, *expected}))
+        (twin_id,) = ids.selected_columns
         content = alias(schema.contents, "unranked").c
-        private = select(content.twin_id).where(content.path.in_(keys), ~content.erased)
-        private = private.where(rights.reads(view, content.twin_id, content.path))
-        yield UnrankedReason.PRIVATE, self._first(ids, twin_id.in_(private))
-        if self.where != Filter(owner=self.where.owner, retired=self.where.retired):
-            yield UnrankedReason.MISSING, self._first(ids)  # the filter has chosen them
-            return
-        is_alike = selection.moment.field(twin_id, "model").in_(self._kinds(selection))
-        had_values = (self._had(key, twin_id) for key in keys)
-        yield UnrankedReason.MISSING, self._first(ids, or_(is_alike, *had_values))
-        yield UnrankedReason.OTHER_KIND, self._first(ids)
+        private = select(content.path).where(
+            content.twin_id == twin_id,
+            content.path.in_(keys),
+            ~content.erased,
+            rights.reads(view, content.twin_id, content.path),
+        )
+        hidden = or_(*(~rights.reads(view, twin_id, key) for key in keys))
+        yield UnrankedReason.UNREADABLE, self._first(ids, hidden)
+        yield UnrankedReason.PRIVATE, self._first(ids, private.exists())
+        had_values = self._first(ids, or_(*(self._had(key, twin_id) for key in keys)))
+        yield UnrankedReason.MISSING, [*expected, *had_values]
+        yield UnrankedReason.OTHER_KIND, others
+
+    def _lacking(self, selection: Selection) -> list[str]:
+        ids = selection.ids()
+        return self._first(ids, ~selection.moment.has(ids.selected_columns[0], keys_of(self.path)))
 
     def _kinds(self, selection: Selection) -> list[str]:
         """Returns the models and labels that declare or hold the path, with all their versions."""
