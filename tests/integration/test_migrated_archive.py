@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from tests.support.ledger.refusals import refused
 from tests.support.twins.dtdl import UNITS, content, interface, prop
 from twinledger.client import Code, LedgerError, Role
 from twinledger.client import operations as op
@@ -27,7 +28,9 @@ def pump(model_id: str, mode: str, **units: str) -> dict[str, Any]:
         for name, unit in units.items()
     )
     others = content("Telemetry", "mode", schema=mode), content("Relationship", "feeds")
-    return interface(prop("size"), *others, *pressures, model_id=model_id, context=UNITS)
+    return interface(
+        prop("size", writable=True), *others, *pressures, model_id=model_id, context=UNITS
+    )
 
 
 MODELS = [
@@ -200,3 +203,15 @@ def test_the_samples_of_an_earlier_model_count_for_its_rules(exports, target):
     plan = ledger.imports.plan(exports / "all.zip")
     assert [each.count for each in plan.firings] == [2]
     assert ledger.imports.run(plan).firings == plan.firings
+
+
+@pytest.mark.parametrize(("model", "series"), [(V1, "pressure"), (V2, "pressureBar")])
+def test_old_samples_command_no_machine_under_any_of_its_models(
+    exports: Path, target: TestLedger, model: str, series: str
+):
+    ledger = target.client("utility")
+    ledger.models.add(MODELS)
+    rule = f'rule stop for model "{model}" when {series} > 1 then set desired.size = 0'
+    ledger.rules.add(rule, accept=True)
+    with refused(Code.OLD_SAMPLES_WOULD_COMMAND):
+        ledger.imports.load(exports / "renamed.zip")
