@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 from typing import Final
 
 from twinledger.cli.mirror.options import Files, mirror_options, require_mirror
@@ -16,6 +17,7 @@ from twinledger.cli.shell.output import (
     wants_json,
 )
 from twinledger.ledger.catalogue import CATALOGUE
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.position import read_position
@@ -60,7 +62,7 @@ def status(connection: Connection, files: Files) -> None:
             report.triggers = running.triggers
             problems = (running.error, running.triggers and running.triggers.problem)
             report.warnings += [each for each in problems if each]
-            _add_outputs(report, running.outputs or OutputReport())
+            _add_outputs(report, running.outputs or OutputReport(), files.folder)
         _add_database(report, database, connection.target.trusted.chain_id)
     _add_ledger(report, connection)
     if wants_json():
@@ -69,17 +71,19 @@ def status(connection: Connection, files: Files) -> None:
         _print(report)
 
 
-def _add_outputs(report: Status, outputs: OutputReport) -> None:
+def _add_outputs(report: Status, outputs: OutputReport, folder: Path) -> None:
     report.webhooks, report.public_url = outputs.webhooks, outputs.public_url
     problems = (outputs.file_problem, outputs.log_problem, outputs.public_problem)
     report.warnings += filter(None, problems)
-    waiting = (each for each in outputs.webhooks if each.problem)
-    report.warnings += [f"Webhook {each.name}: {each.problem}" for each in waiting]
-    report.warnings += [
-        f"Webhook {each.name} has events set aside: see `twinledger mirror webhook list`."
-        for each in outputs.webhooks
-        if each.set_aside
-    ]
+    for each in outputs.webhooks:
+        if each.stopped:
+            resume = Step.RESUME_WEBHOOK.inline(webhook=each.name, folder=folder)
+            report.warnings.append(f"Webhook {each.name}: {each.problem}: run {resume}.")
+        elif each.problem:
+            report.warnings.append(f"Webhook {each.name}: {each.problem}")
+        if each.set_aside:
+            listing = Step.LIST_SET_ASIDE.inline(folder=folder)
+            report.warnings.append(f"Webhook {each.name} has events set aside: see {listing}.")
 
 
 def _add_database(report: Status, database: Database, chain_id: bytes) -> None:

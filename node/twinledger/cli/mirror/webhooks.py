@@ -12,6 +12,7 @@ from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import DIRECTORY
 from twinledger.cli.shell.output import print_answer, print_json, print_table, wants_json
 from twinledger.files.user_files import errors_naming
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.following.status_file import read_running
@@ -107,7 +108,8 @@ def _give(folder: Path, name: str, action: Action, numbers: Sequence[int], deed:
     cursor = _cursor(folder, name)
     listed = [each.number for each in cursor.set_aside]
     if unknown := {*numbers} - {*listed}:
-        detail = f"{name} has no entry {min(unknown)}; see `twinledger mirror webhook list`"
+        listing = Step.LIST_SET_ASIDE.inline(folder=folder)
+        detail = f"{name} has no entry {min(unknown)}; see {listing}"
         raise LedgerError(Code.BAD_REQUEST, detail)
     chosen, text = sorted({*numbers}) or listed, "Nothing is set aside."
     if chosen:

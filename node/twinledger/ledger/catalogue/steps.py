@@ -66,6 +66,8 @@ class Step(Enum):
     RESTORE_PAGE = "publish withdraw --twin TWIN --undo --profile PROFILE"
     PRINT_LABEL = "twin qr TWIN --profile PROFILE"
     RUN_MIRROR = "mirror run --dir FOLDER --profile PROFILE"
+    LIST_SET_ASIDE = "mirror webhook list --dir FOLDER"
+    RESUME_WEBHOOK = "mirror webhook resume WEBHOOK --dir FOLDER"
 
     LIST_APPROVALS = "approval list --profile PROFILE"
     SHOW_APPROVAL = "approval show NUMBER --profile PROFILE"

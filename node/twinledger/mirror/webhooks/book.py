@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from twinledger.files.user_files import errors_naming
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.webhooks import cursors, orders
 from twinledger.mirror.webhooks.cursors import SetAside, StoredCursor
@@ -95,6 +96,8 @@ class Book:
         """Stops the webhook until it is resumed, or gets another address."""
         self.cursor = replace(self.cursor, gone=self._address)
         self.save()
+        resume = Step.RESUME_WEBHOOK.inline(webhook=self._name, folder=self._path.parent.parent)
+        _logger.warning("webhook %s stops for 410 Gone; to go on, run %s", self._name, resume)
 
     def follow_orders(self) -> bool:
         """Carries out the operator's orders, and returns whether there were any."""

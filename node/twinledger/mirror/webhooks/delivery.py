@@ -184,8 +184,7 @@ class Courier:
         is_resending = await self._resend()
         pause_s = SAVE_S if book.cursor.gone else await self._send()
         if book.cursor.gone:
-            resume = f"twinledger mirror webhook resume {self._name}"
-            self._note_problem(f"410 Gone has stopped it: change its url, or run `{resume}`")
+            self._note_problem("410 Gone has stopped it until it gets another url, or is resumed")
             return SAVE_S
         return 0 if is_resending else pause_s
 

@@ -6,8 +6,10 @@ from dataclasses import replace
 import pytest
 
 from tests.support.cli.commands import invoke
+from tests.support.cli.user import User
 from tests.support.mirror.receiving import status
 from twinledger.client import operations as op
+from twinledger.ledger.catalogue.steps import Step
 from twinledger.mirror.webhooks import cursors, delivery, orders
 
 
@@ -156,7 +158,7 @@ def test_one_update_that_is_too_large_is_named_and_set_aside(scene):
     assert len({each.id for each in scene.receiver.accepted}) == 6
 
 
-def test_410_stops_a_webhook_over_a_restart_until_it_is_resumed_or_moved(scene):
+def test_410_stops_a_webhook_over_a_restart_until_it_is_resumed_or_moved(scene, caplog):
     scene.create("before")
     first = scene.courier()
     scene.create("a")
@@ -164,9 +166,9 @@ def test_410_stops_a_webhook_over_a_restart_until_it_is_resumed_or_moved(scene):
     for courier in (first, scene.courier()):  # the second is after a kill
         scene.insist(courier)
         assert courier.report.stopped
-        assert courier.report.problem.endswith("run `twinledger mirror webhook resume erp`")
+        assert courier.report.problem.startswith("410 Gone has stopped it")
     assert scene.twins() == ["a"]
-    assert scene.command("resume", "erp")["resumed"]
+    assert "resumes erp" in User().follow(Step.RESUME_WEBHOOK, caplog.text)
     scene.insist(courier)
     assert (scene.twins(), courier.report.stopped) == (["a", "a"], True)
     assert scene.deliver(moved := scene.courier(url=f"{scene.receiver.url}/new")) is None
@@ -225,14 +227,17 @@ def test_an_entry_whose_block_is_cut_off_holds_up_nothing(listed):
 def test_the_commands_refuse_what_they_do_not_know_and_order_nothing(listed):
     for arguments, text in (
         (["resend", "../erp"], "only erp"),
-        (["resend", "erp", "1", "7"], "erp has no entry 7"),
+        (["discard", "erp", "1", "7"], "erp has no entry 7"),
         (["discard", "erp"], "--all"),
     ):
         result = invoke("mirror", "webhook", *arguments, "--dir", listed.folder)
         assert (result.exit_code != 0, text in result.output) == (True, True)
     assert "--dir" in invoke("mirror", "webhook", "list", "--dir", listed.folder / "other").output
     assert orders.waiting(listed.folder / "webhooks", "erp") == {}
-    table = invoke("mirror", "webhook", "list", "--dir", listed.folder).output.splitlines()
+    advice = User().fail(
+        "no entry", "mirror", "webhook", "resend", "erp", 7, "--dir", listed.folder
+    )
+    table = User().follow(Step.LIST_SET_ASIDE, advice).splitlines()
     assert table[1].split() == [
         *("erp", "1", str(listed.height - 2), "1", "twins.updated", "poison-1", "answered", "400")
     ]
