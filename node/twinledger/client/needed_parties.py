@@ -104,12 +104,13 @@ class _Search:
         self._identities: dict[str, IdentityRecord | None] = {}
 
     async def run(self) -> None:
-        name, caller = self._losses.name, self._session.identity
         await self._sign_offs()
-        if "/" not in name:
-            await self._owned()
         if self._now.protocol_in_force > 1:
             await self._approvals()
+        if "/" in self._losses.name:
+            return  # an admin signs or approves a revocation, and sees everything
+        await self._owned()
+        caller = self._session.identity
         record = await self._identity(caller.name) if caller else None
         if record and record.role not in READ_ALL:
             self._losses.unchecked = "only an admin or an auditor sees all of them"
