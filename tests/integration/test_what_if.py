@@ -214,6 +214,7 @@ def test_only_those_who_read_everything_may_name_co_authors(world: World) -> Non
         world.admin.simulate(change, co_authors=["utility/nobody"])
 
 
+@pytest.mark.filterwarnings("ignore:.*sign-off of valve")  # another test may have made it
 def test_a_simulated_revocation_revokes_nobody(world: World) -> None:
     (event,) = world.admin.simulate(op.revoke_identity(OPERATOR)).receipt.events
     assert event.subject == OPERATOR

@@ -12,7 +12,7 @@ import psutil
 import pytest
 
 from tests.support.cli.pages import PROGRAM, blocks_of
-from twinledger.client import Code, LedgerError, Role, operations
+from twinledger.client import Code, LedgerError, LedgerWarning, Role, operations
 from twinledger.client.connecting import TEST_LEDGERS
 from twinledger.consortium.governance.changes import RemoveMember
 from twinledger.ledger.names import MemberName
@@ -97,10 +97,12 @@ def test_members_share_a_private_value_approve_a_sale_and_vote_the_first_one_out
         assert carrier.approvals.approve(approval.number, approval.hash).executed
 
         planned = carrier.consortium().plan(RemoveMember(MemberName("maker")))
-        proposed = carrier.submit(operations.propose(planned.ground, planned.change))
+        with pytest.warns(LedgerWarning, match="maker owns pack"):
+            proposed = carrier.submit(operations.propose(planned.ground, planned.change))
         vote = operations.vote(int(proposed.events[0].subject), planned.hash, approve=True)
         for voter in (insurer, maker)[: planned.approvals_needed - 1]:
-            voter.submit(vote)
+            with pytest.warns(LedgerWarning, match="maker owns pack"):
+                voter.submit(vote)
         ledger.advance(days=1)
         assert [each.name for each in insurer.consortium().consortium.members] == [
             "carrier",
