@@ -23,7 +23,6 @@ from twinledger.consensus import NodeId
 from twinledger.consortium.heads import Findings, HeadKeeper
 from twinledger.consortium.heads.signing import MAX_BATCH
 from twinledger.consortium.members import CONSORTIUM_KEY, Consortium
-from twinledger.consortium.rules import default_quorum
 from twinledger.consortium.witnesses import Certificate, WitnessSet, witness_set
 from twinledger.execution.results import Execution
 from twinledger.ledger.errors import LedgerError
@@ -97,19 +96,6 @@ class HeadNetwork:
     queries: HeadQueries
     leader: Callable[[], NodeId | None]
     """Returns the current leader, if it is known."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Stall:
-    """A head that is late, and the signatures that its certificate lacks."""
-
-    height: int
-    silent: frozenset[str]
-    """The nodes of the witnesses that have sent no head above the certified one."""
-    lacking: int
-    """How many of them must sign."""
-    hostile_max: int
-    """How many members may be hostile: f."""
 
 
 @dataclass(slots=True, kw_only=True)
@@ -445,22 +431,10 @@ class Heads:
         """Whether a block has been waiting for its certificate for more than ``LAG_S``."""
         return self._waits_for(LAG_S)
 
-    def stall(self) -> Stall | None:
-        """Returns what the oldest uncertified head lacks; None unless it is late."""
-        if self._waiting is None or not self._waits_for(self.late_s):
-            return None
-        gathering = self.keeper.gathering
-        witnesses, silent = gathering.witnesses, gathering.silent()
-        return Stall(
-            height=self._waiting[0] - 1,
-            silent=frozenset(name.partition("/")[2] for name in silent),
-            lacking=witnesses.quorum - len(witnesses.witnesses) + len(silent),
-            hostile_max=len(witnesses.seats) - default_quorum(len(witnesses.seats)),
-        )
-
-    def due_height(self) -> int:
-        """Returns the greatest height that an honest witness is known to have executed."""
-        return self.keeper.gathering.agreed_size() - 1
+    @property
+    def late_height(self) -> int | None:
+        """The height that waits for its certificate; None unless it is late."""
+        return self._waiting[0] - 1 if self._waiting and self._waits_for(self.late_s) else None
 
     def _waits_for(self, seconds: float) -> bool:
         return self._waiting is not None and time.monotonic() - self._waiting[1] > seconds

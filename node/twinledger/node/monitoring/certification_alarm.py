@@ -12,10 +12,12 @@ The caller passes times, in monotonic seconds.
 from collections import defaultdict, deque
 from collections.abc import Collection
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, Protocol, Self
 
+from twinledger.consortium.heads import HeadKeeper
+from twinledger.consortium.heads.gathering import Gathering
+from twinledger.consortium.rules import default_quorum
 from twinledger.ledger.catalogue.steps import Step
-from twinledger.node.certifying.heads import Stall
 
 _LOOKS_APART_S_MAX: Final = 2.0
 """A longer time between two looks means that this node stood still, which is no leader's fault."""
@@ -24,6 +26,44 @@ _BUSY_SHARE: Final = 0.1
 _DOUBTFUL_FOR_S: Final = 3_600.0
 """How long the replacement of a leader that signs is remembered."""
 _ADVICE: Final = f"If this persists, call for another leader: {Step.CALL_FOR_LEADER}."
+
+
+class WatchedHeads(Protocol):
+    """What the alarms read of `certifying.heads.Heads`, which monitors may not import."""
+
+    keeper: HeadKeeper
+
+    @property
+    def signs(self) -> bool:
+        """Whether this node is a witness that can sign."""
+
+    @property
+    def late_height(self) -> int | None:
+        """The height that waits for its certificate; None unless it is late."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Stall:
+    """A head that is late, and the signatures that its certificate lacks."""
+
+    height: int
+    silent: frozenset[str]
+    """The nodes of the witnesses that have sent no head above the certified one."""
+    lacking: int
+    """How many of them must sign."""
+    hostile_max: int
+    """How many members may be hostile: f."""
+
+    @classmethod
+    def of(cls, gathering: Gathering, height: int) -> Self:
+        """Returns what the next certificate lacks."""
+        witnesses, silent = gathering.witnesses, gathering.silent()
+        return cls(
+            height=height,
+            silent=frozenset(name.partition("/")[2] for name in silent),
+            lacking=witnesses.quorum - len(witnesses.witnesses) + len(silent),
+            hostile_max=len(witnesses.seats) - default_quorum(len(witnesses.seats)),
+        )
 
 
 @dataclass(slots=True)

@@ -19,8 +19,12 @@ from twinledger.consensus.quorum import WON, joint_vote
 from twinledger.execution.results import Execution
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import LedgerError
-from twinledger.node.certifying.heads import Heads
-from twinledger.node.monitoring.certification_alarm import CertificationAlarm, StarvationAlarm
+from twinledger.node.monitoring.certification_alarm import (
+    CertificationAlarm,
+    Stall,
+    StarvationAlarm,
+    WatchedHeads,
+)
 from twinledger.node.monitoring.order_alarm import Alarm, Leadership, OrderAlarm
 from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.pool import Pending, Pool
@@ -176,7 +180,7 @@ class LeaderWatch:
     notifier: CommitNotifier[Any]
     alarm: OrderAlarm
     clock: ClockAlarm
-    heads: Heads
+    heads: WatchedHeads
     starvation: StarvationAlarm
     certification: CertificationAlarm
     now_s: Callable[[], float] = time.monotonic
@@ -247,7 +251,9 @@ class LeaderWatch:
         leader, due = core.leader or "", 0
         if self.heads.signs and not replica.leads:
             # Entries that stay uncommitted count too: the leader may have told only a few nodes.
-            due = max(self.heads.due_height(), core.last_index if leader else 0)
+            due = max(
+                self.heads.keeper.gathering.agreed_size() - 1, core.last_index if leader else 0
+            )
         is_busy = (
             self.notifier.height < core.commit
             or replica.log.last_index() < core.last_index
@@ -255,7 +261,8 @@ class LeaderWatch:
         )
         self.starvation.look(now_s, leader, core.commit, due, is_busy=is_busy)
         callers = self.calls.against(replica.leadership, now_s) | self._unled.against(_UNLED, now_s)
-        stall = None if replica.leads else self.heads.stall()
+        late = None if replica.leads else self.heads.late_height
+        stall = None if late is None else Stall.of(self.heads.keeper.gathering, late)
         self.certification.look(now_s, leader, stall, callers)
         self._looked_at = replica.leadership
         if not was_raised and (reasons := self._about_heads()):

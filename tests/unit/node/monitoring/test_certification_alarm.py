@@ -4,8 +4,11 @@ from collections.abc import Iterable
 
 import pytest
 
-from twinledger.node.certifying.heads import Stall
-from twinledger.node.monitoring.certification_alarm import CertificationAlarm, StarvationAlarm
+from twinledger.node.monitoring.certification_alarm import (
+    CertificationAlarm,
+    Stall,
+    StarvationAlarm,
+)
 
 WITHIN_S = 10
 

@@ -162,7 +162,7 @@ def test_enough_callers_means_a_majority_of_all_ordering_nodes(
 
 def watch(node: Led, now: list[float]) -> LeaderWatch:
     node.pool.now_s = lambda: now[0]
-    no_witness: Any = SimpleNamespace(signs=False, stall=lambda: None)
+    no_witness: Any = SimpleNamespace(signs=False, late_height=None)
     return LeaderWatch(
         ME,
         node.replica,
