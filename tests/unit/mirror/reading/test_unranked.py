@@ -16,6 +16,7 @@ from twinledger.mirror.reading.answers import Ranking
 from twinledger.mirror.reading.filtering.filters import parse
 from twinledger.mirror.reading.series import ranking, unranked
 from twinledger.mirror.reading.view import View
+from twinledger.v1.operation_pb2 import MigrateTwin
 
 T0 = START_US - 30 * DAY_US
 DAY: dict[str, Any] = {"from_us": T0, "to_us": T0 + DAY_US}
@@ -107,3 +108,21 @@ def test_a_count_that_is_cut_short_says_so(mirrored: Mirrored, monkeypatch: pyte
     assert any(
         each.endswith("texts and 1 more, and perhaps others.") for each in rank(mirrored).warnings
     )
+
+
+@pytest.mark.parametrize("database", DATABASES)
+def test_a_twin_whose_series_was_renamed_within_the_period_is_named(request, database):
+    with Mirrored(empty_database(request, database)) as mirrored:
+        mirrored.run(
+            op.register_model(model(OLD, telemetry("energy", "double"))),
+            op.register_model(model(NEW, telemetry("kwh", "double"))),
+        )
+        for name, time_us in (("today", T0), ("long-ago", T0 - DAY_US)):
+            mirrored.run(
+                op.create_twin(name, model=OLD),
+                op.record(name, {"energy": [(time_us, 1.0)]}),
+                op.Operation(migrate_twin=MigrateTwin(twin_id=name, model=NEW)),
+                op.record(name, {"kwh": [(T0 + HOUR_US, 2.0)]}),
+            )
+        (warning,) = rank(mirrored, by=ranking.Statistic.SUM).warnings
+        assert warning.endswith("another series instead of kwh: today.")

@@ -123,7 +123,7 @@ def rank(
     boolean &= order.total > 0
     absentees = Absentees(view, path, where, period, holders, boolean, ranked_among)
     unranked = absentees.find(order.total)
-    warnings += tuple(absentees.warnings(unranked))
+    warnings += (*absentees.warnings(unranked), *absentees.renamed_warning())
     bounds = (each for each in (from_us, to_us) if each is not None)
     needs_values = by is Statistic.INCREASE or boolean or view.is_past
     needs_values |= any(not is_series(each.key) for each in order.entries)

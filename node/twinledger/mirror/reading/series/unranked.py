@@ -5,6 +5,7 @@ Nothing here depends on a twin or a value that the reader may not see.
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import islice
 from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Select, and_, func, or_, select
@@ -20,6 +21,7 @@ from twinledger.mirror.reading.answers import (
 )
 from twinledger.mirror.reading.filtering import declarations, model_scope
 from twinledger.mirror.reading.filtering.filters import Filter, keys_of
+from twinledger.mirror.reading.models import models_of
 from twinledger.mirror.reading.series import corrections
 from twinledger.mirror.reading.sql import rights, sample_values, typed_lookups
 from twinledger.mirror.reading.sql.aliases import Sql, alias
@@ -33,6 +35,8 @@ from twinledger.twins.models.family import short_name
 COUNTED_MAX: Final = 10_000
 """The most twins that are looked for with one reason."""
 _NAMED_MAX: Final = 10
+_SERIES_MAX: Final = 50
+"""The most series of an earlier model that are searched for samples."""
 _CAUSES: Final = {
     UnrankedReason.WITHDRAWN: "all samples of this period were withdrawn",
     UnrankedReason.SHADOWED: "their property {path} hides the series telemetry/{path}",
@@ -108,6 +112,35 @@ class Absentees(NamedTuple):
                 yield f"Not ranked, since {cause}: {names}."
         if not self.view.visibility.whole:
             yield _RESTRICTED
+
+    def renamed_warning(self) -> Iterator[str]:
+        """Yields a sentence if a migration may have left some of a twin's period out of its figure.
+
+        That is so if the twin has samples in the period of a series that a migration may have
+        dropped, from a model that lacked the ranked series.
+        """
+        view, change, models = self.view, schema.changes.c, models_of(self.view)
+        renamed = set[str]()
+        for key, ids in ((key, ids) for key, ids in self.holders.items() if is_series(key)):
+            had = select(change.twin_id).where(change.key == "model", change.height <= view.height)
+            had = had.where(change.twin_id.in_(ids))
+            texts = had.with_only_columns(change.text).distinct().limit(COUNTED_MAX)
+            parts = {model: models.parts(model) for (model,) in view.rows(texts)}
+            name = key.removeprefix(SERIES_PREFIX)
+            with_it = [set(each) for each in parts.values() if name in each]
+            kept = set.intersection(*with_it) if with_it else set()
+            for model, own in parts.items():
+                dropped = (e for e in own.values() if e.kind == "telemetry" and e.path not in kept)
+                for each in islice(dropped, _SERIES_MAX) if kept and name not in own else ():
+                    has_samples = self._had(SERIES_PREFIX + each.path, change.twin_id)
+                    renamed.update(self._first(had, change.text == model, has_samples))
+        for twin_id in sorted(renamed)[:_NAMED_MAX]:
+            rights.confirm(view, twin_id)
+        if renamed:
+            yield (
+                "A figure may lack a part of this period, since an earlier model had another"
+                f" series instead of {self.path}: {first_few(sorted(renamed), _NAMED_MAX)}."
+            )
 
     def _of_holders(self) -> Iterator[tuple[UnrankedReason, list[str]]]:
         for key, ids in self.holders.items():
