@@ -17,6 +17,7 @@ so no later release may add one. Any other word is an offer, and no later releas
     typescript Twins: create            a member; `typescript index` has a module's exports
 """
 
+import asyncio
 import dataclasses
 import enum
 import inspect
@@ -169,6 +170,7 @@ def _routes() -> Entries:
 def _tables() -> Entries:
     from twinledger.mirror.database.connecting import Database
     from twinledger.mirror.database.writing import Writer
+    from twinledger.mirror.signing.idempotency import Store
 
     query = """SELECT t.name, c.name FROM sqlite_master t, pragma_table_info(t.name) c
         WHERE t.type IN ('table', 'view')"""
@@ -179,8 +181,11 @@ def _tables() -> Entries:
             closing(Writer(database, bytes(32))) as writer,
         ):
             writer.position()  # creates the tables
-        with closing(sqlite3.connect(file)) as connection:
-            rows = connection.execute(query).fetchall()
+        asyncio.run(Store(Path(folder)).close())  # the requests that the mirror has signed
+        rows = []
+        for each in Path(folder).rglob("*.sqlite"):
+            with closing(sqlite3.connect(each)) as connection:
+                rows += connection.execute(query).fetchall()
     yield from ((f"sql {table}", [column]) for table, column in rows)
 
 

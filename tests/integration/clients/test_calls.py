@@ -10,7 +10,7 @@ from google.protobuf.message import Message
 
 from tests.integration.clients.site import ForeignNode, Site, fails, messages
 from tests.support.client.fake_node import Refusal
-from tests.support.clients.drivers import ANSWER_SECONDS, Client, Driver
+from tests.support.clients.drivers import ANSWER_SECONDS, Client, ClientError, Driver
 from tests.support.clients.values import assert_same
 from tests.support.nodes.lying_node import METHODS, LyingNode, trusting
 from tests.support.nodes.single_node import free_address
@@ -279,7 +279,7 @@ def test_an_erased_path_and_a_sample_under_a_private_name_need_the_option_public
     samples = {"pulse": [[Timestamp(1_735_732_800_000_000), 73]]}
     for call, values in (("update", {"set": {"price": 1}}), ("record", {"samples": samples})):
         height = ledger.linearize()
-        with fails("PROPERTY_IS_PRIVATE"):
+        with pytest.raises(ClientError, match="PROPERTY_IS_PRIVATE"):
             client.call(call, twin=twin, **values)
         assert ledger.linearize() == height
         client.call(call, twin=twin, public=True, **values)
@@ -297,7 +297,7 @@ def test_a_plain_write_to_a_private_path_reaches_no_node_of_another_member(
         with fails("PROPERTY_IS_PRIVATE", type="Rejected"):
             client.call("update", twin=twin, set=secret)
         sample = [Timestamp(1_735_732_800_000_000), "a secret"]
-        with fails("PROPERTY_IS_PRIVATE", type="Rejected"):
+        with pytest.raises(ClientError, match="PROPERTY_IS_PRIVATE"):
             client.call("record", twin=twin, samples={"price": [sample]})
         updates = messages(*(op.update_twin(twin, set=each) for each in (secret, public)))
         kept_out, sent = client.call("submit_many", operations=updates)

@@ -260,6 +260,10 @@ def test_no_other_members_node_is_handed_a_sample_or_an_erased_path(patient: Pat
             assert caught.value.code is PRIVATE
         assert {each.error.code for each in ledger.submit_many(writes)} == {PRIVATE}
     patient.require_kept(AUTHOR)
+    with patient.at(THIRD, discover=False) as ledger:  # its own member's node is not known
+        ledger.twins.record(patient.id, {"vitals/pulse": [(NOON_US, 1)]}, public=True)
+        if is_erased:
+            ledger.twins.update(patient.id, set={"vitals/pulse": 1}, public=True)
 
 
 def test_a_transaction_from_before_its_path_was_private_keeps_its_receipt(patient: Patient):

@@ -265,6 +265,8 @@ def test_a_change_of_a_twin_takes_the_arguments_of_its_operation(
 ) -> None:
     call = getattr(Ledger(connection, connection).twins, method)
     *shared, timeout = inspect.signature(call).parameters.values()
+    if method == "update":  # it can publish an erased path
+        assert shared.pop().name == "public"
     if method in ("create", "update"):  # these two can make their values private instead
         assert [shared.pop().name, shared.pop().name] == ["copies", "readers"]
     if method == "relate":  # it can remove the relationship first

@@ -4,7 +4,7 @@ A node refuses a plain value for a private path, but by then it has seen the val
 node may: it gets all that this member writes in private. Any other node gets a plain value only
 after a node has said that its path is not private. The question is a simulation that sets the paths
 to null, so it has no value in it. A sample counts as a value for its series' name in both sections.
-A transaction that is declared public may go to any node.
+If the transaction is declared public, only a path that is still private counts.
 
 The own member's node is asked, since another could deny that a path is private. Only if that one
 does not answer is the recipient's word taken.
@@ -81,11 +81,13 @@ class PlainValues:
             are left out: the author means to make them public.
         put: One of them that the transaction itself makes private, if any.
         deleted: The twins of which it deletes a property, which may then turn private.
+        is_public: Whether it is declared public. Its series are left out then.
     """
 
-    __slots__ = ("deleted", "paths", "put")
+    __slots__ = ("deleted", "is_public", "paths", "put")
 
-    def __init__(self, operations: Iterable[Operation]) -> None:
+    def __init__(self, operations: Iterable[Operation], *, is_public: bool = False) -> None:
+        self.is_public = is_public
         self.paths: dict[TwinPath, int] = {}
         self.deleted: list[str] = []
         puts, erased = list[TwinPath](), set[TwinPath]()
@@ -98,11 +100,12 @@ class PlainValues:
                         self.deleted.append(message.twin_id)
                     elif (path := (message.twin_id, path_of(change))) not in erased:
                         self.paths.setdefault(path, index)
-            elif kind in _SAMPLE_FIELDS:
+            elif kind in _SAMPLE_FIELDS and not is_public:
                 series = _series_with_values(operation)
                 self.paths.update({it: index for it in series if it not in self.paths})
             elif kind == "ask_approval":  # no erasure frees a path for it
-                waiting = [PlainValues([each]) for each in operation.ask_approval.operations]
+                asked = operation.ask_approval.operations
+                waiting = [PlainValues([each], is_public=is_public) for each in asked]
                 self.paths = {it: index for each in waiting for it in each.paths} | self.paths
             elif kind == "put_content":
                 puts.append((operation.put_content.twin_id, operation.put_content.path))
@@ -118,9 +121,9 @@ class PlainValues:
 
     @classmethod
     def of(cls, transaction: SignedTransaction) -> "PlainValues":
-        """Returns those of a signed transaction; none if it is declared public, or malformed."""
+        """Returns those of a signed transaction; none if its bytes are no transaction."""
         body = read_body(transaction)
-        return cls(() if body.salt.startswith(PUBLIC_SALT) else body.operations[:])
+        return cls(body.operations[:], is_public=body.salt.startswith(PUBLIC_SALT))
 
 
 class Disclosure:
@@ -173,7 +176,7 @@ class Disclosure:
                 return node
             raise
         if refusal is None:
-            self._public.add(values.paths)
+            self._public.add(() if values.is_public else values.paths)
             return node
         if own := self._own_node():
             return own
@@ -187,9 +190,10 @@ class Disclosure:
         self, node: RemoteNode, operations: Sequence[Operation], seconds: float
     ) -> RemoteNode:
         """Does what `recipient` does, for the operations of a simulation."""
-        if self._session.is_own(node.endpoint) or current_consent().public:
+        if self._session.is_own(node.endpoint):
             return node
-        refusal = await self._refusal(node, PlainValues(operations), seconds)
+        values = PlainValues(operations, is_public=current_consent().public)
+        refusal = await self._refusal(node, values, seconds)
         if refusal is None:
             return node
         if own := self._own_node():
@@ -213,6 +217,9 @@ class Disclosure:
     ) -> LedgerError | None:
         """Returns the refusal of the first value for a private path; None if there is none."""
         private = {values.put} if values.put else await self._private(node, values.paths, seconds)
+        if values.is_public and not values.put and (doubtful := private & values.paths.keys()):
+            asked = self._own_node() or node
+            private = await self._ask(asked, [*doubtful], Deadline(seconds), _OTHER_SECONDS, True)
         for (twin_id, path), operation in values.paths.items():
             if (twin_id, path) in private:
                 subject = f"{excerpt(path)} of {excerpt(twin_id)} was not sent"
@@ -259,7 +266,12 @@ class Disclosure:
         return nodes.first(others)
 
     async def _ask(
-        self, node: RemoteNode, paths: list[TwinPath], deadline: Deadline, step_seconds: float
+        self,
+        node: RemoteNode,
+        paths: list[TwinPath],
+        deadline: Deadline,
+        step_seconds: float,
+        is_public: bool = False,
     ) -> set[TwinPath]:
         """Returns the paths that are private by a node's word, after all acknowledged writes."""
         limits, private = self._session.limits, set[TwinPath]()
@@ -279,6 +291,7 @@ class Disclosure:
                 operations = [questions[each] or b"" for each in asked]
                 operations.append(Operation(retire_twin=last).SerializeToString())
                 question = pb.SimulateRequest(operations=operations[: limits.max_operations])
+                question.is_public = is_public
                 receipt = (await node.ledger.Simulate(question, timeout=deadline.remaining)).receipt
                 if receipt.code == Code.PROPERTY_IS_PRIVATE:
                     private.add(asked[receipt.failed_operation])

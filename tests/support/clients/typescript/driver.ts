@@ -45,7 +45,11 @@ const CALLS: Record<string, (ledger: tl.Ledger, request: Request) => Promise<unk
   async update({ twins }, request) {
     const { twin, set, desired, increment, expected_version, observed_at } = request;
     const changes = { set, desired, increment, delete: request.delete };
-    const options = { expectedVersion: expected_version, observedAt: observed_at, public: request.public };
+    const options = {
+      expectedVersion: expected_version,
+      observedAt: observed_at,
+      public: request.public,
+    };
     return receiptJson(await twins.update(twin, { ...changes, ...options, ...timeout(request) }));
   },
   relate: ({ twins }, { twin, name, target, properties }) =>

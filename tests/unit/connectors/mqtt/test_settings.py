@@ -79,6 +79,7 @@ WHOLE = {
         "max_mib": "5",
         "max_age_seconds": "2.5",
         "one_by_one": "true",
+        "public": "true",
         "inherit_from": '"a/old"',
     },
     "metrics": {"listen": '"127.0.0.1:7301"'},
