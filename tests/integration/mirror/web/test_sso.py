@@ -300,6 +300,43 @@ def test_only_okta_is_asked_for_groups_by_default(browser, served, provider, pat
     ]
 
 
+@pytest.mark.parametrize(
+    ("path", "scopes", "granted", "is_refused"),
+    [
+        ("/oauth2/v1/authorize", "", {"scope": "openid email"}, True),
+        ("/oauth2/v1/authorize", 'scopes = ["email"]', {}, True),
+        ("/authorize", 'scopes = ["email", "groups"]', {"scope": "openid email"}, True),
+        ("/oauth2/v1/authorize", "", {"scope": "openid email groups"}, False),
+        ("/oauth2/v1/authorize", "", {}, False),
+        ("/oauth2/default/v1/authorize", "", {"scope": "openid email"}, False),
+        ("/protocol/openid-connect/auth", 'scopes = ["groups"]', {"scope": "email"}, False),
+    ],
+)
+def test_groups_whose_scope_was_not_granted_are_unknown(
+    browser, served, provider, path, scopes, granted, is_refused
+):
+    described = {"authorization_endpoint": provider.issuer + path, "scopes_supported": ["groups"]}
+    provider.answers |= {DISCOVERY: described, "/token": granted}
+    rewrite(served, provider, "label", f"{scopes}\nlabel")
+    refusal = browser.refusal(browser.sign_on(groups=None))
+    assert ("'groups' was not granted" if is_refused else "fits no mapping") in refusal
+
+
+@pytest.mark.parametrize("answer", [b'{"error": "insufficient_scope"}', b"{}", b""])
+def test_a_userinfo_that_fails_is_not_taken_for_no_groups(browser, served, provider, answer):
+    rewrite(served, provider, 'group = "guests"', 'domain = "utility.example"')
+    provider.answers["/userinfo"] = answer
+    assert browser.refusal(browser.sign_on(groups=None))
+
+
+def test_the_page_and_the_log_say_which_mapping_nearly_fits(browser, caplog):
+    refusal = browser.refusal(browser.sign_on(email="Boss@utility.example", groups=["guests"]))
+    for text in (refusal, caplog.text):
+        assert "nearly fits mapping 1" in text
+        assert "is not exactly 'boss@utility.example'. Put a mapping" in text
+        assert "groups as a list" in text
+
+
 def test_google_refuses_a_private_account_and_then_offers_the_others(
     browser, provider, monkeypatch
 ):

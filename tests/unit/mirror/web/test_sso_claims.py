@@ -86,12 +86,46 @@ def test_an_address_of_which_nothing_is_said_is_refused_with_the_claims_to_add()
         ({"_claim_names": {"access": "src1"}}, {"groups_claim": "access.roles"}, "withheld"),
         ({"groups": {"contractors": {}}}, {}, "no list of names"),
         ({"groups": ["staff", {"name": "contractors"}]}, {}, "no list of names"),
+        ({"access": ["contractors"]}, {"groups_claim": "access.roles"}, "no object"),
+        ({"access": {"app": "contractors"}}, {"groups_claim": "access.app.roles"}, "no object"),
         ({}, {"groups_required": True}, "groups_required"),
     ],
 )
 def test_unknown_groups_do_not_count_as_none(claims, settings, reason):
     assert reason in outcome(BEN | claims, **settings)
     assert reason in outcome(BEN, claims, **settings)
+
+
+@pytest.mark.parametrize(
+    "groups",
+    [
+        *("staff,contractors", "contractors; staff", "staff contractors", '["contractors"]'),
+        *(["staff, contractors"], ["Contractors"], ["/contractors"]),
+    ],
+)
+def test_a_group_that_nearly_fits_leads_to_no_later_mapping(groups):
+    assert "nearly fits mapping 1" in (refusal := outcome(BEN | {"groups": groups}))
+    assert "is not exactly 'contractors'" in refusal
+
+
+@pytest.mark.parametrize("condition", [{"name": "Ben@maker.example"}, {"domain": "Maker.example"}])
+def test_a_name_in_another_case_leads_to_no_later_mapping(condition):
+    narrow = condition | {"identity": "maker/narrow"}
+    staff = {"group": "staff", "identity": "maker/wide"}
+    assert "nearly fits mapping 1" in outcome(BEN | {"groups": ["staff"]}, mapping=[narrow, staff])
+    assert outcome(BEN | {"groups": ["staff"]}, mapping=[narrow | NARROW, staff]) == "maker/wide"
+
+
+def test_groups_with_commas_and_spellings_that_are_mapped_keep_working():
+    ldap = "cn=contractors,ou=groups,dc=maker"
+    for groups in (ldap, [ldap]):
+        claims = BEN | {"groups": groups}
+        assert outcome(claims, mapping=[NARROW | {"group": ldap}, WIDE]) == "maker/narrow"
+        assert outcome(claims) == "maker/wide"
+    assert outcome(BEN | {"groups": ["former contractors", "/a/contractors"]}) == "maker/wide"
+    own = {"group": "Contractors", "identity": "maker/own"}
+    assert outcome(BEN | {"groups": ["Contractors"]}, mapping=[NARROW, own, WIDE]) == "maker/own"
+    assert outcome(BEN | {"access": {}}, groups_claim="access.roles") == "maker/wide"
 
 
 def test_withheld_groups_stop_nobody_whom_they_cannot_affect():

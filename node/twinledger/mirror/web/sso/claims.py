@@ -11,7 +11,7 @@ Providers differ in where they put a claim:
 """
 
 import logging
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from twinledger.ledger.errors import Code, LedgerError
@@ -40,12 +40,15 @@ def needs_userinfo(configuration: Configuration, token: Claims) -> bool:
     return configuration.uses_groups and _groups_in(token, configuration.groups_claim) is None
 
 
-def person_of(configuration: Configuration, sources: Sequence[Claims]) -> Person:
+def person_of(
+    configuration: Configuration, sources: Sequence[Claims], *, lacks_scope: bool = False
+) -> Person:
     """Takes each claim from the first source that has it, and logs the groups.
 
     Args:
         configuration: The operator's file.
         sources: The ID token, and then the userinfo if that was needed.
+        lacks_scope: Whether the scope `groups` is needed and was not granted.
 
     Raises:
         LedgerError: SSO_NOT_MAPPED.
@@ -55,7 +58,7 @@ def person_of(configuration: Configuration, sources: Sequence[Claims]) -> Person
     if not (isinstance(name, str) and 0 < len(name) <= NAME_LENGTH_MAX and name.isprintable()):
         logger.info("somebody came without a usable %a, %s", claim, _claim_names(sources))
         raise LedgerError(Code.SSO_NOT_MAPPED, f"the provider sent no usable claim {claim!a}")
-    groups, unknown_because = _groups(configuration, sources)
+    groups, unknown_because = _groups(configuration, sources, lacks_scope=lacks_scope)
     _log_groups(configuration, sources, name, groups)
     if claim == "email" and not (is_verified := _verified(name, sources)):
         hint = "; it sent neither email_verified nor xms_edov" if is_verified is None else ""
@@ -69,17 +72,26 @@ def person_of(configuration: Configuration, sources: Sequence[Claims]) -> Person
         and not company
         and name.rpartition("@")[2].lower() not in _GOOGLES_OWN_DOMAINS
     )
-    return Person(name, groups or frozenset(), unknown_because, is_private)
+    is_text = isinstance(_first(_groups_in(it, configuration.groups_claim) for it in sources), str)
+    return Person(name, groups or frozenset(), unknown_because, is_private, is_text)
 
 
 def _claim(source: Claims, name: str) -> Any:
     """Returns the claim of exactly this name, or else the one to which it leads through dots."""
     if name in source:
         return source[name]
-    splits = ((name[:at], name[at + 1 :]) for at, each in enumerate(name) if each == ".")
-    return _first(
-        _claim(source[outer], rest) for outer, rest in splits if isinstance(source.get(outer), dict)
-    )
+    return _first(_claim(it, rest) for it, rest in _steps(source, name) if isinstance(it, dict))
+
+
+def _steps(source: Claims, name: str) -> Iterator[tuple[Any, str]]:
+    """Yields each claim that a name's beginning names, and the rest of the name."""
+    return ((source.get(name[:at]), name[at + 1 :]) for at, it in enumerate(name) if it == ".")
+
+
+def _is_misshapen(source: Claims, name: str) -> bool:
+    """Returns whether a name leads into a claim that has content, but no claims within it."""
+    steps = _steps(source, name)
+    return any(_is_misshapen(it, rest) if isinstance(it, dict) else it for it, rest in steps)
 
 
 def _first(values: Iterable[Any]) -> Any:
@@ -111,7 +123,7 @@ def _groups_in(source: Claims, claim: str) -> Any:
 
 
 def _groups(
-    configuration: Configuration, sources: Sequence[Claims]
+    configuration: Configuration, sources: Sequence[Claims], *, lacks_scope: bool
 ) -> tuple[frozenset[str] | None, str]:
     """Returns the groups, if a claim has them, and why others may be missing, if they may."""
     claim = configuration.groups_claim
@@ -124,6 +136,10 @@ def _groups(
     # Entra ID can send the groups under another name, such as `roles`.
     if any(_is_withheld(each, name) for each in sources for name in (claim, "groups")):
         return None, "the provider withheld them, as it does for somebody in too many groups"
+    if any(_is_misshapen(each, claim) for each in sources):
+        return None, f"{claim!a} leads into a claim that is no object; see groups_claim"
+    if lacks_scope:
+        return None, "the scope 'groups' was not granted; see scopes, and the provider's client"
     if configuration.groups_required:
         return None, f"the claim {claim!a} is missing, and groups_required is set"
     return None, ""  # providers leave the claim out for somebody who is in no group

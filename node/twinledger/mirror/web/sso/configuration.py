@@ -1,7 +1,8 @@
 """The file of single sign-on: the provider, and the identity that each person stands for.
 
 Names are compared and copied exactly. Folding, escaping or cutting one could give two people one
-identity, so a name that does not fit an identity is refused.
+identity, so a name that does not fit an identity is refused. So is somebody who nearly fits one
+mapping and would get a later one, which may give more.
 """
 
 import hashlib
@@ -44,12 +45,14 @@ class Person:
         groups: The groups that they are known to be in.
         groups_unknown_because: Why they may be in others too; empty if they are not.
         has_private_account: Whether the owner of their address has no say over their account.
+        groups_are_text: Whether the claim was one text, in which even spaces may part names.
     """
 
     name: str
     groups: frozenset[str]
     groups_unknown_because: str = ""
     has_private_account: bool = False
+    groups_are_text: bool = False
 
 
 class Taken(NamedTuple):
@@ -125,6 +128,34 @@ class Mapping(Section):
     def admits_groups(self, person: Person) -> bool:
         """Returns whether a person is known to be in its group, if it has one."""
         return self.group is None or self.group in person.groups
+
+    def near_miss(self, person: Person, chosen: "Mapping") -> str | None:
+        """Returns what keeps a person from it, if that is only a matter of spelling.
+
+        A spelling that the `chosen` mapping has exactly is one that the operator knows.
+        """
+        groups = [] if self.admits_groups(person) else sorted(person.groups - {chosen.group})
+        group = next((it for it in groups if self._resembles(it, person)), None)
+        misses = []
+        for key, own, known, sent in (
+            ("name", self.name, chosen.name, person.name),
+            ("domain", self.domain, chosen.domain, person.name.partition("@")[2]),
+        ):
+            if own is not None and own != sent:
+                if own.casefold() != sent.casefold() or sent == known:
+                    return None
+                misses.append(f"the {key} {sent!a} is not exactly {own!a}")
+        if group is not None:
+            misses.append(f"the group {group[:NAME_LENGTH_MAX]!a} is not exactly {self.group!a}")
+        elif not (self.admits_groups(person) or person.groups_unknown_because):
+            return None
+        return misses[0] if misses else None
+
+    def _resembles(self, sent: str, person: Person) -> bool:
+        """Returns whether a text has its group in another case, as a path, or among others."""
+        name = re.escape((self.group or "").casefold().removeprefix("/"))
+        mark = r"""[,;|\[\]"'\s]""" if person.groups_are_text else r"""[,;|\[\]"']"""
+        return bool(re.search(rf"(^|{mark}) ?/?{name} ?($|{mark})", sent.casefold()))
 
 
 @dataclass(frozen=True, slots=True)
@@ -266,6 +297,15 @@ class Configuration(Section):
                 " or put a mapping with this name before those with a group"
             )
             raise not_mapped(person.name, reason)
+        for number, earlier in enumerate(self.mapping[: self.mapping.index(mapping)], 1):
+            is_same = (earlier.identity, earlier.sign) == (mapping.identity, mapping.sign)
+            if not is_same and (miss := earlier.near_miss(person, mapping)):
+                reason = (
+                    f"nearly fits mapping {number}, and a later one may give more: {miss}."
+                    " Put a mapping with that exact spelling first, or have the provider send"
+                    " the mapped one, and groups as a list"
+                )
+                raise not_mapped(person.name, reason)
         if person.has_private_account and not mapping.allow_private_account:
             reason = (
                 "is a private Google account, which no company manages (it has no claim hd)."

@@ -32,6 +32,7 @@ _KEPT_S: Final = 600.0
 _LEEWAY_S: Final = 60
 _REASON_LENGTH_MAX: Final = 300
 _OKTAS_LOGIN_PATH: Final = "/oauth2/v1/authorize"
+_KEYCLOAKS_LOGIN_PATH: Final = "/protocol/openid-connect/auth"
 
 logger = logging.getLogger(__name__)
 
@@ -78,7 +79,8 @@ class Provider:
             has_userinfo = "userinfo_endpoint" in client.server_metadata
             if has_userinfo and needs_userinfo(configuration, claims):
                 sources.append(await client.userinfo(token=token))
-        return person_of(configuration, sources)
+            lacks_scope = _lacks_groups_scope(configuration, client.server_metadata, token)
+        return person_of(configuration, sources, lacks_scope=lacks_scope)
 
     @asynccontextmanager
     async def _asking(self, configuration: Configuration) -> AsyncIterator[StarletteOAuth2App]:
@@ -149,6 +151,27 @@ def _scope(configuration: Configuration, metadata: Mapping[str, Any]) -> str:
     ):
         scopes.append("groups")
     return " ".join(dict.fromkeys(scopes))
+
+
+def _lacks_groups_scope(
+    configuration: Configuration, metadata: Mapping[str, Any], token: Mapping[str, Any]
+) -> bool:
+    """Returns whether the provider keeps silent about groups for want of their scope.
+
+    An answer without `scope` grants what was asked for (RFC 6749, 5.1). Keycloak's answer can omit
+    a scope that it has granted, and it refuses a login whose scope it would not grant.
+    """
+    asked, login_page = _scope(configuration, metadata), metadata["authorization_endpoint"]
+    is_needed = "groups" in asked.split() or (
+        login_page.endswith(_OKTAS_LOGIN_PATH) and configuration.groups_claim == "groups"
+    )
+    granted = token.get("scope")
+    return (
+        is_needed
+        and "groups" in (metadata.get("scopes_supported") or ())
+        and "groups" not in (granted if isinstance(granted, str) and granted else asked).split()
+        and not login_page.endswith(_KEYCLOAKS_LOGIN_PATH)
+    )
 
 
 def _require_safe(address: str, issuer: str) -> None:
