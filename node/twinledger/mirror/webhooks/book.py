@@ -11,8 +11,9 @@ from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.webhooks import cursors, orders
 from twinledger.mirror.webhooks.cursors import SetAside, StoredCursor
-from twinledger.mirror.webhooks.events import Delivery, Position, Span
-from twinledger.mirror.webhooks.settings import Entry
+from twinledger.mirror.webhooks.events import Debt, Delivery, Position, Selection, Span
+from twinledger.mirror.webhooks.lost_rights import Loss
+from twinledger.mirror.webhooks.settings import Hook
 
 _logger = logging.getLogger(__name__)
 
@@ -25,10 +26,12 @@ class Book:
         problem: Why the disk refuses. Delivery goes on then, and a restart repeats more.
     """
 
-    def __init__(self, folder: Path, entry: Entry, chain_id: bytes, added_at_us: int) -> None:
+    def __init__(self, folder: Path, hook: Hook, chain_id: bytes, added_at_us: int) -> None:
         """Loads the cursor, or makes one. Raises CONFIG_INVALID."""
+        entry = hook.entry
         self._name, self._path = entry.name, folder / f"{entry.name}.json"
         self._address = hashlib.sha256(entry.url.encode()).hexdigest()
+        self._selection = Selection.of(hook)
         self._saved: tuple[object, ...] = ()
         self.problem: str | None = None
         self.cursor = self._resume(StoredCursor(chain_id.hex(), entry.after, added_at_us, None))
@@ -68,15 +71,20 @@ class Book:
         """Changes fields of that `Span`."""
         self.cursor = self.cursor.with_span(number, replace(self.span(number), **fields))
 
-    def set_aside(self, number: int | None, delivery: Delivery, reason: str) -> None:
-        """Moves past an event, and lists it. The last event of an entry keeps its number."""
-        own = Span(delivery.start, delivery.position, self.span(number).split)
+    def set_aside(self, number: int | None, delivery: Delivery, reason: str, height: int) -> None:
+        """Lists an event that was read at a height, and moves past it.
+
+        The last event of an entry keeps its number.
+        """
+        span, is_notice = self.span(number), delivery.loss not in (None, Loss.UNWANTED)
+        debt = span.debt or Debt(self._selection, delivery.start, None if is_notice else height)
+        own = Span(delivery.start, delivery.position, span.split, debt=debt)
         self.change(number, position=delivery.position)
         if number is None or self.cursor.entry(number) is not None:
             number = self.cursor.entries_made + 1
-        subject = {} if delivery.loss else delivery.subject
+        subject = {} if is_notice else delivery.subject
         entry = SetAside(number, own, reason, subject.get("type"), subject.get("twin"))
-        self.cursor = self.cursor.with_entry(entry, joins=delivery.loss is not None)
+        self.cursor = self.cursor.with_entry(entry, joins=is_notice)
         if self.cursor.entry(number) is not None:
             _logger.warning(
                 "webhook %s sets aside entry %d, of block %d: %s",

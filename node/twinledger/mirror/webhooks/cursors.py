@@ -13,7 +13,7 @@ from pydantic import TypeAdapter, ValidationError
 from twinledger.files import durable
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.webhooks.events import Position, Span, Split
+from twinledger.mirror.webhooks.events import Gap, Position, Selection, Span, Split
 from twinledger.mirror.webhooks.orders import Action, Order
 
 CURSORS_FOLDER: Final = "webhooks"
@@ -21,7 +21,7 @@ CURSORS_FOLDER: Final = "webhooks"
 FORMAT: Final = 2
 """Format 1 has only the fields up to `position`, and is read with the defaults of the others."""
 ENTRIES_MAX = 1_000
-"""With so many entries, the last one grows to cover whatever else is set aside."""
+"""With so many entries, the last one grows to cover whatever else its settings set aside."""
 _NEAR: Final = 100
 """The blocks between two events of one entry. What lies between is repeated with them."""
 
@@ -51,6 +51,16 @@ class SetAside:
         """The position after its last event."""
         return self.span.through or self.span.position
 
+    @property
+    def selection(self) -> Selection | None:
+        """The webhook's settings when it was set aside."""
+        return self.span.debt.selection if self.span.debt else None
+
+    @property
+    def read_height(self) -> int | None:
+        """The mirror's height when it read a refused event."""
+        return self.span.debt.height if self.span.debt else None
+
 
 @dataclass(frozen=True, slots=True)
 class StoredCursor:
@@ -64,6 +74,7 @@ class StoredCursor:
             `added_at_us` is known, which may need a whole copy of the ledger.
         split: As in `Span`.
         noticed_height: As in `Span`.
+        gap: As in `Span`.
         entries_made: The number of the newest entry.
         gone: The hash of the address that has answered 410.
     """
@@ -74,6 +85,7 @@ class StoredCursor:
     position: Position | None
     split: Split | None = None
     noticed_height: int = -1
+    gap: Gap | None = None
     set_aside: tuple[SetAside, ...] = ()
     entries_made: int = 0
     gone: str | None = None
@@ -86,8 +98,8 @@ class StoredCursor:
     def span(self, number: int | None) -> Span | None:
         """Returns what is left of an entry or, without a number, of the chain."""
         if number is None:
-            position = self.position
-            return Span(position, None, self.split, self.noticed_height) if position else None
+            rest = (self.split, self.noticed_height, self.gap)
+            return Span(self.position, None, *rest) if self.position else None
         entry = self.entry(number)
         return entry.span if entry else None
 
@@ -96,17 +108,18 @@ class StoredCursor:
         if span.split is not None and span.position.height > span.split.height:
             span = replace(span, split=None)
         if number is None:
-            noticed = span.noticed_height
-            return replace(self, position=span.position, split=span.split, noticed_height=noticed)
+            moved = replace(self, position=span.position, split=span.split, gap=span.gap)
+            return replace(moved, noticed_height=span.noticed_height)
         entries = (replace(it, span=span) if it.number == number else it for it in self.set_aside)
         left = (it for it in entries if it.number != number or span.position < it.through)
         return replace(self, set_aside=tuple(left))
 
     def with_entry(self, new: SetAside, *, joins: bool = False) -> Self:
         """Returns the cursor with one more entry. `joins` adds it to a near one of its reason."""
-        others = [each for each in self.set_aside if not each.is_due]
+        others = [it for it in self.set_aside if not it.is_due and it.selection == new.selection]
         if len(self.set_aside) < ENTRIES_MAX:
             alike = (each for each in others if joins and each.reason == new.reason)
+            alike = (each for each in alike if each.read_height == new.read_height)
             others = [it for it in alike if abs(it.through.height - new.through.height) <= _NEAR]
         last = others[-1] if others else None
         if last is None:

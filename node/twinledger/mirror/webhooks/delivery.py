@@ -5,18 +5,20 @@ seconds, so a kill repeats some events. A batch is dropped after a failure and w
 webhook that waits holds no event, and one whose identity has lost a right sends nothing by it.
 
 A status such as 400 may be about one event, or come from a receiver that refuses everything. So the
-position stays, and each later event is offered once. Only if one is accepted are those before it
-tried again, and set aside if they are still refused. A broken receiver thus gets its events in
-order once it is mended, and nobody has to send them again.
+position stays, and each further try is followed by the offer of one later event, and by a pause.
+Only if an offer is accepted are the events before it set aside, as far as they are still refused.
+A receiver that is mended during a pause thus gets its events in order. One that is mended between a
+try and its offer gets that one event early. An event that has passed others of its kind is sent
+again at its place, under another id, so that no receiver ends on a stale value.
 """
 
 import asyncio
 import logging
 import random
 import time
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Container, Iterator
 from concurrent.futures import Executor
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from http import HTTPStatus
 from pathlib import Path
@@ -45,8 +47,10 @@ BATCH_EVENTS_MAX: Final = 512
 SAVE_S: Final = 2.0
 REFUSALS_MIN: Final = 3
 """An event is refused so often before later ones are offered."""
-OFFER_S_MAX: Final = 5.0
+OFFER_S_MAX: Final = 2.0
 """The longest pause while later events are offered, of which the next may be an alarm."""
+_OFFERS_IN_TURN: Final = 4
+"""After so many offers, every second one leaps ahead, so that no backlog holds up an alarm."""
 _IMPATIENT_S: Final = 60.0
 """For so long after an event was set aside, one refusal is enough."""
 _OWN_FAULT_S: Final = 2.0
@@ -86,16 +90,22 @@ class _Doubt:
 
     Attributes:
         refusals: How often the event after the position was refused.
-        offered: The position up to which later events were offered.
-        rounds_left: The rounds without new events until they are all offered again, because the
-            receiver may have been mended. It is one for each event, which bounds the repeats.
+        offers: How many offers were due.
+        in_turn: The position up to which later events were offered one by one. It starts over at
+            the end, because the receiver may have been mended.
+        leapt: The position up to which leaps have looked.
+        last_offers: The number of the last offer of each type.
         accepted: The later event that was accepted.
+        is_early: Whether an earlier event of its kind was accepted after it.
     """
 
     refusals: int = 0
-    offered: Position | None = None
-    rounds_left: int = 0
+    offers: int = 0
+    in_turn: Position | None = None
+    leapt: Position | None = None
+    last_offers: dict[str, int] = field(default_factory=dict)
     accepted: Delivery | None = None
+    is_early: bool = False
 
 
 def backoff_s(failures: int, retry_after_s: float) -> float:
@@ -144,7 +154,7 @@ class Courier:
         """It is loaded on demand, so that a damaged file stops only this webhook."""
         if self._loaded is None:
             mirror = self._mirror
-            self._loaded = Book(mirror.folder, self.hook.entry, mirror.chain_id, self._added_at_us)
+            self._loaded = Book(mirror.folder, self.hook, mirror.chain_id, self._added_at_us)
         return self._loaded
 
     async def run(self) -> NoReturn:
@@ -216,11 +226,10 @@ class Courier:
         accepted = self._doubt.accepted if number is None else None
         may_pass = number is not None or (accepted and delivery.position < accepted.position)
         is_noticed = delivery.position.height <= book.span(number).noticed_height
-        is_new = accepted is None or accepted.message.id != delivery.message.id
         reason: str | None = loss
         failure = None
-        if (loss is None and is_new) or (loss is Loss.UNREADABLE and not is_noticed):
-            failure = await self._post(delivery, delivery.message)
+        if loss is None or (loss is Loss.UNREADABLE and not is_noticed):
+            failure = await self._post_in_place(delivery, accepted)
         if failure and failure.status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE and loss is None:
             if delivery.split is not None:
                 book.change(number, split=delivery.split)
@@ -234,37 +243,84 @@ class Courier:
             self._impatient_until_s = self._mirror.clock_s() + _IMPATIENT_S
         if loss is Loss.UNREADABLE and not is_noticed:
             book.change(number, noticed_height=batch.height)
-        if reason is None:
-            book.change(number, position=delivery.position)
+        book.change(number, gap=delivery.gap)
+        if reason is not None:
+            book.set_aside(number, delivery, reason, batch.height)
+        elif delivery.notice:
+            return await self._settle(number, delivery.notice, batch)
         else:
-            book.set_aside(number, delivery, reason)
+            book.change(number, position=delivery.position)
         return None
 
+    async def _post_in_place(self, delivery: Delivery, accepted: Delivery | None) -> Failure | None:
+        """Posts an event. One that is accepted already is repeated if it has passed its kind."""
+        if accepted is None or accepted.message.id != delivery.message.id:
+            failure = await self._post(delivery, delivery.message)
+            if accepted and failure is None and delivery.kind == accepted.kind:
+                self._doubt.is_early = True
+            return failure
+        failure = await self._post(delivery, delivery.repeat) if self._doubt.is_early else None
+        return None if failure is None or failure.is_refusal else failure  # it has it already
+
     async def _after_failure(self, delivery: Delivery, failure: Failure) -> float:
-        """Returns the pause, after offering later events if this one is refused again and again."""
+        """Returns the pause, after offering a later event if this one is refused repeatedly."""
         doubt, pause_s = self._doubt, self._note_failure(failure)
         doubt.refusals += failure.is_refusal
         is_impatient = self._mirror.clock_s() < self._impatient_until_s
         if not failure.is_refusal or (doubt.refusals < REFUSALS_MIN and not is_impatient):
             return pause_s
-        doubt.offered = max(doubt.offered or delivery.position, delivery.position)
-        batch = await self._read(replace(self._book.span(None), position=doubt.offered))
-        for later in self._while_fresh(batch):
-            if later.loss is None:
-                refusal = await self._post(later, later.message)
-                if refusal is None:
-                    self._doubt = _Doubt(accepted=later)
-                    return 0
-                if not refusal.is_refusal:
-                    return self._note_failure(refusal)
-            doubt.offered, doubt.rounds_left = later.position, doubt.rounds_left + 1
-        if batch.deliveries and doubt.offered < batch.deliveries[-1].position:
+        later = await self._next_offer(delivery.position)
+        refusal = await self._offer(later) if later else failure
+        if refusal is None:
             return 0
-        doubt.offered = batch.end
-        if batch.complete and not batch.deliveries and doubt.rounds_left:
-            doubt.rounds_left -= 1
-            doubt.offered = doubt.offered if doubt.rounds_left else None
-        return min(pause_s, OFFER_S_MAX) if batch.complete else 0
+        return min(pause_s, OFFER_S_MAX) if refusal.is_refusal else self._note_failure(refusal)
+
+    async def _next_offer(self, held: Position) -> Delivery | None:
+        """Returns the next event in turn, or a new one of the type that was offered longest ago."""
+        doubt = self._doubt
+        doubt.offers += 1
+        later = None
+        if doubt.offers > _OFFERS_IN_TURN and doubt.offers % 2:
+            events, doubt.leapt = await self._events_after(doubt.leapt or held, doubt.last_offers)
+            offer_of = doubt.last_offers.get
+            later = min(events[::-1], key=lambda it: offer_of(it.subject["type"], 0), default=None)
+        if later is None:
+            events, end = await self._events_after(doubt.in_turn or held, ())
+            later = events[0] if events else None
+            is_over = later is None and end.whole_height >= (self._mirror.progress().height or 0)
+            doubt.in_turn = later.position if later else None if is_over else end
+        if later is not None:
+            doubt.last_offers[later.subject["type"]] = doubt.offers
+        return later
+
+    async def _events_after(
+        self, position: Position, tried: Container[str]
+    ) -> tuple[list[Delivery], Position]:
+        """Looks for a type that was not tried, for a batch's time.
+
+        Returns the last batch of events that it has seen, and how far it has looked.
+        """
+        started_s, events = self._mirror.clock_s(), list[Delivery]()
+        while True:
+            batch = await self._read(replace(self._book.span(None), position=position))
+            events, position = [it for it in batch.deliveries if not it.loss] or events, batch.end
+            is_late = self._mirror.clock_s() - started_s > BATCH_AGE_S_MAX
+            if batch.complete or is_late or any(it.subject["type"] not in tried for it in events):
+                return events, position
+
+    async def _offer(self, later: Delivery) -> Failure | None:
+        """Posts a later event or, if that is too large, the first thing that it would become."""
+        failure = await self._post(later, later.message)
+        if failure and failure.status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE:
+            if later.split is not None:
+                span = Span(later.start, later.position, later.split)
+                pieces = [it for it in (await self._read(span)).deliveries if it.loss is None]
+                return await self._offer(pieces[0]) if pieces else failure
+            later = replace(later, message=later.stand_in)
+            failure = await self._post(later, later.stand_in)
+        if failure is None:
+            self._doubt = _Doubt(accepted=later)
+        return failure
 
     async def _resend(self) -> bool:
         """Sends entries that are due, each once, for a batch's time. Returns if more are due."""
@@ -286,7 +342,7 @@ class Courier:
             book.keep({number}, error.code)
             return None
         if entry.count == 1 and entry.type and batch.complete and not batch.deliveries:
-            book.keep({number}, "no longer readable, or no longer asked for")
+            book.keep({number}, Loss.UNREADABLE)
             return None
         position = entry.span.position
         for delivery in self._while_fresh(batch):

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from functools import partial
 from itertools import groupby
-from typing import Any, Final
+from typing import Any, Final, Self
 
 from sqlalchemy import BigInteger, Select, literal, select, tuple_
 
@@ -32,7 +32,7 @@ from twinledger.mirror.database.connecting import streamed
 from twinledger.mirror.reading import chain, consortium, history
 from twinledger.mirror.reading.view import Budget, View
 from twinledger.mirror.webhooks import lost_rights, transfers
-from twinledger.mirror.webhooks.lost_rights import Loss
+from twinledger.mirror.webhooks.lost_rights import Entitled, Loss
 from twinledger.mirror.webhooks.settings import Hook, Kind
 from twinledger.queries.updates import WHOLE_BLOCK
 
@@ -65,6 +65,13 @@ _PROPOSAL_TYPES: Final = {
     EventKind.PROPOSAL_REJECTED: "proposal.rejected",
     EventKind.PROPOSAL_WITHDRAWN: "proposal.withdrawn",
 }
+_KINDS: Final = {
+    "twins": Kind.UPDATES,
+    "alarm": Kind.ALARMS,
+    "approval": Kind.APPROVALS,
+    "proposal": Kind.PROPOSALS,
+}
+"""The setting that selects a type, by the type's first word."""
 _MAY_HAVE_DECISION: Final = re.compile("|".join(_APPROVAL_TYPES | _PROPOSAL_TYPES).encode())
 """Receipts spell out their events' kinds, so most need no decoding."""
 _ALARM_KINDS: Final = (EventKind.EVENT_RAISED, EventKind.ALARM_CLOSED)
@@ -112,6 +119,45 @@ class Split:
 
 
 @dataclass(frozen=True, slots=True)
+class Gap:
+    """A loss in a transaction that is partly sent. Its notice is due even if the right returns."""
+
+    height: int
+    index: int
+    loss: Loss
+
+
+@dataclass(frozen=True, slots=True)
+class Selection:
+    """The settings that decide which events a webhook gets, as `Hook` has them."""
+
+    identity: str
+    events: tuple[Kind, ...]
+    twin_ids: tuple[str, ...]
+    prefix: str
+
+    @classmethod
+    def of(cls, hook: Hook) -> Self:
+        """Returns those of a webhook."""
+        return cls(hook.entry.identity, hook.entry.events, hook.twin_ids, hook.prefix)
+
+
+@dataclass(frozen=True, slots=True)
+class Debt:
+    """What events that are set aside consist of, whatever rights and settings become.
+
+    Attributes:
+        selection: The settings of that time.
+        start: The position before the first event. It stays while they are sent again.
+        height: The mirror's height when it read an event that was refused.
+    """
+
+    selection: Selection
+    start: Position
+    height: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class Span:
     """The events that are yet to be sent.
 
@@ -119,12 +165,19 @@ class Span:
         position: They follow it.
         through: They end with it; None if they never end.
         noticed_height: The receiver was told that events up to this block may be missing.
+        debt: Only events that are set aside have it.
     """
 
     position: Position
     through: Position | None = None
     split: Split | None = None
     noticed_height: int = -1
+    gap: Gap | None = None
+    debt: Debt | None = None
+
+    def owes(self, position: Position) -> bool:
+        """Returns whether the receiver would miss an event of one of its transactions."""
+        return self.debt is None or self.debt.start < position <= (self.through or position)
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,7 +198,9 @@ class Delivery:
         subject: Its `type`, and what names its data.
         stand_in: The event `too_large` that names it.
         split: How it is sent in smaller pieces; None if it cannot be divided.
-        loss: Only a notice has it.
+        loss: Why a notice is given, or why an event is not sent.
+        gap: What its transaction has lost.
+        notice: The notice that must follow it, at the same position.
     """
 
     message: Message
@@ -155,6 +210,18 @@ class Delivery:
     stand_in: Message
     split: Split | None = None
     loss: Loss | None = None
+    gap: Gap | None = None
+    notice: "Delivery | None" = None
+
+    @property
+    def kind(self) -> str:
+        """What it is about, such as `alarm`."""
+        return _kind(self.subject["type"])
+
+    @property
+    def repeat(self) -> Message:
+        """Its message under another id, which a receiver does not skip."""
+        return _message(f"{self.message.id} again", self.message.body)
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,6 +242,7 @@ class _Event:
         subject: It names the data, and is sent in place of data that is too large.
         start: The position before it, if that is not the previous part of its transaction.
         variant: It sets its id apart from that of the usual event at its position.
+        twins: The twins that it is about, unless only its data has them.
     """
 
     position: Position
@@ -184,6 +252,7 @@ class _Event:
     start: Position | None = None
     variant: str = ""
     is_divisible: bool = False
+    twins: Sequence[str] = ()
     loss: Loss | None = None
 
 
@@ -197,16 +266,37 @@ def batch_of(view: View, hook: Hook, span: Span, limit: int, *, caught_up: bool)
     for each in (position, through):
         if each.block is not None:
             chain.require_block(view, each.height, each.block, caught_up=caught_up)
-    events, cursor = _events(view, hook, span, limit)
+    events, cursor = _events(view, _as_it_was(hook, span.debt), span, limit)
+    # A notice stands at the end of its transaction, and a span may end before that.
+    notices = (_delivery(view, hook, it) for it in events if it.loss and it.position > through)
+    notice = next(notices, None) if position < through else None
+    notice = notice and replace(notice, position=through)
+    gaps = {(it.position.height, it.position.index): it.loss for it in events if it.loss}
     deliveries, size = list[Delivery](), 0
     for event in sorted(events, key=lambda each: each.position):
         if position < event.position <= through and (delivery := _delivery(view, hook, event)):
+            at = (event.position.height, event.position.index)
+            if at in gaps and not event.loss:
+                delivery = replace(delivery, gap=Gap(*at, gaps[at]))
+            if notice and delivery.position == through:
+                start = min(delivery.start, notice.start)
+                delivery, notice = replace(delivery, start=start, notice=notice), None
             deliveries.append(delivery)
             size += len(delivery.message.body)
             if len(deliveries) == limit or size > BYTES_MAX:
                 return Batch(tuple(deliveries), delivery.position, False, view.height)
     end = Position(cursor.height, cursor.index, block=_block(view, cursor.height).hash.hex())
+    deliveries += [notice] if notice else []
     return Batch(tuple(deliveries), end, end >= through, view.height)
+
+
+def _as_it_was(hook: Hook, debt: Debt | None) -> Hook:
+    """Returns the webhook with the settings under which events were set aside."""
+    if debt is None:
+        return hook
+    then = debt.selection
+    entry = hook.entry.model_copy(update={"identity": then.identity, "events": then.events})
+    return replace(hook, entry=entry, twin_ids=then.twin_ids, prefix=then.prefix)
 
 
 def _events(view: View, hook: Hook, span: Span, limit: int) -> tuple[list[_Event], Cursor]:
@@ -225,18 +315,31 @@ def _events(view: View, hook: Hook, span: Span, limit: int) -> tuple[list[_Event
         limit=limit,
     )
     end = min(batch.cursor, horizon or batch.cursor)
-    losses, end = lost_rights.of_updates(view, hook, kinds, cursor, end)
+    entitled = Entitled(hook.entry.identity, span.debt.height if span.debt else None)
+    is_owed = partial(_is_owed, hook, span)
+    losses, end = lost_rights.of_updates(view, entitled, kinds, (cursor, end), is_owed)
     updates = [it for it in batch.updates if Cursor(it.origin.height, it.origin.index) <= end]
     incomplete = {at for at, loss in losses if loss is not Loss.UNCERTAIN}
     decisions = [*_of_receipts(view, hook, cursor, end)]
-    losses += _lost_approvals(view, hook, decisions)
+    losses += _lost_approvals(
+        view, hook, entitled, [it for it in decisions if span.owes(it.position)]
+    )
+    if (gap := span.gap) and cursor < Cursor(gap.height, gap.index) <= end:
+        losses.append((Cursor(gap.height, gap.index), gap.loss))
     events = [
         *_of_updates(hook, updates, span, incomplete),
         *_of_transfers(view, hook, cursor, end),
         *decisions,
-        *_notices(view, losses),
+        *_notices(view, losses, span),
     ]
     return events, end
+
+
+def _is_owed(hook: Hook, span: Span, update: Any) -> bool:
+    """Returns whether a row of the updates makes an event of a span, or a part of one."""
+    at, operation = (update.height, update.transaction_index), update.operation_index
+    positions = (Position(*at, 0, operation), Position(*at, operation + 1))
+    return hook.is_for([update.twin_id]) and any(map(span.owes, positions))
 
 
 def _after(cursor: Cursor) -> Select[Any]:
@@ -257,10 +360,11 @@ def _of_updates(
                 yield each if is_whole else replace(each, variant=f"{each.variant} incomplete")
         for update in own if Kind.ALARMS in hook.entry.events else ():
             position = Position(height, index, update.operation_index + 1)
+            alarm = partial(_Event, position, subject=_subject(update), twins=[update.twin_id])
             if update.kind == "raise_event":
-                yield _Event(position, "alarm.raised", partial(_raised, update), _subject(update))
+                yield alarm("alarm.raised", partial(_raised, update))
             elif update.kind == "close_alarm":
-                yield _Event(position, "alarm.closed", partial(_closed, update), _subject(update))
+                yield alarm("alarm.closed", partial(_closed, update))
 
 
 def _in_pieces(end: Position, updates: Sequence[TwinUpdate], span: Span) -> Iterator[_Event]:
@@ -284,6 +388,7 @@ def _in_pieces(end: Position, updates: Sequence[TwinUpdate], span: Span) -> Iter
             start=replace(end, operation=first - 1),
             variant=f" from {first}" if split else "",
             is_divisible=len(piece) > 1,
+            twins=[each.twin_id for each in piece],
         )
 
     piece, size = list[TwinUpdate](), _FRAME_BYTES
@@ -329,7 +434,8 @@ def _of_transfers(view: View, hook: Hook, cursor: Cursor, end: Cursor) -> Iterat
         for each in transfers.away_from_member(view, cursor, end):
             if hook.is_for([each.twin_id]):
                 position = Position(each.height, each.transaction_index, each.operation_index + 1)
-                yield _Event(position, "twin.transferred", partial(transfers.notice, each), {})
+                data = partial(transfers.notice, each)
+                yield _Event(position, "twin.transferred", data, {}, twins=[each.twin_id])
 
 
 def _of_receipts(view: View, hook: Hook, cursor: Cursor, end: Cursor) -> Iterator[_Event]:
@@ -364,23 +470,24 @@ def _approval(hook: Hook, number: int, view: View) -> Any:
 
 
 def _lost_approvals(
-    view: View, hook: Hook, decisions: Sequence[_Event]
+    view: View, hook: Hook, entitled: Entitled, decisions: Sequence[_Event]
 ) -> Iterator[tuple[Cursor, Loss]]:
     for each in decisions:
         height, number = each.position.height, each.subject["number"]
         is_approval = each.type in _APPROVAL_TYPES.values()
-        if is_approval and (loss := lost_rights.of_approval(view, hook, number, height)):
+        if is_approval and (loss := lost_rights.of_approval(view, hook, entitled, number, height)):
             yield Cursor(height, each.position.index), loss
 
 
-def _notices(view: View, losses: Sequence[tuple[Cursor, Loss]]) -> Iterator[_Event]:
+def _notices(view: View, losses: Sequence[tuple[Cursor, Loss]], span: Span) -> Iterator[_Event]:
     """A notice names no twin, type or number of events, which its identity may no longer know."""
     for at, loss in {at: it for it in reversed(Loss) for at, own in losses if own is it}.items():
+        start = Position(at.height, at.index, 0, -1)
         yield _Event(
             *(Position(at.height, at.index, _NOTICE), "events.skipped"),
             partial(_skipped, at.height),
             {},
-            start=Position(at.height, at.index, 0, -1),
+            start=max(start, span.debt.start) if span.debt else start,
             variant=f" through {view.height}",
             loss=loss,
         )
@@ -417,8 +524,22 @@ def _delivery(view: View, hook: Hook, event: _Event) -> Delivery | None:
         *(replace(start, block=position.block), position, subject),
         _message(f"{name}{event.variant} too large", too_large),
         Split(position.height, position.index, len(body) // 2) if event.is_divisible else None,
-        event.loss,
+        event.loss or (None if _is_asked_for(hook, event, data) else Loss.UNWANTED),
     )
+
+
+def _is_asked_for(hook: Hook, event: _Event, data: Any) -> bool:
+    """Returns whether the present settings select all of an event."""
+    kind = _KINDS.get(_kind(event.type))
+    if kind is not None and kind not in hook.entry.events:
+        return False
+    if kind is Kind.APPROVALS:
+        return hook.is_for(data.twins)
+    return all(hook.is_for([each]) for each in event.twins)
+
+
+def _kind(event_type: str) -> str:
+    return event_type.partition(".")[0]
 
 
 def _message(name: str, body: bytes) -> Message:

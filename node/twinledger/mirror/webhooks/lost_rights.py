@@ -5,7 +5,8 @@ past, because nothing that their rights depend on has changed since.
 """
 
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
 from enum import StrEnum
 from itertools import groupby
 from typing import Any, Final
@@ -14,7 +15,7 @@ from sqlalchemy import BigInteger, Select, func, literal, or_, select, tuple_
 
 from twinledger.client.records.receipts import Cursor
 from twinledger.consortium.identities import find_identity, identity_key
-from twinledger.ledger.names import TwinId
+from twinledger.ledger.names import IdentityName, TwinId
 from twinledger.ledger.receipt import EventKind
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.versions.lookups import AFTER_ALL_KEYS, PastState, covered_ranges
@@ -54,6 +55,21 @@ class Loss(StrEnum):
     UNCERTAIN = "perhaps no longer readable"
     """The rights at its block are unknown. The receiver is not told, or it could learn of an event
     that was always hidden."""
+    UNWANTED = "no longer asked for"
+    """The webhook's settings have ceased to select an event that is set aside."""
+
+
+@dataclass(frozen=True, slots=True)
+class Entitled:
+    """Whose past rights say what a receiver is owed.
+
+    Attributes:
+        identity: The webhook's identity; for events that are set aside, the one that it had then.
+        height: The rights after this block count too, because a refused event was read with them.
+    """
+
+    identity: str
+    height: int | None = None
 
 
 def horizon(view: View, cursor: Cursor, kinds: Sequence[EventKind] | None) -> Cursor | None:
@@ -65,50 +81,60 @@ def horizon(view: View, cursor: Cursor, kinds: Sequence[EventKind] | None) -> Cu
 
 
 def of_updates(
-    view: View, hook: Hook, kinds: Sequence[EventKind] | None, cursor: Cursor, end: Cursor
+    view: View,
+    entitled: Entitled,
+    kinds: Sequence[EventKind] | None,
+    between: tuple[Cursor, Cursor],
+    is_owed: Callable[[Any], bool],
 ) -> tuple[list[tuple[Cursor, Loss]], Cursor]:
-    """Returns the transactions after a cursor with a loss, and how far to `end` it has looked."""
+    """Returns the transactions between two cursors with a loss, and how far it has looked."""
+    cursor, end = between
     if view.visibility.whole:
         return [], end
     query = _updates_after(cursor, end.height, kinds).where(tuple_(*_TRANSACTION) <= _pair(end))
-    rows = [each for each in view.rows(query) if hook.is_for([each.twin_id])]
+    rows = [each for each in view.rows(query) if is_owed(each)]
     if not rows:
         return [], end
-    changed = _with_changed_rights(view, {each.twin_id for each in rows}, rows[0].height)
+    changed = {each.twin_id for each in rows}
+    if entitled.identity == view.reader.identity:
+        changed = _with_changed_rights(view, changed, rows[0].height)
     suspects = (each for each in rows if each.twin_id in changed)
     losses, started_s = list[tuple[Cursor, Loss]](), time.monotonic()
     for at, group in groupby(suspects, lambda row: Cursor(row.height, row.transaction_index)):
         operations = {each.operation_index for each in group}
-        losses += [(at, each) for each in _of_transaction(view, at, operations)]
+        losses += [(at, each) for each in _of_transaction(view, entitled, at, operations)]
         if time.monotonic() - started_s > BATCH_S_MAX:
             return losses, at
     return losses, end
 
 
-def _of_transaction(view: View, at: Cursor, operations: set[int]) -> set[Loss]:
+def _of_transaction(view: View, entitled: Entitled, at: Cursor, operations: set[int]) -> set[Loss]:
     losses, started_s = set[Loss](), time.monotonic()
     for update in history.updates_in(view, at.height, at.index)[0]:
         if time.monotonic() - started_s > TRANSACTION_S_MAX:
             return losses | {Loss.UNCERTAIN}
-        if update.operation_index in operations and (loss := _of_update(view, update)):
+        if update.operation_index in operations and (loss := _of_update(view, entitled, update)):
             losses.add(loss)
             if loss is Loss.UNREADABLE:
                 break
     return losses
 
 
-def of_approval(view: View, hook: Hook, number: int, height: int) -> Loss | None:
+def of_approval(
+    view: View, hook: Hook, entitled: Entitled, number: int, height: int
+) -> Loss | None:
     """Returns whether an approval's event in a block is lost."""
     record = None if view.visibility.whole else find_approval(view.state, number)
     if record is None or view.visibility.reads_approval(record) or not hook.is_for(record.twins):
         return None
-    state = _state_after(view, height)
-    if state is None:
-        return Loss.UNCERTAIN
-    then, record = _rights(view, state, height), find_approval(state, number)
-    if then is None or record is None or not then.reads_approval(record):
-        return None
-    return _certain(view, record.twins, height)
+    for each in sorted({height, entitled.height or height}):
+        state = _state_after(view, each)
+        if state is None:
+            return Loss.UNCERTAIN
+        then, earlier = _rights(view, entitled, state, each), find_approval(state, number)
+        if then is not None and earlier is not None and then.reads_approval(earlier):
+            return _certain(view, earlier.twins, height)
+    return None
 
 
 def _certain(view: View, twin_ids: Iterable[str], height: int) -> Loss:
@@ -157,20 +183,24 @@ def _with_changed_rights(view: View, twin_ids: set[str], height: int) -> set[str
     return changed | {twin_id for each in queries for (twin_id,) in view.rows(each.distinct())}
 
 
-def _of_update(view: View, update: pb.TwinUpdate) -> Loss | None:
+def _of_update(view: View, entitled: Entitled, update: pb.TwinUpdate) -> Loss | None:
     readable = next(history.disclosed(view, [update]), None)
     if readable is not None and not readable.withheld:
         return None
     height = update.origin.cursor.height
-    after = _state_after(view, height)
-    if after is None:
+    read_height = entitled.height or height
+    after, when_read = _state_after(view, height), _state_after(view, read_height)
+    if after is None or when_read is None:
         return Loss.UNCERTAIN
-    if _has_lost(view, _rights(view, after, height), update):
-        return _certain(view, [update.twin_id], height)
-    return _within_block(view, update, after)
+    for each, state in {height: after, read_height: when_read}.items():
+        if _has_lost(view, _rights(view, entitled, state, each), update):
+            return _certain(view, [update.twin_id], height)
+    return _within_block(view, entitled, update, after)
 
 
-def _within_block(view: View, update: pb.TwinUpdate, after: PastState) -> Loss | None:
+def _within_block(
+    view: View, entitled: Entitled, update: pb.TwinUpdate, after: PastState
+) -> Loss | None:
     """Returns whether the right to read an update has ended later in its own block."""
     height, index = update.origin.cursor.height, update.origin.cursor.index
     before = _state_after(view, height - 1)
@@ -180,7 +210,7 @@ def _within_block(view: View, update: pb.TwinUpdate, after: PastState) -> Loss |
     if before is None:
         return None if first_change is None else Loss.UNCERTAIN
     twin = find_twin(before, TwinId(update.twin_id))
-    if twin is None or not _has_lost(view, _rights(view, before, height), update):
+    if twin is None or not _has_lost(view, _rights(view, entitled, before, height), update):
         return None
     fleet = fleet_key(twin.owner)
     if before.get(fleet) != after.get(fleet):  # that may have happened before the update
@@ -218,14 +248,16 @@ def _state_after(view: View, height: int) -> PastState | None:
     return view.once((_state_after, height), lambda: next(states, None))
 
 
-def _rights(view: View, state: PastState, height: int) -> Visibility[PastState] | None:
-    """Returns the reader's rights in a state at a block's time; None if it had none."""
+def _rights(
+    view: View, entitled: Entitled, state: PastState, height: int
+) -> Visibility[PastState] | None:
+    """Returns an identity's rights in a state at a block's time; None if it had none."""
 
     def look() -> Visibility[PastState] | None:
-        reader = find_identity(state, view.reader.identity)
+        reader = find_identity(state, IdentityName(entitled.identity))
         time_us = chain.block(view, height).time_us
         if reader is None or reader.revoked or not reader.valid_at(time_us):
             return None
         return Visibility(state, reader, time_us)
 
-    return view.once((_rights, state, height), look)
+    return view.once((_rights, entitled.identity, state, height), look)

@@ -123,6 +123,87 @@ def test_an_event_that_has_lost_a_part_comes_whole_under_another_id(scene):
     assert "flow" in whole
 
 
+def refuse_both(scene, twins=("secret", "open")):
+    """Sets aside one event with an update of each twin."""
+    scene.receiver.decide = lambda it: 400 if "poison" in json.dumps(it.event) else 204
+    scene.run(*(op.update_twin(each, set={"note": "poison"}) for each in twins))
+    scene.run(op.update_twin("open", set={"note": "fine"}))
+
+
+def resend(scene, courier):
+    """Returns the twins or types that arrive, and what is left on the list."""
+    scene.receiver.decide = lambda _: 204
+    scene.stop(courier)
+    scene.receiver.accepted.clear()
+    scene.command("resend", "erp")
+    scene.deliver(courier)
+    events = [each.event for each in scene.receiver.accepted]
+    parts = [it for each in events for it in each["data"].get("updates", [each["data"] | each])]
+    return [it.get("twin") or it["type"] for it in parts], reasons(scene, courier)
+
+
+@pytest.mark.parametrize("twins", [("secret", "open"), ("open", "secret")])
+def test_a_refused_event_that_has_lost_a_part_since_stays_on_the_list(either, twins):
+    courier = erp(either, events=["updates"])
+    refuse_both(either, twins)
+    either.insist(courier)
+    either.run(*restricted("secret", "erp"))
+    either.deliver(courier)
+    arrived, left = resend(either, courier)
+    assert (arrived, left[0]) == (["open", "events.skipped"], ("no longer readable", 1))
+    either.run(op.delete_rule("secret", "identity:utility/erp", effect=Effect.REVOKE))
+    either.deliver(courier)
+    arrived, left = resend(either, courier)
+    assert (arrived[:2], left) == ([*twins], [])
+
+
+def test_a_part_that_was_readable_only_when_it_was_refused_is_missed_too(scene):
+    courier = erp(scene, events=["updates"])
+    scene.run(*restricted("secret", "erp"))
+    scene.deliver(courier)
+    refuse_both(scene)
+    scene.run(op.delete_rule("secret", "identity:utility/erp", effect=Effect.REVOKE))
+    scene.insist(courier)
+    scene.run(*restricted("secret", "erp"))
+    scene.deliver(courier)
+    assert resend(scene, courier) == (["open", "events.skipped"], [("no longer readable", 1)])
+
+
+def test_a_refused_alarm_leaves_the_list_whatever_else_its_transaction_has_lost(scene):
+    courier = erp(scene)
+    scene.receiver.decide = lambda it: 400 if "poison" in json.dumps(it.event) else 204
+    scene.run(op.raise_event("open", "poison"), op.raise_event("secret", "leak"))
+    scene.insist(courier)
+    scene.run(*restricted("secret", "erp"))
+    assert resend(scene, courier) == (["open"], [])
+
+
+def test_an_entry_stays_under_another_identity_until_one_can_read_it(either):
+    courier = erp(either)
+    either.run(op.raise_event("secret", "leak"))
+    either.run(*restricted("secret", "erp"))
+    either.deliver(courier)
+    either.stop(courier)
+    other = either.courier(identity="maker/meter", events=["alarms"])
+    assert resend(either, other) == (["events.skipped"], [("no longer readable", 1)])
+    assert resend(either, either.courier(events=["alarms"])) == (["secret"], [])
+
+
+def test_an_event_that_was_passed_over_is_listed_even_if_the_right_returns_at_once(scene):
+    courier = erp(scene)
+    scene.receiver.decide = lambda it: 503 if it.event["data"].get("name") == "last" else 204
+    alarms = (("secret", "leak"), ("open", "first"), ("open", "last"))
+    scene.run(*(op.raise_event(*each) for each in alarms))
+    scene.run(*restricted("secret", "erp"))
+    assert scene.deliver(courier)
+    scene.stop(courier)
+    scene.run(op.delete_rule("secret", "identity:utility/erp", effect=Effect.REVOKE))
+    scene.receiver.decide = lambda _: 204
+    scene.deliver(courier := scene.courier(identity="utility/erp", events=["alarms"]))
+    assert names(scene) == ["first", "last", "events.skipped"]
+    assert resend(scene, courier) == (["secret", "open", "open"], [])
+
+
 def test_a_lost_approval_is_noticed(either):
     courier = erp(either, events=["approvals"])
     either.run(op.ask_approval([op.update_twin("secret", set={"a": 1})], ["member:maker"], "a"))

@@ -81,6 +81,68 @@ def test_a_receiver_that_refuses_everything_gets_it_all_in_order_once_it_is_mend
     assert (accepted(scene), courier.report.set_aside) == (names, 0)
 
 
+def levels(scene):
+    """Returns the versions in the order in which a receiver that skips repeats processes them."""
+    events = {each.id: each.event for each in scene.receiver.accepted}.values()
+    return [it["version"] for each in events for it in each["data"]["updates"]]
+
+
+def backlog(scene):
+    scene.create("tank")
+    courier = scene.courier(events=["updates"])
+    for level in range(6):
+        scene.run(op.update_twin("tank", set={"level": level}))
+    return courier
+
+
+@pytest.mark.parametrize("rounds", [3, 4, 7, 12])
+def test_a_broken_receiver_is_offered_one_event_a_pause_and_so_keeps_the_order(scene, rounds):
+    courier = backlog(scene)
+    refusing(scene, 400)
+    for _ in range(rounds):
+        before = len(scene.receiver.posted)
+        assert scene.runner.run(courier.step()) > 0
+        assert len(scene.receiver.posted) - before <= 2
+    mend(scene)
+    assert (scene.deliver(courier), levels(scene)) == (None, [2, 3, 4, 5, 6, 7])
+
+
+def test_a_receiver_that_is_mended_just_before_an_offer_ends_on_no_stale_value(scene):
+    courier = backlog(scene)
+    scene.receiver.replies += [status(400)] * 11
+    assert scene.insist(courier) is None
+    assert (levels(scene), courier.report.set_aside) == ([7, 2, 3, 4, 5, 6, 7], 0)
+
+
+def test_an_alarm_gets_past_a_long_backlog_of_refused_updates_in_a_few_rounds(scene):
+    scene.create("pump")
+    courier = scene.courier()
+    refusing(scene, 400, "twins.updated")
+    scene.create(*(f"valve-{each}" for each in range(20)))
+    scene.run(op.raise_event("pump", "leak"))
+    assert (scene.insist(courier), accepted(scene)) == (None, ["leak"])
+
+
+@pytest.mark.parametrize(("size", "types"), [(900, {"twins.updated"}), (4_000, {"too_large"})])
+def test_a_refused_event_holds_up_no_later_ones_that_are_too_large(scene, size, types):
+    scene.create("a", "b", "c")
+    courier = scene.courier(events=["updates"])
+    scene.receiver.decide = lambda it: (
+        413
+        if int(it.headers["content-length"]) > 3_000
+        else 400
+        if "poison" in json.dumps(it.event)
+        else 204
+    )
+    scene.run(op.update_twin("a", set={"note": "poison"}))
+    scene.run(*(op.update_twin(each, set={"note": "x" * size}) for each in "abc"))
+    assert scene.insist(courier) is None
+    events = {each.id: each.event for each in scene.receiver.accepted}.values()
+    assert {each["type"] for each in events} == types
+    named = [it["twin"] for each in events for it in each["data"].get("updates", [each["data"]])]
+    assert (named, courier.report.set_aside) == (["a", "b", "c"], 1 if size == 900 else 4)
+
+
 def test_a_refusal_that_passes_changes_no_order(scene):
     courier = scene.courier()
     scene.create("a", "b")
@@ -108,7 +170,7 @@ def test_a_full_list_neither_grows_nor_holds_up_an_alarm_nor_loses_an_event(scen
     scene.create(*names)
     for name in ("leak", "fire"):
         scene.run(op.raise_event("pump", name))
-    assert scene.insist(courier, rounds=3) is None
+    assert scene.insist(courier) is None
     assert accepted(scene) == ["leak", "fire"]
     scene.stop(courier)
     assert [each["events"] for each in scene.command("list", "erp")] == [1, 1, 5]
@@ -208,6 +270,23 @@ def test_an_entry_that_has_nothing_to_send_stays_until_it_is_discarded(listed):
     listed.command("discard", "erp", "--all")
     listed.deliver(courier)
     assert (listed.command("list"), accepted(listed)) == ([], ["a"])
+
+
+def test_an_entry_that_a_new_filter_would_cut_stays_whole(scene):
+    scene.create("a", "b")
+    courier = scene.courier()
+    refusing(scene, 400, "poison")
+    scene.run(*(op.update_twin(each, set={"note": "poison"}) for each in "ab"))
+    scene.create("c")
+    scene.insist(courier)
+    scene.stop(courier)
+    mend(scene)
+    for twins, left in ((["a"], ["no longer asked for"]), (["a", "b"], [])):
+        scene.command("resend", "erp")
+        scene.deliver(courier := scene.courier(twins=twins))
+        scene.stop(courier)
+        assert [each["reason"] for each in scene.command("list")] == left
+    assert (accepted(scene), scene.twins()[-2:]) == (["c", "a"], ["a", "b"])
 
 
 def test_an_entry_whose_block_is_cut_off_holds_up_nothing(listed):
