@@ -456,7 +456,8 @@ def test_compare_names_the_closing_reading_of_a_period_that_has_no_other(page, t
     period = "period=custom&from=2026-01-01T06:00Z&to=2026-01-02T00:00Z"
     with devnet_aside(tmp_path / "D", 2) as net, MirrorRun(net.layout, tmp_path / "m") as mirror:
         mirror.wait_for(aside(submit, net.layout, *meter).height)
-        visit(page, f"{mirror.url}/compare?of=kwh&by=increase&{period}")
+        visit(page, f"{mirror.url}/compare?of=kwh&by=increase&counter_kind=resets&{period}")
+        assert page.locator("a[download][href*='counter_kind=resets']").count() == 1
         text = page.inner_text("main")
         page.close()
     assert re.search(r"15\s+Of 1 twin, meter had the greatest increase", text)

@@ -53,6 +53,7 @@ from twinledger.mirror.reading.series.corrections import CorrectedSample
 from twinledger.mirror.reading.series.ranking import Statistic
 from twinledger.mirror.reading.series.recorded_hours import RecordedSample
 from twinledger.mirror.reading.series.totals import SeriesTotals
+from twinledger.mirror.reading.sql.counters import CounterKind
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.reading.warnings import some_of
@@ -164,6 +165,22 @@ _Every = Annotated[
 _Increase = Annotated[
     bool, Query(description="Add how much a counter rose in each bucket, across resets.")
 ]
+_CounterKind = Annotated[
+    str | None,
+    Query(
+        description="For an increase: `resets` if every fall is a reset to 0, or `never_resets` for"
+        " a meter's total. Without it, each fall is judged by the readings around it."
+    ),
+]
+
+
+def _counter_kind(text: str | None, *, increase: bool) -> CounterKind | None:
+    if text is None:
+        return None
+    if not increase or text not in [*CounterKind]:
+        detail = "counter_kind is resets or never_resets, and only for an increase"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    return CounterKind(text)
 
 
 _Order = Annotated[
@@ -191,13 +208,14 @@ async def list_samples(
     to_unit: Unit = None,
     all_columns: AllColumns = False,
     increase: _Increase = False,
+    counter_kind: _CounterKind = None,
     order: _Order = "time",
     at: At = None,
 ) -> Response:
     """Returns the samples of a series, or the values that a property has had, by time."""
     zone = _zone(tz)
     from_us, to_us = _period(start, to, zone)
-    stem = f"{twin}-{path}"
+    stem, kind = f"{twin}-{path}", _counter_kind(counter_kind, increase=increase)
     if order == "recorded":
         if any((every, to_unit, increase, all_columns, at)):
             raise LedgerError(Code.BAD_REQUEST, "order=recorded takes only from, to and format")
@@ -230,6 +248,7 @@ async def list_samples(
         steps=steps,
         unit=units.parse_unit(to_unit),
         increase=increase,
+        counter_kind=kind,
     )
     chart = replace(chart, warnings=(*warnings, *chart.warnings))
     columns = _bucket_columns(chart, tz, all_columns=all_columns, increase=increase)
@@ -367,12 +386,14 @@ async def rank_twins(
     limit: Annotated[int, Query(ge=1, description="The most twins.")] = 20,
     tz: Zone = None,
     to_unit: Unit = None,
+    counter_kind: _CounterKind = None,
     all_columns: AllColumns = False,
     form: Format = "json",
     at: At = None,
 ) -> Response:
     """Returns the twins with the greatest figure in a period, and who reported their values."""
-    where, given, warnings = asker.where, {"tz": tz, "to_unit": to_unit}, list[str]()
+    where, warnings = asker.where, list[str]()
+    given = {"tz": tz, "to_unit": to_unit, "counter_kind": counter_kind}
     for name, text in given.items():
         # Any other parameter is a condition, and programs may test a value of this name.
         if text is not None and await asker.ask_at(at, ranking.is_a_value, name, asker.where):
@@ -392,6 +413,7 @@ async def rank_twins(
         ascending=ascending,
         limit=limit,
         unit=unit,
+        counter_kind=_counter_kind(given["counter_kind"], increase=by is Statistic.INCREASE),
     )
     unmarked = [each.id for each in result.twins if each.retired and not all_columns]
     if unmarked and form != "json":

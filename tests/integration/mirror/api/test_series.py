@@ -43,6 +43,9 @@ def test_a_question_that_has_no_right_answer_is_refused(rig: Rig):
         f"{SAMPLES}?tz=Europe/Berlin&from=2025-03-30T02:30",
         f"{SAMPLES}?every=1d&from=2025-03-29T00:00%2B01&to=2025-03-31T00:00%2B02",
         f"{SAMPLES}?increase=true",
+        f"{SAMPLES}?every=1d&counter_kind=resets",
+        f"{SAMPLES}?every=1d&increase=true&counter_kind=daily",
+        "/ranking/kwh?by=sum&counter_kind=resets",
         f"{SAMPLES}?from=20250329",
         f"{SAMPLES}?to=2026",
         f"{SAMPLES}?every=1d&to_unit=bushel",
@@ -88,3 +91,13 @@ def test_a_file_says_which_twins_its_ranking_lacks(rig: Rig):
     warnings = rig.request("/ranking/mass?limit=1&format=csv").headers["Twinledger-Warnings"]
     assert "These are the first 1 of" in warnings
     assert "since their kind has no mass" in warnings
+
+
+@pytest.mark.parametrize(("kind", "increase"), [("resets", 500), ("never_resets", 0)])
+def test_both_routes_take_the_kind_of_counter(rig: Rig, kind: str, increase: int):
+    twin, readings = f"z-{kind}", [(DAY_US + n, each) for n, each in enumerate((500, 0, 500))]
+    rig.write(op.create_twin(twin, model="ZScale"), op.record(twin, {"batch": readings}))
+    chart = rig.get(f"/twins/{twin}/samples/batch?every=1y&increase=true&counter_kind={kind}")
+    assert sum(each["increase"] for each in chart["buckets"]) == increase
+    ranking = rig.get(f"/ranking/batch?by=increase&id={twin}&counter_kind={kind}")
+    assert ranking["twins"][0]["increase"] == increase

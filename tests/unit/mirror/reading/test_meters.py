@@ -14,19 +14,33 @@ from twinledger.client import operations as op
 from twinledger.client.local_time import Steps
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.reading.series import ranking, samples
+from twinledger.mirror.reading.sql.counters import CounterKind
 from twinledger.mirror.reading.view import View
 
 T0 = START_US // DAY_US * DAY_US - 100 * DAY_US
 HOURS = 600
+PLUG = [round(0.002 * (hour % 24 + 1) + 2.998 * (hour % 24 >= 18), 3) for hour in range(240)]
+LATE_RUN = [round(0.002 * (hour % 24 + 1) + 2.998 * (hour % 24 == 23), 3) for hour in range(72)]
 CASES: dict[str, tuple[list[float], float, str]] = {
     "jitter": ([8215.5, 8215.7, 8215.6, 8215.9], 0.4, "stepped back slightly once"),
     "young": ([0.5, 0.7, 0.6, 0.9], 0.4, "stepped back"),
     "newest": ([8215.5, 8215.7, 8215.6], 0.2, "stepped back"),
     "idle": (([8215.7] * 20 + [8215.6] * 20) * 5 + [8215.7], 0, "stepped back"),
     "zero": ([8215, 8216, 0, 8218], 3, "far off its neighbours once"),
-    "zeros": ([8215, 0, 8215, 0, 0, 8215, 0, 8216], 1, "far off its neighbours 4 times"),
-    "outage": ([8215, 8216, *[0] * 40, 8256, 8257], 2, "another count"),
-    "unset": ([0, 8215.5, 8215.7], 0.2, "another count"),
+    "zeros": ([8215, 0, 8215, 0, 0, 8215, 8216], 1, "far off its neighbours 3 times"),
+    "outage": ([8215, 8216, *[0] * 40, 8257, 8258], 43, "far off"),
+    "brisk": ([8215, 8225, 8235, *[0] * 13, 8375, 8385], 170, "far off"),
+    "still": ([*[8215.7] * 14, *[0] * 13, *[8215.7] * 14], 0, "far off"),
+    "monthly": ([8000, 8400, 8800, 0, 9600, 10_000], 2000, "far off"),
+    "unset": ([0, 8215, 8225, 8235, 8245], 8245, "counts in full"),
+    "swap": ([8215, 8265, 8315, 30_000, 30_050], 21_835, "counts in full"),
+    "dead": ([8215, 8216, *[0] * 300, 8517, 8518], 8519, "counts in full"),
+    "plug": (PLUG, 30.458, "fell 9 times"),
+    "late": (LATE_RUN, 9.136, "fell 2 times"),
+    "shift": ([100, 200, 110, 205, 95, 200, 105, 210], 715, "fell 3 times"),
+    "rain": ([0, 5, 5, 5, 0, 0, 5, 5.2, 5.4, 5.6, 5.8], 10.8, "fell once"),
+    "batches": ([0, 500, 500] * 4, 2000, "fell 3 times"),
+    "spikes": ([8215, 8315, 65535, 65535, 8615, 8715], 500, "far off"),
     "spike": ([8215, 8216, 65535, 8218, 8219], 4, "far off"),
     "reset": ([8215, 8216, 1, 2], 3, "fell once"),
     "daily": ([0, 30, 0, 31, 0, 29, 0, 33], 123, "fell 3 times"),
@@ -47,19 +61,19 @@ def simulated(seed: int) -> tuple[list[float], list[int]]:
     for hour in range(1, HOURS):
         step, shown = chance.randint(5, 15), None
         if hour == next_fault:
-            next_fault += chance.randint(30, 50)
+            next_fault += chance.randint(55, 70)
             match chance.choice(["jitter", "zero", "spike", "reset", "replaced", "roll"]):
                 case "jitter":
                     step, shown = 0, count - 1
-                case "zero":
+                case "zero" if count > 2_000:  # else it could be another reset
                     shown = 0
                 case "spike":
                     shown = count + 500_000
                 case "reset":
                     count = 0
-                case "replaced":
+                case "replaced" if count > 20_000:  # else it could be a leap after a reset
                     step, count = 0, 40_000 if count > 60_000 else 2 * count + 70_000
-                case _ if count < 40_000:  # another meter, which is about to roll over
+                case _ if count > 110_000:  # another meter, which is about to roll over
                     step, count = 0, 99_800
         count += step
         count -= 100_000 if count - step < 100_000 <= count else 0
@@ -106,6 +120,29 @@ def test_a_fall_is_explained_and_named(view: View, name: str):
     assert result.twins[0].increase == expected
     assert any(warning in each for each in result.warnings)
     assert result.warnings == chart.warnings
+    assert name == "lone" or "counter_kind=never_resets" in result.warnings[0]
+
+
+@pytest.mark.parametrize(
+    ("name", "kind", "expected"),
+    [
+        ("unset", CounterKind.NEVER_RESETS, 30),
+        ("swap", CounterKind.NEVER_RESETS, 150),
+        ("dead", CounterKind.NEVER_RESETS, 2),
+        ("batches", CounterKind.NEVER_RESETS, 0),
+        ("decimal", CounterKind.NEVER_RESETS, 6),
+        ("jitter", CounterKind.NEVER_RESETS, 0.4),
+        ("still", CounterKind.RESETS, 8215.7),
+        ("lower", CounterKind.RESETS, 3002),
+        ("higher", CounterKind.RESETS, 61_786),
+    ],
+)
+def test_a_stated_kind_decides(view: View, name: str, kind: CounterKind, expected: float):
+    chart = samples.chart(view, "m", name, steps=Steps(DAY_US), increase=True, counter_kind=kind)
+    assert sum(each.increase or 0 for each in chart.buckets) == pytest.approx(expected)
+    result = ranking.rank(view, name, by=ranking.Statistic.INCREASE, counter_kind=kind)
+    assert result.twins[0].increase == expected
+    assert not any("counter_kind" in each for each in result.warnings)
 
 
 @pytest.mark.parametrize("seed", range(8))

@@ -42,6 +42,7 @@ def mirrored(request: pytest.FixtureRequest) -> Iterator[Mirrored]:
             op.register_model(model(NEW, telemetry("kwh", "double"))),
             *(op.create_twin(name, model="Meter") for name in (*readings, "fresh")),
             *(op.record(name, {"kwh": each}) for name, each in readings.items()),
+            op.create_twin("modelled", model=NEW),
             op.create_twin("renamed", model=OLD),
             op.record("renamed", {"energy": TWO}),
             op.update_twin("both", set={"kwh": 0}),
@@ -71,7 +72,7 @@ def test_each_twin_without_a_figure_is_named_with_its_reason(mirrored: Mirrored)
     assert reasons(result) == {
         "shadowed": ("both",),
         "no_numbers": ("texts", "words"),
-        "no_values": ("closing", "offline"),
+        "no_values": ("closing", "modelled", "offline"),
         "private": ("secret",),
         "missing": ("fresh", "renamed"),
         "other_kind": ("hall",),
@@ -90,7 +91,7 @@ def test_a_twin_that_a_filter_chose_is_warned_of_whatever_its_kind(mirrored: Mir
 
 def test_a_counter_with_only_a_closing_reading_is_ranked_even_beyond_the_limit(mirrored: Mirrored):
     result = rank(mirrored, by=ranking.Statistic.INCREASE, ascending=True, limit=1)
-    assert (result.total, reasons(result)["no_values"]) == (2, ("offline",))
+    assert (result.total, reasons(result)["no_values"]) == (2, ("modelled", "offline"))
 
 
 def test_a_reader_learns_what_is_hidden_from_it_but_not_what_is_there(mirrored: Mirrored):

@@ -31,6 +31,7 @@ from twinledger.mirror.reading.filtering.filters import Filter
 from twinledger.mirror.reading.series import plots, ranking, unranked
 from twinledger.mirror.reading.series.plots import Plot
 from twinledger.mirror.reading.series.ranking import Statistic
+from twinledger.mirror.reading.sql.counters import CounterKind
 from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording import units
 from twinledger.proofs.wording.phrases import plural
@@ -48,6 +49,11 @@ _ORDERS: Final = {
     Statistic.MIN: "Lowest",
     Statistic.SUM: "Sum of readings",
     Statistic.INCREASE: "Increase of a counter",
+}
+_COUNTER_KINDS: Final = {
+    "": "Judge by the readings",
+    CounterKind.RESETS: "Resets",
+    CounterKind.NEVER_RESETS: "Never resets",
 }
 _PERIODS: Final = {
     "today": ("Today", "1d", 0, 0),
@@ -86,6 +92,7 @@ class _Query(NamedTuple):
     period: str
     from_us: int
     to_us: int
+    counter_kind: CounterKind | None = None
 
     @property
     def statistic(self) -> Statistic:
@@ -200,7 +207,9 @@ async def _query(visit: Visit, quantities: list[_Choice]) -> _Query:
     if order not in _ORDERS or (order == _AMOUNT and not quantity.is_rate):
         order = Statistic.MEAN
     unit = unit if unit in quantity.units else ""
-    return _Query(quantity, order, unit, *await _period(visit, quantity.key))
+    stated = visit.parameter("counter_kind") if order == Statistic.INCREASE else ""
+    kind = next((each for each in CounterKind if each == stated), None)
+    return _Query(quantity, order, unit, *await _period(visit, quantity.key), kind)
 
 
 async def _period(visit: Visit, key: str) -> tuple[str, int, int]:
@@ -248,6 +257,8 @@ def _choices(visit: Visit, query: _Query, quantities: list[_Choice]) -> None:
     elements.choice("Period", "period", periods, query.period)
     orders = {key: title for key, title in _ORDERS.items() if key != _AMOUNT or quantity.is_rate}
     elements.choice("Rank by", "by", orders, query.order)
+    if query.order == Statistic.INCREASE:
+        elements.choice("Kind of counter", "counter_kind", _COUNTER_KINDS, query.counter_kind or "")
     if len(quantity.units) > 1:
         symbols = {each: units.symbol(each) or each for each in quantity.units}
         elements.choice("Unit", "unit", {"": "Most used", **symbols}, query.unit)
@@ -271,6 +282,7 @@ async def _rank(visit: Visit, query: _Query) -> _Answer:
         ascending=query.order == Statistic.MIN,
         limit=_CANDIDATES if query.order == _AMOUNT else _LISTED,
         unit=query.unit,
+        counter_kind=query.counter_kind,
     )
     ranked, plot = list(answer.twins), None
     if query.order == _AMOUNT:
@@ -346,6 +358,7 @@ def _export(visit: Visit, query: _Query) -> str:
         "by": query.statistic.value,
         "ascending": "true" if query.order == Statistic.MIN else "",
         "to_unit": query.unit,
+        "counter_kind": query.counter_kind or "",
         "limit": str(_CANDIDATES),
         "all_columns": "true",
         "format": "csv",

@@ -32,6 +32,7 @@ from twinledger.mirror.reading.paging import check_limit
 from twinledger.mirror.reading.series import arrivals, corrections, samples, units
 from twinledger.mirror.reading.series.unranked import Absentees
 from twinledger.mirror.reading.sql import buckets, rights, typed_lookups
+from twinledger.mirror.reading.sql.counters import CounterKind
 from twinledger.mirror.reading.sql.lookups import Moment, Rows
 from twinledger.mirror.reading.sql.periods import TINY, Numbers, Period, pieces
 from twinledger.mirror.reading.sql.selecting import Selection
@@ -89,6 +90,7 @@ def rank(
     ascending: bool = False,
     limit: int = 20,
     unit: str = "",
+    counter_kind: CounterKind | None = None,
 ) -> Ranking:
     """Returns the twins with the greatest statistic in a period, or with the least.
 
@@ -105,7 +107,7 @@ def rank(
     is_comparable = not unit and (by is Statistic.COUNT or len(in_use - {""}) <= 1)
     as_they_are = len(in_use) <= 1 and unit in ("", *in_use) and by is not Statistic.INCREASE
     for boolean in (False, True):
-        figures = _Figures(view, holders, period, boolean)
+        figures = _Figures(view, holders, period, boolean, counter_kind)
         if as_they_are:
             order = figures.first(by, limit, ascending=ascending, unit=min(in_use, default=""))
         else:
@@ -184,6 +186,7 @@ class _Figures(NamedTuple):
     holders: dict[str, Select[Any]]
     period: Period
     boolean: bool
+    counter_kind: CounterKind | None
 
     def first(self, by: Statistic, limit: int, *, ascending: bool, unit: str = "") -> _Order:
         """Returns the first twins by their figures as they were recorded."""
@@ -238,7 +241,7 @@ class _Figures(NamedTuple):
         converted = sorted((entry for entry, _ in results), key=lambda each: each.twin_id)
         converted.sort(key=lambda each: getattr(each.figures, by) or 0, reverse=not ascending)
         doubts = {entry.twin_id: each for entry, each in results}
-        warnings += tuple(samples.counter_warnings(doubts))
+        warnings += tuple(samples.counter_warnings(doubts, self.counter_kind))
         return _Order(converted[:limit], total, warnings, frozenset(it.twin_id for it in closing))
 
     def ranked_among(self, closing: frozenset[str], twin_ids: Sequence[str]) -> frozenset[str]:
@@ -295,7 +298,9 @@ class _Figures(NamedTuple):
                 eras = by_twin.get(twin_id) or units.eras_of(self.view, twin_id, key)
                 reach = buckets.reach_of(numbers, twin_id, self.period) if is_counter else None
                 used = units.eras_in(numbers, twin_id, eras, reach or self.period)
-                known = buckets.Reach(reach, units.versions_of(eras, used)) if reach else None
+                known = reach and buckets.Reach(
+                    reach, units.versions_of(eras, used), self.counter_kind
+                )
                 yield entry._replace(unit=units.own_unit(eras, used)), used, known
 
     def _converted(

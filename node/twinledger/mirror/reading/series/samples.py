@@ -40,7 +40,7 @@ from twinledger.mirror.reading.sql.buckets import (
     reach_of,
     with_increases,
 )
-from twinledger.mirror.reading.sql.counters import Event
+from twinledger.mirror.reading.sql.counters import CounterKind, Event
 from twinledger.mirror.reading.sql.lookups import Moment, Rows
 from twinledger.mirror.reading.sql.periods import Numbers, Period
 from twinledger.mirror.reading.view import View
@@ -59,10 +59,13 @@ _EVENTS: Final = {
         "A counter went on from another count {times}, as a replaced meter does; what rose in that"
         " step is not counted"
     ),
-    Event.LEAP: "A counter rose a thousand times as fast as usual {times}; that counts in full",
+    Event.LEAP: "A counter rose far more in one step than around it {times}; that counts in full",
     Event.BAD_READING: "A reading was far off its neighbours {times}; it is skipped",
     Event.STEP_BACK: "A counter stepped back slightly {times}; that is no reset",
 }
+_STATE_KIND: Final = (
+    "If that is wrong, state the kind of counter: counter_kind=resets or counter_kind=never_resets."
+)
 
 _ROUND_LENGTHS_US: Final[tuple[int, ...]] = tuple(
     count * UNITS_US[unit]
@@ -173,6 +176,7 @@ def chart(
     zone: tzinfo = UTC,
     unit: str = "",
     increase: bool = False,
+    counter_kind: CounterKind | None = None,
 ) -> Chart:
     """Returns the buckets of `steps`, or else at most `points` buckets of a round length in `zone`.
 
@@ -195,10 +199,12 @@ def chart(
     if key is None:
         return replace(empty, warnings=unknown_path(view, twin, path))
     empty = replace(empty, corrections=corrections.count_in(view, twin_id, key, period))
-    result = _filled(empty, Numbers(view, key), period, steps, unit, increase=increase)
+    result = _filled(
+        empty, Numbers(view, key), period, steps, unit, counter_kind, increase=increase
+    )
     if span and not result.buckets:
         booleans = Numbers(view, key, boolean=True)
-        result = _filled(empty, booleans, period, steps, unit, increase=increase)
+        result = _filled(empty, booleans, period, steps, unit, counter_kind, increase=increase)
     if span and not result.buckets:
         text = f"{key} of {twin_id} has values in this period, but no numbers or booleans."
         return replace(empty, warnings=(f"{text} Leave out `every` to list them.",))
@@ -223,7 +229,14 @@ def _is_cut_short(view: View, chart: Chart, period: Period) -> bool:
 
 
 def _filled(
-    empty: Chart, numbers: Numbers, period: Period, steps: Steps, wanted: str, *, increase: bool
+    empty: Chart,
+    numbers: Numbers,
+    period: Period,
+    steps: Steps,
+    wanted: str,
+    kind: CounterKind | None,
+    *,
+    increase: bool,
 ) -> Chart:
     twin_id = empty.twin_id
     reach = reach_of(numbers, twin_id, period) if increase else period
@@ -241,9 +254,9 @@ def _filled(
         raise LedgerError(Code.BAD_REQUEST, detail)
     warnings = units.change_warning(twin_id, used, f"all values were converted to {wanted or own}")
     if increase:
-        known = Reach(reach, units.versions_of(eras, used))
+        known = Reach(reach, units.versions_of(eras, used), kind)
         buckets, doubts = with_increases(numbers, twin_id, known, buckets, period, steps.around)
-        warnings += tuple(counter_warnings({twin_id: doubts}))
+        warnings += tuple(counter_warnings({twin_id: doubts}, kind))
     if empty.corrections:
         buckets = [_with_corrections(numbers, twin_id, each, period) for each in buckets]
     converted = tuple(in_unit(each, change) for each in buckets)
@@ -258,14 +271,15 @@ def _with_corrections(numbers: Numbers, twin_id: str, bucket: Bucket, period: Pe
     return replace(bucket, corrections=count)
 
 
-def counter_warnings(doubts: Mapping[str, Doubts]) -> Iterator[str]:
+def counter_warnings(doubts: Mapping[str, Doubts], kind: CounterKind | None) -> Iterator[str]:
     """Yields the warnings about the increases of some twins' counters."""
     for event, text in _EVENTS.items():
         cases = {name: it for name, each in doubts.items() for it in each.events if it[0] is event}
         if count := sum(number for _, number, _ in cases.values()):
             times = "once" if count == 1 else f"{count:,} times"
             first = Timestamp(min(time_us for *_, time_us in cases.values())).isoformat()
-            yield f"{text.format(times=times)} ({some_of(cases)}, first at {first})."
+            advice = "" if kind else f" {_STATE_KIND}"
+            yield f"{text.format(times=times)} ({some_of(cases)}, first at {first}).{advice}"
     if twin_ids := [twin_id for twin_id, each in doubts.items() if each.is_lone]:
         yield f"An increase needs two readings, so 0 is given for {some_of(twin_ids)}."
     if twin_ids := [twin_id for twin_id, each in doubts.items() if each.overreaches]:

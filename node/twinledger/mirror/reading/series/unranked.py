@@ -182,6 +182,14 @@ class Absentees(NamedTuple):
         yield UnrankedReason.UNREADABLE, self._first(ids, hidden)
         yield UnrankedReason.PRIVATE, self._first(ids, private.exists())
         had_values = self._first(ids, or_(*(self._had(key, twin_id) for key in keys)))
+        series = next(filter(is_series, keys), None)
+        declared = declarations.of_path(view, series, None) if series else {}
+        models = {model for each in declared.values() for model in each}
+        name = (series or "").removeprefix(SERIES_PREFIX)
+        parts = ((model, models_of(view).parts(model).get(name)) for model in sorted(models))
+        awaiting = [model for model, part in parts if part and part.kind == "telemetry"]
+        is_declared = selection.moment.field(twin_id, "model").in_(awaiting[:COUNTED_MAX])
+        yield UnrankedReason.NO_VALUES, self._first(ids, is_declared, ~hidden)
         yield UnrankedReason.MISSING, [*expected, *had_values]
         yield UnrankedReason.OTHER_KIND, others
 

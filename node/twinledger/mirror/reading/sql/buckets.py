@@ -22,7 +22,7 @@ from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database.connecting import refuse_when_late
 from twinledger.mirror.reading.answers import Bucket
 from twinledger.mirror.reading.sql.aliases import Sql
-from twinledger.mirror.reading.sql.counters import CONTEXT, Counter, Event, exact
+from twinledger.mirror.reading.sql.counters import CONTEXT, Counter, CounterKind, Event, exact
 from twinledger.mirror.reading.sql.periods import Numbers, Period, Source, pieces
 
 COUNTER_SAMPLES_MAX: Final = 2_000_000
@@ -47,10 +47,11 @@ class Doubts(NamedTuple):
 
 
 class Reach(NamedTuple):
-    """The numbers that bound an increase, and the twin's versions whose units are known."""
+    """The numbers that bound an increase, the versions with known units, and the counter's kind."""
 
     period: Period
     versions: range
+    kind: CounterKind | None
 
 
 def buckets_of(
@@ -177,7 +178,8 @@ def with_increases(
     first, end = (bisect_left(times_us, each) for each in reach.period)
     if first == end:
         return [*buckets], Doubts()
-    levels, corrections, events = _explained(numbers, times_us, readings, range(first + 1, end))
+    ends = range(first + 1, end)
+    levels, corrections, events = _explained(numbers, times_us, readings, ends, reach.kind)
     # Earlier buckets have only totals: the mirror lacks their samples.
     by_start = {
         it.from_us: replace(it, increase=0.0) if it.to_us > times_us[first] else it
@@ -230,13 +232,17 @@ def _readings(
 
 
 def _explained(
-    numbers: Numbers, times_us: Sequence[int], readings: Sequence[float], ends: range
+    numbers: Numbers,
+    times_us: Sequence[int],
+    readings: Sequence[float],
+    ends: range,
+    kind: CounterKind | None,
 ) -> tuple[Sequence[float], list[tuple[int, Decimal]], list[tuple[Event, int, int]]]:
     """Returns a counter's levels, and the corrections (last first) and events of some steps."""
     if numbers.boolean:
         falls = (index for index in reversed(ends) if readings[index] < readings[index - 1])
         return readings, [(index, Decimal(1)) for index in falls], []
-    counter = Counter(times_us, readings, partial(refuse_when_late, numbers.view.connection))
+    counter = Counter(times_us, readings, partial(refuse_when_late, numbers.view.connection), kind)
     corrections, indexes = [], {event: list[int]() for event in Event}
     for index, (event, correction) in counter.steps():
         if index in ends:

@@ -4,6 +4,7 @@ Readings alone do not say why a counter fell, so each fall is judged by the step
 judgement depends on at most `CONTEXT` readings on each side. A step therefore counts the same in
 every period that has it, and the increases of adjacent periods add up.
 
+A fall is a reset and a rise counts, unless the readings or a `CounterKind` show otherwise.
 First, bad readings get the value of the last good one. Then the remaining falls and leaps are
 explained.
 """
@@ -12,24 +13,38 @@ import math
 from array import array
 from collections.abc import Callable, Iterator, Sequence
 from decimal import Decimal
-from enum import Enum, auto
+from enum import Enum, StrEnum, auto
 from itertools import compress, count, islice
 from operator import gt
 from statistics import median_high
 from typing import Final, NamedTuple
 
 _NEAR: Final = 12
-"""So many steps on each side show a counter's pace, and so many bad readings may be in a row."""
-CONTEXT: Final = 6 * _NEAR
+"""So many steps on each side show a counter's pace."""
+_FAR: Final = 50
+"""So many readings on each side show whether it runs from 0, and so many may be bad in a row."""
+CONTEXT: Final = 4 * _FAR
 """No judgement looks further, even through the judgements that it builds on."""
 _JITTER: Final = 0.01
 """The share of its count by which any counter may step back."""
+_STEP_BACK_MAX: Final = 0.2
+"""The share by which it may if that is at most a usual step."""
 _ROUNDING: Final = 1e-12
 """The share by which a counter may seem to fall because its unit was converted."""
+_DIGITS: Final = 4
+"""A counter that was reset does not hit a count of so many digits again by chance."""
 _BRISK: Final = 3
 _FAST: Final = 10
-_LEAP: Final = 1_000
-"""Multiples of the usual step: one that is notable, the most after a reset, and an absurd one."""
+_LEAP: Final = 100
+_ABSURD: Final = 1_000
+"""Multiples of the usual step."""
+
+
+class CounterKind(StrEnum):
+    """What a user knows of a counter, and its readings may not show."""
+
+    RESETS = "resets"
+    NEVER_RESETS = "never_resets"
 
 
 class Event(Enum):
@@ -63,13 +78,20 @@ class Counter:
     """
 
     def __init__(
-        self, times_us: Sequence[int], readings: Sequence[float], check_time: Callable[[], None]
+        self,
+        times_us: Sequence[int],
+        readings: Sequence[float],
+        check_time: Callable[[], None],
+        kind: CounterKind | None = None,
     ) -> None:
         """`check_time` is called before each judgement, and may end the work by raising."""
         self._times_us = times_us
         self._check_time = check_time
+        self._kind = kind
         self.levels = readings
         self._skipped = dict[int, Event]()
+        if kind is CounterKind.RESETS:
+            return
         for bad, event in (
             (self._spikes, Event.BAD_READING),
             (self._dips, Event.BAD_READING),
@@ -96,28 +118,44 @@ class Counter:
                 yield index
 
     def _spikes(self) -> Iterator[tuple[int, float]]:
-        """Yields single readings far above neighbours that agree with each other."""
+        """Yields equal readings far above a count from which the counter goes on."""
         levels = self.levels
-        for after in self._falls():
-            if (index := after - 1) and levels[index - 1] > 0:
-                near = [*levels[max(index - 2, 0) : index], *levels[after : after + 2]]
+        for end in self._falls():
+            high, earlier = levels[end - 1], range(end - 1, max(end - 1 - _NEAR, 0), -1)
+            first = next((index for index in earlier if levels[index - 1] != high), 0)
+            if first and 0 < levels[first - 1] <= levels[end]:
+                near = [*levels[max(first - 2, 0) : first], *levels[end : end + 2]]
                 spread = max(max(near) - min(near), _JITTER * min(near))
-                if levels[index] - max(near) > _FAST * spread:
-                    yield index, levels[index - 1]
+                if high - max(near) > _FAST * spread:
+                    yield from ((index, levels[first - 1]) for index in range(first, end))
 
     def _dips(self) -> Iterator[tuple[int, float]]:
-        """Yields readings far below a level to which the counter returns faster than it rises."""
+        """Yields equal readings far below a count from which the counter goes on."""
         levels = self.levels
         for first in self._falls():
-            old, fall = levels[first - 1], levels[first - 1] - levels[first]
-            # A flag of 0 and 1 always returns, and each time counts.
-            end = self._return(first, old - fall / _FAST) if old > 1 else None
-            if end is None or fall <= _JITTER * old:
-                continue
-            rise = levels[end] - levels[end - 1]
-            is_sudden = rise >= 2 * (levels[end] - old) and rise > fall / 2
-            if is_sudden and rise > _BRISK * self._usual(end):
+            old, low = levels[first - 1], levels[first]
+            later = range(first + 1, min(first + _FAR + 1, len(levels)))
+            end = next((index for index in later if levels[index] != low), first)
+            if old - low > _JITTER * old and levels[end] >= old and self._goes_on(first, end):
                 yield from ((index, old) for index in range(first, end))
+
+    def _goes_on(self, first: int, end: int) -> bool:
+        """Returns whether the count after a dip is the old one, and no new one of a like size."""
+        if self._kind is CounterKind.NEVER_RESETS:
+            return True
+        old, low, new = self.levels[first - 1], self.levels[first], self.levels[end]
+        is_only_dip = self._stays_above((old + low) / 2, range(first, end))
+        if usual := median_high([*self._paces(first), *self._paces(end)] or [0.0]):
+            keeps_pace = new - old <= max(_FAST * usual * (end - first + 1), _JITTER * old)
+            is_sudden = old - low > _BRISK * usual
+            return keeps_pace and is_sudden and (is_only_dip or old > _LEAP * usual)
+        is_same = new == old or (is_only_dip and new - old <= _JITTER * old)
+        return is_same and len(exact(old).normalize().as_tuple().digits) >= _DIGITS
+
+    def _stays_above(self, level: float, around: range) -> bool:
+        """Returns whether all readings on either side of some are above a level."""
+        before = self.levels[max(around.start - _FAR, 0) : around.start]
+        return min(*before, *self.levels[around.stop : around.stop + _FAR], math.inf) > level
 
     def _jitter(self) -> Iterator[tuple[int, float]]:
         """Yields readings slightly below a level that the counter regains, or may yet regain."""
@@ -142,34 +180,54 @@ class Counter:
         old, new = self.levels[index - 1], self.levels[index]
         if old - new <= _JITTER * abs(old):
             return True
-        return old - new < new and old - new <= self._usual(index) < new
+        return old - new <= _STEP_BACK_MAX * old and old - new <= self._usual(index) < new
 
     def _explain_fall(self, index: int) -> Step:
         old, new = self.levels[index - 1], self.levels[index]
+        if self._kind is CounterKind.RESETS:
+            return Step(Event.RESET, exact(old))
         if self._is_slight(index):
             return Step(Event.STEP_BACK)
+        replacement = Step(Event.REPLACEMENT, exact(old) - exact(new))
+        if new < 0:
+            return replacement
         usual = self._usual(index)
-        most = _FAST * usual if new <= old / 2 else _BRISK * usual
-        if not 0 <= new <= (most if usual else old / _FAST):
-            return Step(Event.REPLACEMENT, exact(old) - exact(new))
         for full in (10 ** max(math.ceil(math.log10(old)), 3), 2**16, 2**24, 2**32):
             if 0 < full - old <= _JITTER * full and full - old + new <= 2 * usual:
                 return Step(Event.ROLL_OVER, Decimal(full))
+        if self._kind is CounterKind.NEVER_RESETS or (
+            0 < _FAST * usual < new and self._stays_above(new / 2, range(index, index))
+        ):
+            return replacement
         return Step(Event.RESET, exact(old))
 
     def _leaps(self) -> Iterator[tuple[int, Step]]:
-        """Yields absurd rises. One that more than doubles the count is from another meter."""
+        """Yields the rises that dwarf those around them."""
         levels, last, before = self.levels, len(self.levels) - 1, 0.0
         for index in range(1, len(levels)):
             old, new = levels[index - 1], levels[index]
-            if new - old > _LEAP * before and new > old:
-                after = levels[min(index + 1, last)] - new
-                paces = self._paces(index) if new - old > _LEAP * after else []
-                if paces and new - old > _LEAP * max(paces):
-                    is_other = new > 2 * old
-                    void = Step(Event.REPLACEMENT, exact(old) - exact(new))
-                    yield index, void if is_other else Step(Event.LEAP)
+            if new > old:
+                beside = max(before, levels[min(index + 1, last)] - new)
+                if new - old > _FAST * beside and (step := self._explain_rise(index)):
+                    yield index, step
             before = new - old
+
+    def _explain_rise(self, index: int) -> Step | None:
+        old, new, paces = self.levels[index - 1], self.levels[index], self._paces(index)
+        if new <= 2 * old:
+            return Step(Event.LEAP) if paces and new - old > _LEAP * max(paces) else None
+        usual = median_high(paces or [0.0])
+        if new - old <= _FAST * (usual or old) or (old, new) == (0, 1):
+            return None
+        if self._kind is CounterKind.NEVER_RESETS:
+            is_other = old <= 0 or 0 < _LEAP * usual < new - old
+        else:
+            is_other = self._kind is None and 0 < _ABSURD * max(paces, default=0) < old
+            is_other = is_other and self._stays_above(old / 2, range(index, index))
+        if is_other:
+            return Step(Event.REPLACEMENT, exact(old) - exact(new))
+        is_only_step = index == 1 == len(self.levels) - 1
+        return None if is_only_step else Step(Event.LEAP)
 
     def _usual(self, index: int) -> float:
         """Returns the rise to expect of a step; 0 if the counter does not rise near it."""
