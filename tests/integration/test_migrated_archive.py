@@ -12,6 +12,7 @@ from tests.support.ledger.refusals import refused
 from tests.support.twins.dtdl import UNITS, content, interface, prop
 from twinledger.client import Code, LedgerError, Role
 from twinledger.client import operations as op
+from twinledger.client.exporting.migrations import Migrations
 from twinledger.client.importing.delivery import Delivery
 from twinledger.testing import TestLedger
 from twinledger.v1.operation_pb2 import MigrateTwin
@@ -215,3 +216,53 @@ def test_old_samples_command_no_machine_under_any_of_its_models(
     ledger.rules.add(rule, accept=True)
     with refused(Code.OLD_SAMPLES_WOULD_COMMAND):
         ledger.imports.load(exports / "renamed.zip")
+
+
+def test_a_copy_gets_every_sample_by_following_the_refusal(exports: Path, target: TestLedger):
+    ledger = target.client("utility")
+    ledger.models.add(MODELS)
+    ledger.twins.create("renamed", model=V1, set={"size": 2.0})
+    ledger.twins.record("renamed", {"pressure": [(T0, 400.0)]})
+    plan = ledger.imports.plan(exports / "renamed.zip", skip_refused=True)
+    (advice,) = (each for each in plan.refusals if "--skip-refused, then migrate" in each.cause)
+    assert f"needs {V2}" in repr(advice)
+    assert ledger.imports.run(plan).recorded.samples == 2
+    assert ledger.twins.get("renamed").model == V1
+    ledger.submit(op.update_twin("renamed", delete=["size"]), migrate("renamed", V2))
+    ledger.imports.load(exports / "renamed.zip")
+    assert recorded(ledger, "renamed") == RENAMED
+
+
+def test_units_survive_a_withdrawal_and_a_model_without_one(target: TestLedger, tmp_path: Path):
+    bare = "dtmi:utility:Pump;4"
+    with TestLedger(["utility"]) as source:
+        ledger = source.client("utility")
+        unitless = interface(content("Telemetry", "pressure", schema="double"), model_id=bare)
+        ledger.models.add([*MODELS, unitless])
+        for name in ("first", "second", "bare"):
+            ledger.twins.create(name, model=V1)
+            ledger.twins.record(name, {"pressure": [(T0, 400.0)]})
+        ledger.twins.withdraw("first", "pressure", T0, reason="misread")
+        for name in ("first", "second"):
+            ledger.submit(migrate(name, V3))
+            ledger.twins.record(name, {"pressure": [(T0, 4e3), (T0 + 1, 5e3)]})
+        ledger.twins.withdraw("second", "pressure", T0, old=4e3, reason="misread")
+        ledger.submit(migrate("bare", bare))
+        ledger.export(tmp_path / "all.zip", samples=True)
+    copy, later = target.client("utility"), ("pressure", 1, 5e3, V3)
+    copy.imports.load(tmp_path / "all.zip")
+    assert recorded(copy, "first") == [("pressure", 0, 4e3, V3), later]
+    assert recorded(copy, "second") == [("pressure", 0, 400.0, V1), later]
+    assert recorded(copy, "bare") == [("pressure", 0, 400.0, V1)]
+
+
+def test_another_type_does_not_make_an_export_prove_the_history_of_an_unmigrated_twin(
+    target: TestLedger, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+):
+    ledger, stages = target.client("utility"), []
+    ledger.models.add(MODELS)
+    ledger.twins.create("plain", model=V1)
+    ledger.twins.record("plain", {"mode": [(T0, 1)]})
+    monkeypatch.delattr(Migrations, "_timeline")
+    ledger.export(tmp_path / "all.zip", samples=True, progress=lambda *it: stages.append(it))
+    assert ("Looking for migrations", 1, 1) in stages

@@ -99,10 +99,10 @@ class _Work:
                 self._report("Reading twins", done := done + 1, total)
         writer.left_out[Omission.RULES] = await snapshot.rule_count()
         writer.left_out[Omission.FLEET_RULES] = sum(map(len, snapshot.fleets.values()))
-        migrations = Migrations(self.reads, models)
+        migrations = Migrations(self.session, self.reads, models)
         if has_samples and writer.holds_earlier_models:
-            for entry in self.spool:
-                await migrations.add(entry)
+            async for done in migrations.add(self.spool):
+                self._report("Looking for migrations", done, total)
         used |= migrations.needed
         self._report(_WRITING)
         writer.write_models(with_needed(used if writer.source.prefix else {*used, *models}, models))

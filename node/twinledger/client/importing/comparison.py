@@ -105,7 +105,8 @@ class Comparison:
 
     def model_of(self, twin_id: str) -> KnownModel | None:
         """Returns the registered model of a twin that exists or will be created, if it has one."""
-        return self.library.get(self.models[twin_id])
+        route = self.staging.routes.get(twin_id)
+        return self.library.get(route.model if route else self.models[twin_id])
 
     def is_retired(self, twin_id: str) -> bool:
         """Returns whether the ledger has a twin as retired."""

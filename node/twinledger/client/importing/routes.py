@@ -26,6 +26,8 @@ class Route:
         models: Those that it may have before, in order. The first is a free label, or empty.
         closed: Why a stage takes no samples, for each that does not.
         used: The stages that get new samples.
+        awaited: For a twin that is in use with an earlier model, the next one that it needs. It is
+            not migrated, and gets only the samples of the model that it has.
     """
 
     position: Position
@@ -33,6 +35,7 @@ class Route:
     models: list[str]
     closed: dict[int, str] = field(default_factory=dict)
     used: set[int] = field(default_factory=set)
+    awaited: str = ""
     _hours: dict[str, dict[int, int | dict[tuple[int, int], int]]] = field(default_factory=dict)
     """For each series and hour, the stage of all its samples, or of each file and line."""
 

@@ -37,6 +37,7 @@ _TOO_LATE: Final = (
 _DENIED: Final = (
     "it needs a migration of the twin, which this identity may not do; import as an admin"
 )
+_LATER: Final = "it was recorded under a later model than the twin has here"
 _TRIED_MAX: Final = 50
 _UNKNOWN: Final = (
     f"No model of the import takes some samples of {{}}. They get no unit; {_ADD_DTDL}."
@@ -104,7 +105,9 @@ class Router:
         """
         comparison, routes = self._comparison, self._comparison.staging.routes
         new = [each for each in routes if each not in comparison.existing]
-        old = [[each] for each in routes if each in comparison.existing]
+        old = [
+            [each] for each in routes if each in comparison.existing and not routes[each].awaited
+        ]
         for twin_ids in filter(None, (new, *old[:_TRIED_MAX])):
             create, migrate = Operation(), Operation()
             create.create_twin.twin_id = migrate.migrate_twin.twin_id = twin_ids[0]
@@ -145,7 +148,9 @@ class Router:
         models = {PRESENT: route.model, **dict(enumerate(route.models))}
         known = {stage: it for stage, each in models.items() if (it := self._library.get(each))}
         units = {stage: units_of(model.parts.get(path)) for stage, model in known.items()}
-        differing = {it for it, own in units.items() if own and units[PRESENT] not in (own, set())}
+        part = known[PRESENT].parts.get(path)
+        is_kept = part is not None and part.kind == "telemetry"
+        differing = {it for it, own in units.items() if is_kept and own and own != units[PRESENT]}
         older = {it for it in known if _version(models[it]) <= _version(route.model)}
 
         def takes(stage: int, value: Any) -> bool:
@@ -188,6 +193,8 @@ class Router:
             is_bare &= not (twin.partial or twin.retired)
             is_on_way = is_bare and twin.model in {route.models[each] for each in stages}
             if twin.model != route.model and not is_on_way:
+                if twin.model and twin.model in route.models:
+                    self._hold(twin_id, twin.model, route, stages)
                 return
             comparison.models[twin_id], had = route.model, self._lineage(twin.model)
             for stage in stages:
@@ -199,6 +206,14 @@ class Router:
             route.closed[0] = _NEEDS_MODEL
         comparison.staging.routes[twin_id] = route
 
+    def _hold(self, twin_id: str, model: str, route: Route, stages: set[int]) -> None:
+        """Lets a twin get the samples of its model, since it takes none once it is migrated."""
+        own = route.models.index(model)
+        others = sorted(it for it in stages if route.models[it] != model)
+        route.closed = {it: _LATER if it > own else _TOO_LATE for it in others} | {PRESENT: _LATER}
+        route.awaited = next((route.models[it] for it in others if it > own), route.model)
+        self._comparison.staging.routes[twin_id] = route
+
     def plan_writes(self) -> None:
         """Fills `Comparison.stages`, and turns the creations of these twins into updates."""
         comparison, staging = self._comparison, self._comparison.staging
@@ -207,6 +222,9 @@ class Router:
         for twin_id, route in staging.routes.items():
             twin = comparison.existing.get(twin_id)
             model = twin.model if twin else None
+            if route.awaited:
+                writes.update({stage: writes[stage] for stage in route.used})
+                continue
             if twin_id not in comparison.models or (
                 not route.used and model in (None, route.model)
             ):
@@ -230,12 +248,12 @@ class Router:
                 comparison.present["twins"] -= 1
                 comparison.new["twins"] += 1
             writes[PRESENT][-1] = writes[PRESENT][-1]._replace(number=1)
+        if writes:
+            order = *sorted({*writes} - {PRESENT}), PRESENT
+            comparison.stages = [(stage, writes[stage]) for stage in order]
         if routed:
             comparison.creations[:] = creations.values()
             comparison.changes[:0] = updates
-            comparison.stages = [
-                (it, writes[it]) for it in (*sorted({*writes} - {PRESENT}), PRESENT)
-            ]
             note = "migrated after the samples of their earlier models"
             comparison.notes.append(f"{note}: {some(routed)}")
 

@@ -115,9 +115,9 @@ class SampleComparison:
     def _fault(self, series: StagedSeries) -> str:
         """Returns why no sample of a series can be recorded, if so."""
         comparison, twin_id = self._comparison, series.twin_id
-        if twin_id not in comparison.models:
-            return TWIN_REFUSED
         route = comparison.staging.routes.get(twin_id)
+        if twin_id not in comparison.models and not (route and route.awaited):
+            return TWIN_REFUSED
         if (model := comparison.model_of(twin_id)) and not (route and route.has(series.path)):
             try:
                 model.compiled.series_type(series.path)

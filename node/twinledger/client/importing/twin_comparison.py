@@ -29,6 +29,10 @@ _SECTIONS: Final = {
     Section.DESIRED: operation_pb2.SECTION_DESIRED,
 }
 _ABSENT: Final = object()
+_EARLIER_MODEL: Final = (
+    "the twin still has an earlier model; import that model's samples with --skip-refused, then"
+    " migrate the twin, and import again"
+)
 _MODEL_MISSING: Final = "the model is not registered; add its DTDL file or folder to the import"
 _BELOW: Final = "a property lies below another one"
 _LATE_LABELS: Final = "types of twins that exist without one, since a label cannot be added later"
@@ -116,15 +120,21 @@ class TwinComparison:
             write = self._write(operation, "twins", 1, (twin_id,), entries[0])
         comparison.plan(comparison.creations, write)
 
-    def _update(self, twin: Twin, entries: Sequence[TwinEntry]) -> None:
+    def _check_model(self, twin: Twin, entries: Sequence[TwinEntry]) -> None:
         comparison, label = self._comparison, _model_named(entries)
         model = self._model_ids.get(label, label)
-        is_on_route = twin.id in comparison.staging.routes
-        if label and twin.model not in (label, model) and not is_on_route:
+        route = comparison.staging.routes.get(twin.id)
+        if route and route.awaited:
+            raise _RefusedError(_EARLIER_MODEL, f"it has {twin.model}, and needs {route.awaited}")
+        if label and twin.model not in (label, model) and not route:
             if twin.model or model.startswith(CHECKED_PREFIX):
                 cause = "the twin exists with another model or none; migrate it first"
                 raise _RefusedError(cause, f"{twin.model or 'none'} in the ledger, {label} here")
             comparison.losses[_LATE_LABELS] += 1
+
+    def _update(self, twin: Twin, entries: Sequence[TwinEntry]) -> None:
+        comparison = self._comparison
+        self._check_model(twin, entries)
         stored: _Values = {(each.section, each.path): each.value for each in twin.properties}
         values, changed, added = self._values(twin.id, entries), [], 0
         for key, value in values.items():

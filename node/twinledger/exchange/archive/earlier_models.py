@@ -7,7 +7,7 @@ have a history that tells the same.
 
 import heapq
 from array import array
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from itertools import groupby, repeat
 from operator import itemgetter
@@ -23,6 +23,7 @@ class ModelTimeline:
         self._twin_id = twin_id
         self._models: list[str] = []
         self._times_us = defaultdict[str, dict[int, "array[int]"]](dict)
+        self._withdrawn = defaultdict[str, Counter[tuple[int, int]]](Counter)
 
     def note_model(self, model: str) -> None:
         """Notes the twin's creation, or a migration."""
@@ -32,19 +33,35 @@ class ModelTimeline:
         """Notes the times of samples that were recorded under the newest model."""
         self._times_us[series].setdefault(len(self._models) - 1, array("q")).extend(times_us)
 
+    def note_withdrawal(self, series: str, time_us: int, model_index: int) -> None:
+        """Notes that a sample no longer counts, so that an archive lacks it."""
+        self._withdrawn[series][time_us, model_index] += 1
+
     def records(self, *, has_all_times: bool) -> Iterator[EarlierModels]:
         """Yields a record for each series. Only the ends of its batches may have been noted."""
         for series, by_model in sorted(self._times_us.items()):
             columns = [zip(sorted(each), repeat(index)) for index, each in by_model.items()]
+            kept = _without(heapq.merge(*columns), self._withdrawn[series].copy())
             starts: list[tuple[int, int, int]] = []
-            for time_us, of_time in groupby(heapq.merge(*columns), itemgetter(0)):
+            for time_us, of_time in groupby(kept, itemgetter(0)):
                 for number, (_, index) in enumerate(of_time):
                     if not starts or starts[-1][2] != index:
                         starts.append((time_us, number, index))
             is_apart = len(starts) == len(by_model) and not any(it[1] for it in starts)
-            yield EarlierModels(
-                self._twin_id, series, self._models, starts, has_all_times or is_apart
-            )
+            if starts:
+                yield EarlierModels(
+                    self._twin_id, series, self._models, starts, has_all_times or is_apart
+                )
+
+
+def _without(
+    samples: Iterable[tuple[int, int]], withdrawn: Counter[tuple[int, int]]
+) -> Iterator[tuple[int, int]]:
+    for each in samples:
+        if withdrawn.get(each):
+            withdrawn[each] -= 1
+        else:
+            yield each
 
 
 def units_of(part: Part | None) -> frozenset[tuple[str, str]]:
