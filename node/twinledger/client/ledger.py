@@ -100,7 +100,6 @@ class Ledger:
         self._reads = reads
         sender.rule_warnings = lookout = Lookout(session, sender)
         self._lookout: Lookout | None = lookout
-        sender.history = history = HistoryGuard(session, reads, lookout.cache)
         self._past = Past(session, reads)
         self._opener = Opener(session, reads)
         self.twins: Twins = Twins(session, sender, reads, self._past, self._opener)
@@ -108,6 +107,8 @@ class Ledger:
         self.models: Models = Models(sender, reads)
         self.typed: TypedTwins = TypedTwins(session, self.twins, self.models, reads)
         sender.writer = self._writer = Writer(session, reads, self.models)
+        history = HistoryGuard(session, reads, lookout.cache, self._writer.model)
+        sender.history = self._history = history
         self.rules: RuleRegistry = RuleRegistry(session, sender, reads, self.models)
         self.predictions: Predictions = Predictions(session, sender, reads)
         self.identities: Identities = Identities(session, sender, reads)
@@ -204,7 +205,7 @@ class Ledger:
 
         wait = Wait.CERTIFIED if certified else Wait.COMMITTED
         with consenting(public, allow_commands):
-            await self._sender.check_history([operations])
+            await self._sender.check_history([operations], timeout_seconds)
             status = await self._sender.write(operations, attempt, timeout_seconds, authors=authors)
         return await self._sender.warn_after(receipt_of(status))
 
@@ -560,6 +561,11 @@ def relay_only(ledger: Ledger) -> None:
 def writer_of(ledger: Ledger) -> Writer:
     """Returns a client's writer, for the parts of twinledger that sign before they send."""
     return ledger._writer  # noqa: SLF001 - its own module
+
+
+def history_guard_of(ledger: Ledger) -> HistoryGuard:
+    """Returns a client's check of old samples, for a command that signs before it sends."""
+    return ledger._history  # noqa: SLF001 - its own module
 
 
 def sender_of(ledger: Ledger) -> Sender:

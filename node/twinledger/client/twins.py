@@ -244,8 +244,9 @@ class Twins:
             timeout_seconds: How long to try each transaction.
 
         Raises:
-            RecordingError: a transaction failed. It has the samples from there on.
-            LedgerError: a sample is not valid, or OLD_SAMPLES_WOULD_COMMAND. Nothing was sent.
+            RecordingError: a transaction failed. It has the samples from there on; with
+                OLD_SAMPLES_WOULD_COMMAND, all of them.
+            LedgerError: a sample is not valid, and nothing was sent.
         """
         recorder = Recorder(self._session, self._sender, timeout_seconds)
         given = samples_by_series(samples)

@@ -1335,10 +1335,15 @@ class GetTwinRulesRequest(google.protobuf.message.Message):
     TWIN_ID_FIELD_NUMBER: builtins.int
     MIN_HEIGHT_FIELD_NUMBER: builtins.int
     MOVES_FIELD_NUMBER: builtins.int
+    AS_WRITER_FIELD_NUMBER: builtins.int
     twin_id: builtins.str
     """The twin."""
     min_height: builtins.int
     """Wait until this node has executed this height."""
+    as_writer: builtins.bool
+    """Also answer about a hidden twin, if one of its rules reads a series that the caller may record
+    to, and fill `hidden_readers`.
+    """
     @property
     def moves(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TwinMove]:
         """Answer as if these had happened, in order; at most 8."""
@@ -1349,8 +1354,9 @@ class GetTwinRulesRequest(google.protobuf.message.Message):
         twin_id: builtins.str = ...,
         min_height: builtins.int = ...,
         moves: collections.abc.Iterable[global___TwinMove] | None = ...,
+        as_writer: builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["min_height", b"min_height", "moves", b"moves", "twin_id", b"twin_id"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["as_writer", b"as_writer", "min_height", b"min_height", "moves", b"moves", "twin_id", b"twin_id"]) -> None: ...
 
 global___GetTwinRulesRequest = GetTwinRulesRequest
 
@@ -1425,18 +1431,30 @@ class GetTwinRulesResponse(google.protobuf.message.Message):
 
     RULES_FIELD_NUMBER: builtins.int
     HEIGHT_FIELD_NUMBER: builtins.int
+    HIDDEN_READERS_FIELD_NUMBER: builtins.int
+    HAS_MORE_READERS_FIELD_NUMBER: builtins.int
     height: builtins.int
     """The height at which they were read."""
+    has_more_readers: builtins.bool
+    """Whether more relationships lead to this twin than were examined for that."""
     @property
     def rules(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TwinRule]:
         """In the order in which they run."""
+
+    @property
+    def hidden_readers(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TwinRule]:
+        """With `as_writer`: the rules of the hidden twins that have a rule which reads, through their
+        relationship to this twin, a series that the caller may record to. Each is listed once.
+        """
 
     def __init__(
         self,
         *,
         rules: collections.abc.Iterable[global___TwinRule] | None = ...,
         height: builtins.int = ...,
+        hidden_readers: collections.abc.Iterable[global___TwinRule] | None = ...,
+        has_more_readers: builtins.bool = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["height", b"height", "rules", b"rules"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["has_more_readers", b"has_more_readers", "height", b"height", "hidden_readers", b"hidden_readers", "rules", b"rules"]) -> None: ...
 
 global___GetTwinRulesResponse = GetTwinRulesResponse

@@ -73,6 +73,15 @@ def test_a_sample_under_a_private_name_is_refused_each_time_unless_it_is_public(
     assert ledger.twins.samples(twin, series).values == ["for all"] * 2
 
 
+def test_erasing_one_field_declares_no_erased_neighbour_public(ledger, twin):
+    ledger.content.set(twin, {"vitals/name": "Ana"})
+    ledger.content.erase(twin, "vitals/name")
+    erasure = op.erase_content(twin, "reported/vitals/pulse")
+    with pytest.raises(LedgerError) as caught:
+        ledger.submit(erasure, op.update_twin(twin, set={"vitals": {"name": SECRET}}))
+    assert caught.value.code is PRIVATE
+
+
 def test_declaring_it_public_does_not_publish_a_property_that_is_private(ledger, twin):
     with pytest.raises(LedgerError) as caught:
         ledger.twins.update(twin, set={"vitals/pulse": SECRET}, public=True)

@@ -9,6 +9,7 @@ from itertools import count
 import pytest
 
 from tests.support.cli.commands import invoke, run
+from tests.support.twins.dtdl import content, interface
 from twinledger import testing
 from twinledger.client import (
     Code,
@@ -20,6 +21,7 @@ from twinledger.client import (
     RuleFirings,
 )
 from twinledger.client import operations as op
+from twinledger.client.rule_warnings.cache import RuleCache
 from twinledger.ledger.json_form import to_json
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
@@ -224,8 +226,24 @@ HEAT = "telemetry.heat > 90"
         ([f"when {HEAT} for 12m then send stop within 1m"], [95, 95, 60], [95, 95, 95, 60]),
         ([f"when {HEAT} for 12m then send stop within 1m"], [60], [60, 95]),
         ([f"when {HEAT} && desired.running then send stop within 1m"], [60], [95]),
+        (
+            [f"when {HEAT} for 2m then set hot = true", "derive desired.running = !has(hot)"],
+            [60],
+            [95],
+        ),
+        ([f"when silent(telemetry.heat) && {HEAT} for 1m then send stop within 1m"], [60], [95]),
     ],
-    ids=["edition 1", "derive", "after a derive", "before one", "duration", "left due", "property"],
+    ids=[
+        "edition 1",
+        "derive",
+        "after a derive",
+        "before one",
+        "duration",
+        "left due",
+        "property",
+        "due, then derived",
+        "silence",
+    ],
 )
 def test_each_way_from_a_sample_to_a_machine_is_seen(machine, rules, harmless, harmful):
     machine.rules(*rules)
@@ -252,7 +270,79 @@ def test_the_rule_of_a_related_twin_is_seen(machine, site, tmp_path, is_read):
         machine.ledger.twins.relate(machine.id, "feeds", pump.id)
     machine.ledger.linearize()
     assert pump.id in machine.refuses(lambda: machine.record(log(60, 95))).detail
+
+    def batch():
+        with machine.ledger.twins.batcher() as batcher:
+            batcher.record(machine.id, {"heat": log(60, 95)})
+
+    machine.refuses(batch)
     machine.record(log(60, 61))
+
+
+def test_values_are_judged_as_the_model_stores_them(machine):
+    ledger, model = machine.ledger, f"dtmi:plant:{machine.id};1"
+    values = [{"name": "running", "enumValue": 1}, {"name": "fault", "enumValue": 3}]
+    modes = {"@type": "Enum", "valueSchema": "integer", "enumValues": values}
+    parts = (
+        content("Telemetry", "mode", schema=modes),
+        content("Telemetry", "load", schema="double"),
+    )
+    ledger.models.add([interface(*parts, content("Command", "stop"), model_id=model)])
+    condition = "mode == 3 || load / 100 > 0.9"
+    rule = f'rule {machine.id} for model "{model}" when {condition} then send stop within 1m'
+    ledger.rules.add(rule, accept=True)
+    ledger.twins.create(twin_id := f"{machine.id}-typed", model=model)
+    for samples in ({"mode": [(at(0), "fault")]}, {"load": [(at(0), 95)]}):
+        machine.refuses(lambda samples=samples: ledger.twins.record(twin_id, samples))
+
+
+def test_a_recent_sample_excuses_no_old_value_in_an_action(machine):
+    machine.rules(f"when {HEAT} then set desired.limit = telemetry.heat")
+    machine.refuses(lambda: machine.record([(at(0), 200.0), (ago(0), 91.0)]))
+
+
+def test_the_lines_of_a_file_are_rehearsed_together(machine):
+    machine.rules("when telemetry.heat - before.telemetry.heat > 20 then send stop within 1m")
+    lines = (to_json(op.record(machine.id, {"heat": [each]})) for each in log(60, 95, 60))
+    (file := machine.folder / "lines.jsonl").write_text("\n".join(map(json.dumps, lines)))
+    height = machine.ledger.linearize()
+    assert REFUSED in invoke("tx", "submit", file, *machine.access).stderr
+    assert machine.ledger.linearize() == height
+
+
+def test_the_rule_of_a_twin_that_a_rule_creates_is_seen(machine, site, tmp_path):
+    lockout = Machine(site, tmp_path)
+    lockout.rules('when reported.status == "open" for 1s then send stop on concerns within 1m')
+    machine.rules(
+        f'when {HEAT} then create "{lockout.id}" related by concerns with status = "open"'
+    )
+    machine.refuses(lambda: machine.record(log(60, 95, 60)))
+
+
+def test_every_twin_that_reads_the_written_one_is_seen_also_if_it_is_hidden(tmp_path):
+    with testing.TestLedger(["plant"]) as site:
+        tank, pump = Machine(site, tmp_path), Machine(site, tmp_path)
+        pump.rules(
+            "when reported.on && related(draws).telemetry.heat > 90 then send stop within 1m"
+        )
+        for number in range(15):
+            tank.ledger.submit(
+                op.create_twin(
+                    twin_id := f"pump-{number:02}", model=pump.id, set={"on": number > 13}
+                ),
+                op.relate(twin_id, "draws", tank.id),
+            )
+        tank.refuses(lambda: tank.record(log(60, 95)))
+        for name, rights in (("logger", []), ("visitor", [Permission.WRITE])):
+            site.admit(f"plant/{name}", Role.OPERATOR)
+            tank.ledger.access.revoke(twin_id, f"identity:plant/{name}", [Permission.READ])
+            if rights:
+                tank.ledger.access.revoke(tank.id, f"identity:plant/{name}", rights)
+        logger, visitor = (site.client(f"plant/{it}").twins for it in ("logger", "visitor"))
+        tank.refuses(lambda: logger.record(tank.id, {"heat": log(60, 95)}))
+        with pytest.raises(LedgerError) as caught:  # it learns nothing of the hidden twin's rule
+            visitor.record(tank.id, {"heat": log(60, 95)})
+        assert caught.value.code is Code.ACCESS_DENIED
 
 
 def test_a_writer_that_may_not_read_the_twin_is_stopped_only_by_what_may_fire(tmp_path):
@@ -264,6 +354,12 @@ def test_a_writer_that_may_not_read_the_twin_is_stopped_only_by_what_may_fire(tm
         twins = site.client("plant/logger").twins
         machine.refuses(lambda: twins.record(machine.id, {"heat": log(60, 95)}))
         assert twins.record(machine.id, {"heat": log(60, 61)})
+        unbound = Machine(site, tmp_path)
+        machine.ledger.access.revoke(unbound.id, "identity:plant/logger", [Permission.READ])
+        assert twins.record(unbound.id, {"heat": log(60, 95)})
+        with pytest.raises(LedgerError) as caught:
+            twins.record("mistyped", {"heat": log(60, 95)})
+        assert caught.value.code is Code.TWIN_NOT_FOUND
 
 
 KINDS = (
@@ -290,3 +386,16 @@ def test_a_plan_counts_what_the_ledger_then_does(machine, seed):
     )
     assert plan.firings[0] == RuleFirings(f"plant/{machine.id}-0@1", events["a"], ("raises a",))
     assert min(events[each] for each in "abcd") > 10
+
+
+def test_the_check_waits_for_the_ledger_as_long_as_the_call_would(machine, monkeypatch):
+    failures, refresh = [LedgerError(Code.CONNECTION_LOST)] * 2, RuleCache.refresh
+
+    async def failing(cache, age_seconds):
+        if failures:
+            raise failures.pop()
+        await refresh(cache, age_seconds)
+
+    monkeypatch.setattr(RuleCache, "refresh", failing)
+    assert machine.record(log(60))
+    assert not failures

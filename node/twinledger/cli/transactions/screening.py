@@ -10,8 +10,10 @@ from typing import Final
 from twinledger.cli.transactions.lines import errors_in_line, groups_of
 from twinledger.client import Code, Ledger, LedgerError, Operation
 from twinledger.client.content.private_paths import TWINS_MAX, overlap
-from twinledger.client.ledger import sender_of, session_of
-from twinledger.client.sending.consent import current_consent
+from twinledger.client.ledger import history_guard_of, session_of
+from twinledger.client.rehearsing.history_guard import has_history, stop
+from twinledger.client.rehearsing.rehearsal import Rehearsal
+from twinledger.client.sending.consent import OLD_US, current_consent
 from twinledger.client.sending.guards import check_operations
 from twinledger.ledger import names
 from twinledger.ledger.limits import Limits
@@ -34,6 +36,8 @@ class Screening:
 
     def __init__(self, ledger: Ledger, *, is_dry_run: bool = False) -> None:
         self._is_dry_run = is_dry_run
+        self._rehearsal: Rehearsal | None = None
+        self._is_begun = self._is_whole_file = False
         self._ledger = ledger
         self._private: dict[str, list[str]] = {}
 
@@ -64,7 +68,7 @@ class Screening:
         """
         with errors_in_line(line_number) if line_number else nullcontext():
             check_operations(transaction, self._ledger.now_us)
-            await sender_of(self._ledger).check_history([transaction], dry_run=self._is_dry_run)
+            await self._rehearse(transaction)
         await self.look_up([transaction])
         for update in () if current_consent().public else _updates(transaction):
             for path in map(path_of, update.changes):
@@ -73,6 +77,18 @@ class Screening:
                     detail = f"{excerpt(path)} of {update.twin_id}; {line} was not sent"
                     raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
 
+    async def _rehearse(self, transaction: Sequence[Operation]) -> None:
+        """Takes a line through the rules. Standard input may end after any line, unlike a file."""
+        if not self._is_begun:
+            self._is_begun, self._rehearsal = True, await history_guard_of(self._ledger).begin()
+        if self._rehearsal is not None:
+            await self._rehearsal.take(transaction)
+            old_before_us = self._ledger.now_us - OLD_US
+            if not self._is_whole_file and any(
+                has_history(it, old_before_us) for it in transaction
+            ):
+                stop(self._rehearsal.firings(), dry_run=self._is_dry_run)
+
     async def check_file(self, file: io.BufferedIOBase) -> None:
         """Checks every line of a file, and goes back to where it began.
 
@@ -80,7 +96,7 @@ class Screening:
             LedgerError: A line is invalid, or would disclose a private value. The error names it.
         """
         start, limits = file.tell(), session_of(self._ledger).limits
-        links = _Links(limits)
+        links, self._is_whole_file = _Links(limits), True
         try:
             async for group in groups_of(file, _GROUP):
                 await self.look_up(line.operations for line in group)
@@ -89,6 +105,9 @@ class Screening:
                         _check_form(line.operations, limits)
                         links.add(line.operations)
                     await self.check(line.operations, line.number)
+            if self._rehearsal is not None:
+                firings, self._rehearsal = self._rehearsal.firings(), None
+                stop(firings, dry_run=self._is_dry_run)
         except LedgerError as error:
             error.detail = f"{error.detail.rstrip('.')}. Nothing was sent".removeprefix(". ")
             raise

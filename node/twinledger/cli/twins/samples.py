@@ -316,6 +316,8 @@ async def _import(
             it for each in (*error.uncertain, *error.unrecorded) for it in each.samples.times_us
         ]
         left, plain = len(left_us), source.plain
+        if error.code is Code.OLD_SAMPLES_WOULD_COMMAND:
+            raise
         is_refused = error.code is Code.MODEL_VIOLATION and left == len(file.lines)
         if is_refused and sending.force and plain and plain.words and not file.words:
             # Whoever may not read the twin learns only now that its model may want texts.
@@ -342,7 +344,7 @@ async def _check_history(
     parts = readings(ordered) if sending.one_by_one else [ordered]
     records = [operations_of(it) for each in parts for it in pack({twin_id: each}, session.limits)]
     first = [[operations.correct_samples(twin_id, series, [each], reason)] for each in changes]
-    await sender_of(ledger).check_history([*first, *records], dry_run=sending.dry_run)
+    await sender_of(ledger).check_history([*first, *records], None, dry_run=sending.dry_run)
 
 
 async def _simulated(ledger: Ledger, twin_id: str, series: str, samples: Samples) -> Simulation:

@@ -21,6 +21,7 @@ from twinledger.cli.shell.arguments import (
 )
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, writing_options
+from twinledger.cli.shell.consent import public_option
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import error_json
@@ -422,6 +423,7 @@ twinledger twin migrate pump-7 'dtmi:maker:Pump;2' serial=A17 --delete note --un
 @_DELETE
 @click.option("--delete-desired", multiple=True, metavar="PATH", help="Delete a desired property.")
 @click.option("--unrelate", multiple=True, metavar="NAME/TARGET", help="Remove a relationship.")
+@public_option
 @dry_run_option
 @writing_options
 def migrate(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
@@ -432,7 +434,7 @@ def migrate(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
     """
 
     async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
-        if any(typed[name] for name in _VALUED):
+        if any(typed[name] for name in _VALUED) and not typed["public"]:
             require_public(typed, await ledger.content.private_paths(typed["twin_id"]), *_VALUED)
         await warn_of_digits(ledger, typed)
         meant = await fitted_to_model(ledger, typed)
@@ -445,6 +447,7 @@ def migrate(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
             delete=typed["delete"],
             desired=assignments(meant["desired"]),
             unrelate=typed["unrelate"],
+            public=typed["public"],
             dry_run=dry_run,
         )
 

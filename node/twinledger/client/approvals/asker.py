@@ -88,7 +88,7 @@ class Asker:
         read_operation(draft, self._session.limits)
         await require_protocol_2(self._session, seconds)
         await self._refuse_private(waiting, seconds)
-        await sender.check_history([waiting], dry_run=terms.dry_run)
+        await sender.check_history([waiting], seconds, dry_run=terms.dry_run)
         *earlier, last = self._transactions(recounts, draft)
         recounts = last[:-1]
         # The recounts of a dense hour do not fit one preview, so the check must wait for them.

@@ -124,7 +124,7 @@ class SeriesCorrector:
         if not recountings:
             return result
         corrections = [[self._correction(each.changes)] for each in recountings]
-        await self.sender.check_history(corrections, dry_run=dry_run)
+        await self.sender.check_history(corrections, self.timeout_seconds, dry_run=dry_run)
         warn(doubts[:_NAMED_MAX])
         if rest := doubts[_NAMED_MAX:]:
             warn([f"Likewise for {plural(len(rest), 'more sample')} of {self.series}."])

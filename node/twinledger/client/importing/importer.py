@@ -6,6 +6,7 @@ import threading
 from collections.abc import Iterable, Mapping
 from contextlib import closing
 from dataclasses import dataclass, replace
+from itertools import chain
 from pathlib import Path
 from typing import Final
 
@@ -14,6 +15,7 @@ from twinledger.client.correcting.corrector import SeriesCorrector, Wanted
 from twinledger.client.importing.delivery import (
     Delivery,
     incomplete,
+    operations_of,
     planned_transactions,
     transactions_of,
 )
@@ -149,9 +151,10 @@ class Importer:
             return await self._with_firings(await planner.plan(mark, self.progress))
 
     async def _with_firings(self, plan: ImportPlan) -> ImportPlan:
-        comparison = _work_of(plan).comparison
-        transactions = planned_transactions(comparison)
-        return replace(plan, firings=await self.history.firings(transactions, comparison.existing))
+        work = _work_of(plan)
+        transactions = chain(map(operations_of, work.models), planned_transactions(work.comparison))
+        firings = await self.history.firings(transactions, work.comparison.existing)
+        return replace(plan, firings=firings)
 
     async def _send(self, plan: ImportPlan, journal: Journal) -> ImportResult:
         work = _work_of(plan)

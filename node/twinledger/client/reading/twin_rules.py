@@ -6,7 +6,7 @@ proofs of absence. They get the node's word, once it is proven that they may not
 
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
-from typing import Final
+from typing import Final, NamedTuple
 
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
@@ -37,6 +37,36 @@ async def reported(
         return _records((await node.twins.GetTwinRules(request, timeout=seconds)).rules)
 
     return await session.read(attempt, timeout_seconds)
+
+
+class WriterRules(NamedTuple):
+    """The rules that see the samples of a writer who may not read every twin.
+
+    Attributes:
+        binding: Those of the twin.
+        reading: Those of the hidden twins whose rules read it.
+        has_more: Whether there are too many hidden twins to tell.
+    """
+
+    binding: tuple[TwinRule, ...] = ()
+    reading: tuple[TwinRule, ...] = ()
+    has_more: bool = False
+
+
+async def for_writer(session: Session, twin_id: str) -> WriterRules:
+    """Returns one node's word on them; none if the twin does not exist."""
+
+    async def attempt(node: RemoteNode, seconds: float) -> WriterRules:
+        request = pb.GetTwinRulesRequest(
+            twin_id=twin_id, min_height=session.seen.height, as_writer=True
+        )
+        answer = await node.twins.GetTwinRules(request, timeout=seconds)
+        readers = _records(answer.hidden_readers)
+        return WriterRules(_records(answer.rules), readers, answer.has_more_readers)
+
+    with suppress_codes(Code.TWIN_NOT_FOUND, Code.BAD_TWIN_ID):
+        return await session.read(attempt)
+    return WriterRules()
 
 
 async def following(

@@ -3,6 +3,7 @@
 The ledger runs a rule for last year's sample as for today's, and its command goes out now. A node
 simulates only one transaction, so the client rehearses all of a write with the ledger's decisions.
 
-Read in this order: ``history_guard`` (the refusal), ``rehearsal`` (the twins and rules that it
-reads), ``stand_in`` (one twin under its rules) and ``tally`` (the counts and their words).
+Read in this order: ``history_guard`` (the refusal), ``rehearsal`` (a write's transactions),
+``casting`` (the twins and rules that it reads), ``stand_in`` (one twin under its rules), ``turns``
+(its `when` rules after a transaction) and ``tally`` (the counts and their words).
 """

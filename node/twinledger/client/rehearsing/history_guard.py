@@ -4,6 +4,8 @@ import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
+from twinledger.client.connection.attempts import Deadline
+from twinledger.client.connection.failures import RETRYABLE
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Operation
@@ -11,7 +13,9 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.rules import RuleFirings, RuleRecord
 from twinledger.client.records.twins import TwinSummary
 from twinledger.client.rehearsing import tally
+from twinledger.client.rehearsing.casting import Cast, Resolve
 from twinledger.client.rehearsing.rehearsal import Rehearsal
+from twinledger.client.rehearsing.stand_in import Scene
 from twinledger.client.rule_warnings.cache import RuleCache
 from twinledger.client.sending.consent import OLD_US, current_consent
 from twinledger.ledger.errors import LedgerError
@@ -19,44 +23,37 @@ from twinledger.twins.rules.well_formed import read_definition
 
 _RULES_AGE_SECONDS: Final = 1.0
 """For so long, a stream of old samples is compared with the rules that were read last."""
+_PAUSE_SECONDS: Final = 0.2
 
 
 class HistoryGuard:
     """Checks the writes of one client. A write of recent samples costs no read."""
 
-    def __init__(self, session: Session, reads: Reads, cache: RuleCache) -> None:
+    def __init__(self, session: Session, reads: Reads, cache: RuleCache, resolve: Resolve) -> None:
         self._session = session
         self._reads = reads
         self._cache = cache
+        self._resolve = resolve
         self._commanding: tuple[Sequence[RuleRecord], bool] = (), False
         """The rules that were examined last, and whether one of them commands."""
 
     async def check(
-        self, transactions: Sequence[Sequence[Operation]], *, dry_run: bool = False
+        self,
+        transactions: Sequence[Sequence[Operation]],
+        seconds: float | None,
+        *,
+        dry_run: bool = False,
     ) -> None:
         """Raises OLD_SAMPLES_WOULD_COMMAND unless the call allows it; a dry run only warns."""
-        harm = await self._harm(transactions, self._session.time.now_us - OLD_US)
-        if error := tally.refusal(harm):
-            if not dry_run:
-                raise error
-            warn([f"This needs --allow-commands, because of its old samples: {error.detail}."])
+        old_before_us = self._session.time.now_us - OLD_US
+        stop(await self._harm(transactions, old_before_us, seconds), dry_run=dry_run)
 
     async def refusals(
-        self, transactions: Sequence[Sequence[Operation]], old_before_us: int
+        self, transactions: Sequence[Sequence[Operation]], old_before_us: int, seconds: float | None
     ) -> dict[str, LedgerError]:
-        """Returns the error of each twin for which `check` would raise."""
-        harm = await self._harm(transactions, old_before_us)
+        """Returns the error of each twin for whose samples `check` would raise."""
+        harm = await self._harm(transactions, old_before_us, seconds)
         return {it: error for each in harm if (error := tally.refusal([each])) for it in each.twins}
-
-    async def _harm(
-        self, transactions: Sequence[Sequence[Operation]], old_before_us: int
-    ) -> Sequence[RuleFirings]:
-        is_old = any(_has_history(it, old_before_us) for each in transactions for it in each)
-        is_checked = is_old and not current_consent().allow_commands
-        if not (is_checked and await self.may_command(_RULES_AGE_SECONDS)):
-            return ()
-        firings = await self._rehearse(transactions, old_before_us, {})
-        return [each for each in firings if each.old_commands]
 
     async def firings(
         self, transactions: Iterable[Sequence[Operation]], known: Mapping[str, TwinSummary]
@@ -65,7 +62,13 @@ class HistoryGuard:
         await self._cache.refresh(0.0)
         if not self._cache.has_unlisted and all(it.kind == "require" for it in self._cache.rules):
             return ()
-        return await self._rehearse(transactions, self._session.time.now_us - OLD_US, known)
+        return await _through(self._begin(self._session.time.now_us - OLD_US, known), transactions)
+
+    async def begin(self) -> Rehearsal | None:
+        """Begins the rehearsal of a write that comes in parts; None if nothing could stop it."""
+        if current_consent().allow_commands or not await self.may_command(0.0):
+            return None
+        return self._begin(self._session.time.now_us - OLD_US, {})
 
     def actions(self, rule_id: str) -> tuple[str, ...]:
         """Returns what a rule does when it fires; nothing if it was not among those read last."""
@@ -81,23 +84,51 @@ class HistoryGuard:
             self._commanding = rules, any(map(tally.is_commanding, definitions))
         return self._commanding[1] or self._cache.has_unlisted
 
-    async def _rehearse(
-        self,
-        transactions: Iterable[Sequence[Operation]],
-        old_before_us: int,
-        known: Mapping[str, TwinSummary],
-    ) -> tuple[RuleFirings, ...]:
-        rehearsal = Rehearsal(self._session, self._reads, self._cache, old_before_us, known)
-        for operations in transactions:
-            await rehearsal.take(operations)
-            await asyncio.sleep(0)  # Ctrl-C arrives through the event loop
-        return tally.by_rule(rehearsal.finish())
+    async def _harm(
+        self, transactions: Sequence[Sequence[Operation]], old_before_us: int, seconds: float | None
+    ) -> Sequence[RuleFirings]:
+        """Rehearses, and waits for the ledger as long as a transaction of the call would."""
+        is_old = any(has_history(it, old_before_us) for each in transactions for it in each)
+        if not is_old or current_consent().allow_commands:
+            return ()
+        deadline = Deadline(self._session.seconds(seconds))
+        while True:
+            try:
+                if not await self.may_command(_RULES_AGE_SECONDS):
+                    return ()
+                return await _through(self._begin(old_before_us, {}), transactions)
+            except LedgerError as error:
+                if error.code not in RETRYABLE or deadline.remaining <= _PAUSE_SECONDS:
+                    raise
+            await asyncio.sleep(_PAUSE_SECONDS)
+
+    def _begin(self, old_before_us: int, known: Mapping[str, TwinSummary]) -> Rehearsal:
+        scene = Scene(self._session.time.now_us, old_before_us)
+        cast = Cast(self._session, self._cache, self._resolve, scene, known)
+        return Rehearsal(self._session, self._reads, cast, scene)
 
 
-def _has_history(operation: Operation, old_before_us: int) -> bool:
+def stop(firings: Sequence[RuleFirings], *, dry_run: bool) -> None:
+    """Raises if old samples would command a machine; a dry run only warns."""
+    if error := tally.refusal(firings):
+        if not dry_run:
+            raise error
+        warn([f"This needs --allow-commands, because of its old samples: {error.detail}."])
+
+
+def has_history(operation: Operation, old_before_us: int) -> bool:
+    """Returns whether an operation is a correction, or has an old sample."""
     kind = operation.WhichOneof("kind")
     if kind == "record":
-        return any(
-            it.times_us and it.times_us[0] < old_before_us for it in operation.record.batches
-        )
+        batches = operation.record.batches
+        return any(each.times_us and each.times_us[0] < old_before_us for each in batches)
     return kind == "correct_samples"
+
+
+async def _through(
+    rehearsal: Rehearsal, transactions: Iterable[Sequence[Operation]]
+) -> tuple[RuleFirings, ...]:
+    for operations in transactions:
+        await rehearsal.take(operations)
+        await asyncio.sleep(0)  # Ctrl-C arrives through the event loop
+    return rehearsal.firings()

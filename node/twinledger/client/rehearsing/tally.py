@@ -40,24 +40,18 @@ def actions_of(rule: Definition) -> Iterator[str]:
                 yield f"raises {action.name}"
 
 
-def by_rule(bound: Iterable[tuple[str, Binding]]) -> tuple[RuleFirings, ...]:
+def by_rule(bindings: Iterable[Binding]) -> tuple[RuleFirings, ...]:
     """Returns the totals of some twins' rules, in the order of the rules' names."""
-    grouped: dict[str, list[tuple[str, Binding]]] = {}
-    for twin_id, binding in bound:
-        grouped.setdefault(binding.rule_id, []).append((twin_id, binding))
+    grouped: dict[str, list[Binding]] = {}
+    for each in bindings:
+        if each.count or each.old_causes:
+            grouped.setdefault(each.rule_id, []).append(each)
     totals = []
     for rule_id, group in sorted(grouped.items()):
-        rule = group[0][1].definition
-        old = [(twin_id, it) for twin_id, it in group if it.old_count and is_commanding(rule)]
-        totals.append(
-            RuleFirings(
-                rule_id,
-                sum(each.count for _, each in group),
-                tuple(actions_of(rule)),
-                sum(each.old_count for _, each in old),
-                tuple(twin_id for twin_id, _ in old),
-            )
-        )
+        rule, count = group[0].definition, sum(each.count for each in group)
+        causes = [it for each in group for it in each.old_causes] if is_commanding(rule) else []
+        twins = tuple(dict.fromkeys(causes))
+        totals.append(RuleFirings(rule_id, count, tuple(actions_of(rule)), len(causes), twins))
     return tuple(totals)
 
 

@@ -158,7 +158,12 @@ class Recorder:
             self.enqueue_readings(twin_id, samples)
         else:
             self.enqueue({twin_id: samples})
-        await self._sender.check_history([*map(operations_of, self._queue)])
+        try:
+            await self._sender.check_history(
+                [*map(operations_of, self._queue)], self._timeout_seconds
+            )
+        except LedgerError as error:
+            raise self.give_up(error) from error
         if len(self._queue) > 1:
             refuse_if_asking(f"the samples need {len(self._queue):,} transactions")
         elif self._queue:
@@ -175,7 +180,10 @@ class Recorder:
         if not (is_old and self._sender.history):
             return
         transactions = [*map(operations_of, self._queue)]
-        if not (errors := await self._sender.history.refusals(transactions, old_before_us)):
+        errors = await self._sender.history.refusals(
+            transactions, old_before_us, self._timeout_seconds
+        )
+        if not errors:
             return
         kept: dict[str, dict[str, Samples]] = {}
         for (twin_id, series), samples in _samples(chain(*self._queue)).items():

@@ -123,12 +123,21 @@ class History(Protocol):
     """The part of `rehearsing.history_guard` that this folder and those above it call."""
 
     async def check(
-        self, transactions: Sequence[Sequence[Operation]], /, *, dry_run: bool = False
+        self,
+        transactions: Sequence[Sequence[Operation]],
+        seconds: float | None,
+        /,
+        *,
+        dry_run: bool = False,
     ) -> None:
         """Raises OLD_SAMPLES_WOULD_COMMAND unless the call allows it; a dry run only warns."""
 
     async def refusals(
-        self, transactions: Sequence[Sequence[Operation]], old_before_us: int, /
+        self,
+        transactions: Sequence[Sequence[Operation]],
+        old_before_us: int,
+        seconds: float | None,
+        /,
     ) -> dict[str, LedgerError]:
         """Returns the error of each twin for which `check` would raise."""
 
@@ -224,11 +233,15 @@ class Sender:
         return await (self.around_sign(operations, sign) if self.around_sign else sign(operations))
 
     async def check_history(
-        self, transactions: Sequence[Sequence[Operation]], *, dry_run: bool = False
+        self,
+        transactions: Sequence[Sequence[Operation]],
+        timeout_seconds: float | None,
+        *,
+        dry_run: bool = False,
     ) -> None:
         """Stops a call whose old samples would command a machine, before any of it is sent."""
         if self.history:
-            await self.history.check(transactions, dry_run=dry_run)
+            await self.history.check(transactions, timeout_seconds, dry_run=dry_run)
 
     async def warn_before(
         self,

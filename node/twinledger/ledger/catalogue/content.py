@@ -62,9 +62,9 @@ CONTENT: dict[Code, Entry] = {
     ),
     Code.PROPERTY_IS_PRIVATE: Entry(
         "The property is private, and cannot be changed in public",
-        "Set it for its readers, or use another name. To publish it, erase it and write it with"
-        " --public, or with the option public in a program. If the transaction is in a block,"
-        " every member can see its values.",
+        "Set it for its readers, or use another name. --public, or the option public in a program,"
+        " publishes a sample of that name, or a value for a path that was erased. If the"
+        " transaction is in a block, every member can see its values.",
         STATE,
     ),
     Code.PROPERTY_IS_PUBLIC: Entry(

@@ -36,6 +36,7 @@ from twinledger.node.services.rendering import (
 )
 from twinledger.node.services.updates import Sendable, Updates
 from twinledger.node.services.watchers import Watcher, Watchers
+from twinledger.node.services.writer_rules import rules_for_writer
 from twinledger.queries.trace import MAX_TWINS, Direction, trace
 from twinledger.queries.twin_rules import MOVES_MAX, twin_rules
 from twinledger.queries.updates import WHOLE_BLOCK
@@ -289,10 +290,11 @@ class TwinService:
     def _twin_rules(self, request: pb.GetTwinRulesRequest, caller: Caller) -> bytes:
         with self.chain.snapshot() as state:
             visibility = visibility_of(caller, state)
-            twin = visibility.load(names.twin_id(request.twin_id))
-            reads_all = visibility.reads_all_of(twin.twin_id)
+            twin_id, height = names.twin_id(request.twin_id), state.applied_height or 0
+            if request.as_writer:
+                return serialized(rules_for_writer(visibility, twin_id, height))
+            twin, reads_all = visibility.load(twin_id), visibility.reads_all_of(twin_id)
             rules = twin_rules(state, twin, request.moves, with_progress=reads_all)
-            height = state.applied_height or 0
             return serialized(pb.GetTwinRulesResponse(rules=rules, height=height))
 
     def _start(self, request: pb.WatchRequest) -> _Position:

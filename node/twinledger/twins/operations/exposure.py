@@ -107,16 +107,16 @@ def undeclared_value(
 ) -> PlainValue | None:
     """Returns the first value that only a transaction declared public may have.
 
-    The operations must succeed on the state. Erasing a path earlier among them declares it too.
+    The operations must succeed on the state. Erasing that very path among them declares it too.
     """
     puts = PutPaths.of(operations)
     for value in plain_samples(operations):
         if is_private(state, value) or puts.meets(value.twin_id, value.change.rule_path):
             return value
     erasures = [it.value for it in operations if it.kind.message is content_pb2.EraseContent]
-    erased = PutPaths((each.twin_id, each.path) for each in erasures)
+    erased = {(each.twin_id, each.path) for each in erasures}
     for value in plain_values(operations):
-        if is_private(state, value) and not erased.meets(value.twin_id, value.change.rule_path):
+        if is_private(state, value) and (value.twin_id, value.change.rule_path) not in erased:
             return value
     return None
 

@@ -2870,7 +2870,10 @@ type GetTwinRulesRequest struct {
 	// Wait until this node has executed this height.
 	MinHeight uint64 `protobuf:"varint,2,opt,name=min_height,json=minHeight,proto3" json:"min_height,omitempty"`
 	// Answer as if these had happened, in order; at most 8.
-	Moves         []*TwinMove `protobuf:"bytes,3,rep,name=moves,proto3" json:"moves,omitempty"`
+	Moves []*TwinMove `protobuf:"bytes,3,rep,name=moves,proto3" json:"moves,omitempty"`
+	// Also answer about a hidden twin, if one of its rules reads a series that the caller may record
+	// to, and fill `hidden_readers`.
+	AsWriter      bool `protobuf:"varint,4,opt,name=as_writer,json=asWriter,proto3" json:"as_writer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2924,6 +2927,13 @@ func (x *GetTwinRulesRequest) GetMoves() []*TwinMove {
 		return x.Moves
 	}
 	return nil
+}
+
+func (x *GetTwinRulesRequest) GetAsWriter() bool {
+	if x != nil {
+		return x.AsWriter
+	}
+	return false
 }
 
 // How far a rule's last action on each related twin has come.
@@ -3078,9 +3088,14 @@ type GetTwinRulesResponse struct {
 	// In the order in which they run.
 	Rules []*TwinRule `protobuf:"bytes,1,rep,name=rules,proto3" json:"rules,omitempty"`
 	// The height at which they were read.
-	Height        uint64 `protobuf:"varint,2,opt,name=height,proto3" json:"height,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Height uint64 `protobuf:"varint,2,opt,name=height,proto3" json:"height,omitempty"`
+	// With `as_writer`: the rules of the hidden twins that have a rule which reads, through their
+	// relationship to this twin, a series that the caller may record to. Each is listed once.
+	HiddenReaders []*TwinRule `protobuf:"bytes,3,rep,name=hidden_readers,json=hiddenReaders,proto3" json:"hidden_readers,omitempty"`
+	// Whether more relationships lead to this twin than were examined for that.
+	HasMoreReaders bool `protobuf:"varint,4,opt,name=has_more_readers,json=hasMoreReaders,proto3" json:"has_more_readers,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *GetTwinRulesResponse) Reset() {
@@ -3125,6 +3140,20 @@ func (x *GetTwinRulesResponse) GetHeight() uint64 {
 		return x.Height
 	}
 	return 0
+}
+
+func (x *GetTwinRulesResponse) GetHiddenReaders() []*TwinRule {
+	if x != nil {
+		return x.HiddenReaders
+	}
+	return nil
+}
+
+func (x *GetTwinRulesResponse) GetHasMoreReaders() bool {
+	if x != nil {
+		return x.HasMoreReaders
+	}
+	return false
 }
 
 var File_twinledger_v1_twin_service_proto protoreflect.FileDescriptor
@@ -3342,12 +3371,13 @@ const file_twinledger_v1_twin_service_proto_rawDesc = "" +
 	"\x06height\x18\x02 \x01(\x04R\x06height\"6\n" +
 	"\bTwinMove\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x14\n" +
-	"\x05model\x18\x02 \x01(\tR\x05model\"|\n" +
+	"\x05model\x18\x02 \x01(\tR\x05model\"\x99\x01\n" +
 	"\x13GetTwinRulesRequest\x12\x17\n" +
 	"\atwin_id\x18\x01 \x01(\tR\x06twinId\x12\x1d\n" +
 	"\n" +
 	"min_height\x18\x02 \x01(\x04R\tminHeight\x12-\n" +
-	"\x05moves\x18\x03 \x03(\v2\x17.twinledger.v1.TwinMoveR\x05moves\"n\n" +
+	"\x05moves\x18\x03 \x03(\v2\x17.twinledger.v1.TwinMoveR\x05moves\x12\x1b\n" +
+	"\tas_writer\x18\x04 \x01(\bR\basWriter\"n\n" +
 	"\x0eFanOutProgress\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\x04R\x04done\x12\x16\n" +
 	"\x06failed\x18\x02 \x01(\x04R\x06failed\x12\x14\n" +
@@ -3357,10 +3387,12 @@ const file_twinledger_v1_twin_service_proto_rawDesc = "" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x16\n" +
 	"\x06record\x18\x02 \x01(\fR\x06record\x12\x1a\n" +
 	"\bfollowed\x18\x03 \x01(\bR\bfollowed\x129\n" +
-	"\bprogress\x18\x04 \x01(\v2\x1d.twinledger.v1.FanOutProgressR\bprogress\"]\n" +
+	"\bprogress\x18\x04 \x01(\v2\x1d.twinledger.v1.FanOutProgressR\bprogress\"\xc7\x01\n" +
 	"\x14GetTwinRulesResponse\x12-\n" +
 	"\x05rules\x18\x01 \x03(\v2\x17.twinledger.v1.TwinRuleR\x05rules\x12\x16\n" +
-	"\x06height\x18\x02 \x01(\x04R\x06height*X\n" +
+	"\x06height\x18\x02 \x01(\x04R\x06height\x12>\n" +
+	"\x0ehidden_readers\x18\x03 \x03(\v2\x17.twinledger.v1.TwinRuleR\rhiddenReaders\x12(\n" +
+	"\x10has_more_readers\x18\x04 \x01(\bR\x0ehasMoreReaders*X\n" +
 	"\tDirection\x12\x19\n" +
 	"\x15DIRECTION_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14DIRECTION_DOWNSTREAM\x10\x01\x12\x16\n" +
@@ -3499,33 +3531,34 @@ var file_twinledger_v1_twin_service_proto_depIdxs = []int32{
 	37, // 45: twinledger.v1.GetTwinRulesRequest.moves:type_name -> twinledger.v1.TwinMove
 	39, // 46: twinledger.v1.TwinRule.progress:type_name -> twinledger.v1.FanOutProgress
 	40, // 47: twinledger.v1.GetTwinRulesResponse.rules:type_name -> twinledger.v1.TwinRule
-	12, // 48: twinledger.v1.TwinService.GetTwin:input_type -> twinledger.v1.GetTwinRequest
-	14, // 49: twinledger.v1.TwinService.GetTwins:input_type -> twinledger.v1.GetTwinsRequest
-	16, // 50: twinledger.v1.TwinService.ListTwins:input_type -> twinledger.v1.ListTwinsRequest
-	18, // 51: twinledger.v1.TwinService.GetHistory:input_type -> twinledger.v1.GetHistoryRequest
-	20, // 52: twinledger.v1.TwinService.GetTotals:input_type -> twinledger.v1.GetTotalsRequest
-	23, // 53: twinledger.v1.TwinService.Trace:input_type -> twinledger.v1.TraceRequest
-	27, // 54: twinledger.v1.TwinService.Watch:input_type -> twinledger.v1.WatchRequest
-	29, // 55: twinledger.v1.TwinService.GetAccess:input_type -> twinledger.v1.GetAccessRequest
-	34, // 56: twinledger.v1.TwinService.ExplainAccess:input_type -> twinledger.v1.ExplainAccessRequest
-	32, // 57: twinledger.v1.TwinService.GetFleetRules:input_type -> twinledger.v1.GetFleetRulesRequest
-	38, // 58: twinledger.v1.TwinService.GetTwinRules:input_type -> twinledger.v1.GetTwinRulesRequest
-	13, // 59: twinledger.v1.TwinService.GetTwin:output_type -> twinledger.v1.GetTwinResponse
-	15, // 60: twinledger.v1.TwinService.GetTwins:output_type -> twinledger.v1.GetTwinsResponse
-	17, // 61: twinledger.v1.TwinService.ListTwins:output_type -> twinledger.v1.ListTwinsResponse
-	19, // 62: twinledger.v1.TwinService.GetHistory:output_type -> twinledger.v1.GetHistoryResponse
-	22, // 63: twinledger.v1.TwinService.GetTotals:output_type -> twinledger.v1.GetTotalsResponse
-	26, // 64: twinledger.v1.TwinService.Trace:output_type -> twinledger.v1.TraceResponse
-	28, // 65: twinledger.v1.TwinService.Watch:output_type -> twinledger.v1.WatchResponse
-	30, // 66: twinledger.v1.TwinService.GetAccess:output_type -> twinledger.v1.GetAccessResponse
-	36, // 67: twinledger.v1.TwinService.ExplainAccess:output_type -> twinledger.v1.ExplainAccessResponse
-	33, // 68: twinledger.v1.TwinService.GetFleetRules:output_type -> twinledger.v1.GetFleetRulesResponse
-	41, // 69: twinledger.v1.TwinService.GetTwinRules:output_type -> twinledger.v1.GetTwinRulesResponse
-	59, // [59:70] is the sub-list for method output_type
-	48, // [48:59] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	40, // 48: twinledger.v1.GetTwinRulesResponse.hidden_readers:type_name -> twinledger.v1.TwinRule
+	12, // 49: twinledger.v1.TwinService.GetTwin:input_type -> twinledger.v1.GetTwinRequest
+	14, // 50: twinledger.v1.TwinService.GetTwins:input_type -> twinledger.v1.GetTwinsRequest
+	16, // 51: twinledger.v1.TwinService.ListTwins:input_type -> twinledger.v1.ListTwinsRequest
+	18, // 52: twinledger.v1.TwinService.GetHistory:input_type -> twinledger.v1.GetHistoryRequest
+	20, // 53: twinledger.v1.TwinService.GetTotals:input_type -> twinledger.v1.GetTotalsRequest
+	23, // 54: twinledger.v1.TwinService.Trace:input_type -> twinledger.v1.TraceRequest
+	27, // 55: twinledger.v1.TwinService.Watch:input_type -> twinledger.v1.WatchRequest
+	29, // 56: twinledger.v1.TwinService.GetAccess:input_type -> twinledger.v1.GetAccessRequest
+	34, // 57: twinledger.v1.TwinService.ExplainAccess:input_type -> twinledger.v1.ExplainAccessRequest
+	32, // 58: twinledger.v1.TwinService.GetFleetRules:input_type -> twinledger.v1.GetFleetRulesRequest
+	38, // 59: twinledger.v1.TwinService.GetTwinRules:input_type -> twinledger.v1.GetTwinRulesRequest
+	13, // 60: twinledger.v1.TwinService.GetTwin:output_type -> twinledger.v1.GetTwinResponse
+	15, // 61: twinledger.v1.TwinService.GetTwins:output_type -> twinledger.v1.GetTwinsResponse
+	17, // 62: twinledger.v1.TwinService.ListTwins:output_type -> twinledger.v1.ListTwinsResponse
+	19, // 63: twinledger.v1.TwinService.GetHistory:output_type -> twinledger.v1.GetHistoryResponse
+	22, // 64: twinledger.v1.TwinService.GetTotals:output_type -> twinledger.v1.GetTotalsResponse
+	26, // 65: twinledger.v1.TwinService.Trace:output_type -> twinledger.v1.TraceResponse
+	28, // 66: twinledger.v1.TwinService.Watch:output_type -> twinledger.v1.WatchResponse
+	30, // 67: twinledger.v1.TwinService.GetAccess:output_type -> twinledger.v1.GetAccessResponse
+	36, // 68: twinledger.v1.TwinService.ExplainAccess:output_type -> twinledger.v1.ExplainAccessResponse
+	33, // 69: twinledger.v1.TwinService.GetFleetRules:output_type -> twinledger.v1.GetFleetRulesResponse
+	41, // 70: twinledger.v1.TwinService.GetTwinRules:output_type -> twinledger.v1.GetTwinRulesResponse
+	60, // [60:71] is the sub-list for method output_type
+	49, // [49:60] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_twinledger_v1_twin_service_proto_init() }

@@ -1,0 +1,224 @@
+"""Reads the twins, rules and models that a write meets, and makes a stand-in for each twin.
+
+Every read is a node's word, and none may fail. Where a twin is hidden or beyond a limit, a hidden
+stand-in takes its place, with every rule that it may have.
+"""
+
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from typing import Final
+
+from twinledger.client.connection.session import Session
+from twinledger.client.reading import twin_requests, twin_rules
+from twinledger.client.records.rules import RuleVersion
+from twinledger.client.records.twins import Twin, TwinSummary
+from twinledger.client.rehearsing.stand_in import Binding, Scene, StandIn
+from twinledger.client.rule_warnings.cache import RuleCache, read_along
+from twinledger.client.writing.writer import ResolvedModel
+from twinledger.queries.trace import MAX_TWINS, Direction
+from twinledger.twins.models import compile_model, read_model
+from twinledger.twins.models.family import family
+from twinledger.twins.rules.definitions import ActionKind, Definition
+from twinledger.twins.rules.well_formed import read_definition
+from twinledger.v1.model_pb2 import Model
+
+Resolve = Callable[[str], Awaitable[ResolvedModel | None]]
+"""Returns a registered model; None for a free label."""
+
+_TARGETS_MAX: Final = 1_000
+"""The most twins of one relationship that are read."""
+_STEPS_MAX: Final = 3
+"""How many relationships lie between a written twin and the last whose rules are followed."""
+
+
+class Cast:
+    """The stand-ins of one rehearsal."""
+
+    def __init__(
+        self,
+        session: Session,
+        cache: RuleCache,
+        resolve: Resolve,
+        scene: Scene,
+        known: Mapping[str, TwinSummary],
+    ) -> None:
+        """`cache` must be fresh. `known` has twins that the caller has just read."""
+        self._session, self._cache, self._resolve = session, cache, resolve
+        self._scene, self._known = scene, known
+        self._member = session.identity.member if session.identity else ""
+        self._definitions: dict[str, Definition] = {}
+        self._new_models: dict[str, Model] = {}
+        self._parents: dict[str, Sequence[str]] = {}
+        self._compiled: dict[str, ResolvedModel] = {}
+        self._twins: dict[str, StandIn] = {}
+        self._unbound: set[str] = set()
+        """The twins whose values no rule reads. They have no lasting stand-in."""
+        self._relationships: dict[str, list[tuple[str, str]]] = {}
+        """The name and target of each twin's relationships, until they are followed."""
+        self._steps_left: dict[str, int] = {}
+        """How far the relationships of each twin have been followed."""
+        self._read_along = {name for it in cache.rules for name in read_along(self._definition(it))}
+
+    def add_model(self, model: Model) -> None:
+        """Notes a model that the write registers."""
+        self._new_models[model.id], self._parents[model.id] = model, model.extends[:]
+
+    async def model(self, model_id: str) -> ResolvedModel | None:
+        """Returns a model. One that the write registers has no names of enums."""
+        if model_id in self._new_models:
+            definition = read_model(self._new_models.pop(model_id))  # it cannot need itself then
+            needed = {each: await self.model(each) for each in definition.needs}
+            compiled = {name: each.compiled for name, each in needed.items() if each}
+            self._compiled[model_id] = ResolvedModel({}, compile_model(definition, compiled.get))
+        return self._compiled.get(model_id) or await self._resolve(model_id)
+
+    async def written(self, twin_id: str, new_model: str | None, *, is_new: bool) -> StandIn | None:
+        """Returns a twin that the write changes, creates or migrates; None if no rule sees it."""
+        if is_new and twin_id not in self._twins:
+            if twin := self._keep(await self._new(twin_id, new_model or "", self._member)):
+                self._steps_left[twin_id] = _STEPS_MAX  # nothing is related to it yet
+        else:
+            twin = await self._existing(twin_id, is_written=True)
+            if new_model and not is_new:
+                migrated = await self._new(twin_id, new_model, self._member)
+                twin = twin or self._keep(migrated)
+                if twin is not None:
+                    twin.model = new_model
+                    twin.rebind(migrated.bindings)
+        if twin is not None:
+            await self._link(twin, _STEPS_MAX)
+        return twin
+
+    async def relate(self, source_id: str, name: str, target_id: str) -> None:
+        """Notes a relationship that the write adds."""
+        if source := await self._existing(source_id, is_written=True):
+            await self._link(source, _STEPS_MAX)
+            await self._link_targets(source, [(name, target_id)], _STEPS_MAX)
+            source.note_runs()
+
+    async def _new(self, twin_id: str, model: str, owner: str, steps: int = _STEPS_MAX) -> StandIn:
+        accepted = (each for each in self._cache.rules if owner in each.accepted_by)
+        rules = [each for each in accepted if await self._is_for(each, twin_id, model)]
+        return await self._stand_in(twin_id, model, rules, steps)
+
+    async def _is_for(self, rule: RuleVersion, twin_id: str, model: str) -> bool:
+        if not (rule.definition.second.subtypes and model in self._parents):
+            return await self._cache.is_for(rule, twin_id, model)
+        registered = {it for each in self._parents.values() for it in each} - self._parents.keys()
+        return model in family(
+            rule.definition.model, {**await self._cache.ancestry(registered), **self._parents}
+        )
+
+    async def _existing(self, twin_id: str, *, is_written: bool = False) -> StandIn | None:
+        """Returns the stand-in of a twin; None if no rule reads its values."""
+        if twin_id in self._twins or twin_id in self._unbound:
+            return self._twins.get(twin_id)
+        known = self._known.get(twin_id)
+        twin = known if isinstance(known, Twin) else await self._cache.twin(twin_id)
+        rules: Sequence[RuleVersion]
+        if twin is not None:
+            rules = await self._cache.binding(twin)
+        elif is_written:
+            rules = (await twin_rules.for_writer(self._session, twin_id)).binding
+        else:
+            rules = self._possible(twin_id)
+        stand_in = await self._stand_in(twin_id, twin.model if twin else "", rules, _STEPS_MAX)
+        stand_in.begin(twin)
+        stand_in.is_linked = False
+        if twin is not None and stand_in.bindings:
+            self._relationships[twin_id] = [(it.name, it.target_id) for it in twin.relationships]
+        return self._keep(stand_in)
+
+    def _keep(self, twin: StandIn) -> StandIn | None:
+        if not (twin.bindings or self._read_along):  # an import may have millions
+            self._unbound.add(twin.id)
+            return None
+        self._twins[twin.id] = twin
+        return twin
+
+    async def _stand_in(
+        self, twin_id: str, model: str, rules: Iterable[RuleVersion], steps: int
+    ) -> StandIn:
+        # The ledger runs a model's rules before the twin's own.
+        ordered = sorted(rules, key=lambda each: (bool(each.definition.twin_id), each.name))
+        bindings = [Binding(it.id, self._definition(it)) for it in ordered if it.kind != "require"]
+        twin = StandIn(twin_id, model, bindings, self._scene)
+        for each in bindings if steps else ():
+            for action in (it for it in each.definition.actions if it.kind is ActionKind.CREATE):
+                child = await self._new("", action.name, each.rule_id.partition("/")[0], steps - 1)
+                if child.bindings:
+                    child.targets[action.relationship].append(twin)
+                    twin.offspring[action.name] = child
+        return twin
+
+    async def _hidden(self, rules: Iterable[RuleVersion]) -> StandIn:
+        twin = await self._stand_in("", "", rules, 0)
+        twin.begin(None)
+        return twin
+
+    def _possible(self, twin_id: str = "") -> list[RuleVersion]:
+        rules = self._cache.rules
+        return [each for each in rules if not twin_id or each.definition.twin_id in ("", twin_id)]
+
+    async def _link(self, twin: StandIn, steps: int) -> None:
+        """Gives a twin those that its rules reach, and those whose rules read it."""
+        earlier = self._steps_left.get(twin.id)
+        if steps <= (earlier or 0):
+            return
+        self._steps_left[twin.id], twin.is_linked = steps, True
+        if earlier is None:
+            await self._link_targets(twin, self._relationships.pop(twin.id, ()), steps)
+            for name in self._used(twin) if twin.is_partial else ():
+                if not twin.targets[name]:
+                    twin.targets[name].append(await self._hidden(self._possible()))
+            twin.note_runs()
+        else:
+            for target in [each for listed in twin.targets.values() for each in listed]:
+                await self._link_known(target, steps - 1)
+        if steps > 1 and self._read_along:  # a source needs a step to reach its targets
+            await self._link_sources(twin, steps)
+
+    async def _link_known(self, twin: StandIn, steps: int) -> None:
+        if self._twins.get(twin.id) is twin:
+            await self._link(twin, steps)
+
+    def _used(self, twin: StandIn) -> set[str]:
+        return {name for each in twin.bindings for name in each.definition.relationships}
+
+    async def _link_targets(
+        self, twin: StandIn, relationships: Iterable[tuple[str, str]], steps: int
+    ) -> None:
+        used = self._used(twin)
+        for name, target_id in (each for each in relationships if each[0] in used):
+            if (count := len(twin.targets[name])) > _TARGETS_MAX:
+                continue
+            if count == _TARGETS_MAX:
+                target = await self._hidden(self._possible())
+            else:
+                target = await self._existing(target_id) or StandIn(target_id, "", (), self._scene)
+            twin.targets[name].append(target)
+            target.sources.append(twin)
+            await self._link_known(target, steps - 1)
+
+    async def _link_sources(self, twin: StandIn, steps: int) -> None:
+        writer = await twin_rules.for_writer(self._session, twin.id)
+        unseen = self._possible() if writer.has_more else writer.reading
+        if not twin.is_hidden:
+            request = twin_requests.trace(
+                twin.id, Direction.UPSTREAM, 1, sorted(self._read_along), MAX_TWINS
+            )
+            trace = await self._cache.reads.trace(request, None)
+            unseen = self._possible() if len(trace.twins) == MAX_TWINS else unseen
+            for each in (it for it in trace.twins if it.id != twin.id and not it.retired):
+                if source := await self._existing(each.id):
+                    await self._link(source, steps - 1)
+        if unseen and not any(not each.id for each in twin.sources):
+            source = await self._hidden(unseen)
+            for name in self._read_along:
+                source.targets[name].append(twin)
+            source.note_runs()
+            twin.sources.append(source)
+
+    def _definition(self, rule: RuleVersion) -> Definition:
+        if rule.id not in self._definitions:
+            self._definitions[rule.id] = read_definition(rule.definition)
+        return self._definitions[rule.id]
