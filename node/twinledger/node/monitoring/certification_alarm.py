@@ -23,6 +23,8 @@ _LOOKS_APART_S_MAX: Final = 2.0
 """A longer time between two looks means that this node stood still, which is no leader's fault."""
 _BUSY_SHARE: Final = 0.1
 """The share of a busy node's time that counts. With none, a leader could keep it busy for ever."""
+_CATCHING_UP_SHARE: Final = 0.01
+"""The share that counts while a node catches up. A slow line looks like a leader that trickles."""
 _DOUBTFUL_FOR_S: Final = 3_600.0
 """How long the replacement of a leader that signs is remembered."""
 _ADVICE: Final = f"If this persists, call for another leader: {Step.CALL_FOR_LEADER}."
@@ -73,12 +75,21 @@ class _Wait:
     height: int
     _looked_s: float
     _by_leader_s: defaultdict[str, float] = field(default_factory=lambda: defaultdict(float))
+    _discounted_s: dict[str, float] = field(default_factory=dict)
+    """The totals after the last discount."""
 
     def under(self, leader: str, now_s: float, share: float = 1.0) -> float:
         """Charges a share of the time since the last call to a leader, and returns its total."""
         self._by_leader_s[leader] += share * min(now_s - self._looked_s, _LOOKS_APART_S_MAX)
         self._looked_s = now_s
         return self._by_leader_s[leader]
+
+    def discount(self, share: float) -> None:
+        """Keeps only a share of what was charged since the last discount."""
+        for leader, total_s in self._by_leader_s.items():
+            earlier_s = self._discounted_s.get(leader, 0.0)
+            self._by_leader_s[leader] = earlier_s + share * (total_s - earlier_s)
+        self._discounted_s = dict(self._by_leader_s)
 
 
 @dataclass(slots=True)
@@ -93,6 +104,8 @@ class StarvationAlarm:
     within_s: float
     sentence: str = ""
     _wait: _Wait | None = None
+    _smallest_gap: int = 0
+    """The fewest blocks that this node has lacked during the wait."""
 
     def look(self, now_s: float, leader: str, committed: int, due: int, *, is_busy: bool) -> None:
         """Checks how long a block has been missing.
@@ -107,12 +120,17 @@ class StarvationAlarm:
         self.sentence = ""
         if self._wait is None or committed >= min(self._wait.height, due):
             self._wait = _Wait(due, now_s) if committed < due else None
-        elif self._wait.under(leader, now_s, _BUSY_SHARE if is_busy else 1.0) >= self.within_s:
+            self._smallest_gap = due - committed
+            return
+        if due - committed < self._smallest_gap:
+            self._smallest_gap = due - committed
+            self._wait.discount(_CATCHING_UP_SHARE)
+        if self._wait.under(leader, now_s, _BUSY_SHARE if is_busy else 1.0) >= self.within_s:
             block = f"block {committed + 1}, which it needs to cosign"
             self.sentence = (
                 f"{leader} leads and does not let this node execute {block}. {_ADVICE}"
                 if leader
-                else f"Other nodes go on, but no leader sends this node {block}."
+                else f"Other nodes go on, but this node hears no leader and lacks {block}."
             )
 
 

@@ -36,6 +36,15 @@ def test_a_trickle_of_blocks_does_not_pass_for_feeding_a_witness():
     assert first_alarm_s(("a", n, 100 * n) for n in range(200)) == WITHIN_S + 1
 
 
+def test_a_witness_that_catches_up_over_a_slow_line_waits_a_hundred_times_as_long():
+    slowly = (("a", n // 5, 10_000) for n in range(2_000))
+    assert first_alarm_s(slowly) == pytest.approx(100 * WITHIN_S, rel=0.5)
+
+
+def test_a_leader_that_stops_feeding_a_witness_which_catches_up_is_soon_blamed():
+    assert first_alarm_s(("a", min(n, 50), 10_000) for n in range(200)) == 50 + WITHIN_S - 1
+
+
 def test_leaders_that_take_turns_each_answer_for_their_own_time():
     assert first_alarm_s(("ab"[n // 5 % 2], 5, 6) for n in range(200)) == 19
 
