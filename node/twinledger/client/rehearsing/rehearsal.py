@@ -55,8 +55,8 @@ class Rehearsal:
             models = (each.migrate_twin.model or each.create_twin.model for each in reversed(own))
             model, is_new = next(filter(None, models), None), own[0].HasField("create_twin")
             twins.append((await self._cast.written(twin_id, model, is_new=is_new), own))
-        for each in relates:
-            await self._cast.relate(each.source_id, each.name, each.target_id)
+        for link in relates:
+            await self._cast.relate(link.source_id, link.name, link.target_id)
         for twin, own in twins:
             if twin is not None:
                 await self._write(twin, own)

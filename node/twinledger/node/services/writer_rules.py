@@ -50,7 +50,8 @@ def rules_for_writer(
     sources = [] if visibility.whole else [*islice(state.incoming(twin_id), _SOURCES_MAX + 1)]
     for name, source_id in sources[:_SOURCES_MAX]:
         if not (is_shown and visibility.follows(source_id, name, twin_id)):
-            rules = twin_rules(state, load_twin(state, source_id), (), with_progress=False)
+            source = load_twin(state, TwinId(source_id))
+            rules = twin_rules(state, source, (), with_progress=False)
             related = (related_path(it) for it in paths_of(rules) if it.startswith(RELATED))
             if any(along == name and is_recorded(path) for along, path in related):
                 readers |= {
