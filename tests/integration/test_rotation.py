@@ -2,6 +2,7 @@
 
 import asyncio
 import shutil
+import socket
 import sys
 import time
 from collections.abc import Iterator
@@ -212,6 +213,12 @@ def test_a_node_that_runs_on_a_copy_of_its_keys_is_not_cut_off_by_two_rotations(
     assert rotate(drop_old=False).presented is False
     with refused(Code.BAD_REQUEST, "still shows its older certificate"):
         rotate(drop_old=False)
+    with socket.socket() as silent:  # on another machine, nothing answers under [listen]
+        silent.bind(("127.0.0.1", 0))
+        listen = moved.listen.model_copy(update={"client": f"127.0.0.1:{silent.getsockname()[1]}"})
+        afar = moved.model_copy(update={"listen": listen})
+        with refused(Code.BAD_REQUEST, "--drop-old, which cuts the node off"):
+            key_rotation.rotate(afar, connection, lambda _: b"", valid_days=700, drop_old=False)
     shutil.copytree(copy, settings.keys.folder, dirs_exist_ok=True)
 
 

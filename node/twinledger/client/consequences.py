@@ -22,7 +22,7 @@ from twinledger.client.reading.single_node import read_consortium, read_proposal
 from twinledger.client.records.chain import NodeStatus
 from twinledger.consensus import NodeId
 from twinledger.consortium.files.join_file import JoinFile
-from twinledger.consortium.governance.changes import AdmitMember, Change, RemoveMember
+from twinledger.consortium.governance.changes import AdmitMember, Change, ChangeRules, RemoveMember
 from twinledger.consortium.governance.plan import Plan
 from twinledger.consortium.governance.proposals import Status
 from twinledger.consortium.members import Consortium
@@ -55,23 +55,44 @@ async def examine(
         LedgerError: if it `refuses`, QUORUM_IMPOSSIBLE for the deciding approval of a removal that
             too few nodes could certify.
     """
-    warnings = []
-    for operation in operations:
-        if name := operation.revoke_identity.identity:
-            warnings += (await losses_without(session, name, seconds)).warnings()
-        planned, is_deciding = None, False
-        async with best_effort(session, seconds):
+    warnings: list[str] = []
+    leaving = {each.revoke_identity.identity for each in operations} - {""}
+    deciding: list[Plan] = []
+    async with best_effort(session, seconds):
+        for operation in operations:
             if operation.HasField("update_node") or operation.HasField("replace_node"):
                 before = (await session.read(read_consortium)).consortium
                 warnings += node_warnings(before, with_node_changed(before, operation))
             planned, is_deciding = await _approved_plan(session, operation)
-        if planned is not None:
-            warnings += node_warnings(planned.before, planned.after)
-        if planned is not None and planned.removed:
-            warnings += (await losses_without(session, planned.removed.name, seconds)).warnings()
-            if is_deciding and refuses:
-                await _check_deciding_removal(session, planned)
+            if planned is not None:
+                warnings += node_warnings(planned.before, planned.after) + limit_warnings(planned)
+            if planned is not None and planned.removed:
+                leaving.add(planned.removed.name)
+                deciding += [planned] * is_deciding
+    warnings += (await losses_without(session, leaving, seconds)).warnings()
+    for planned in deciding if refuses else ():
+        await _check_deciding_removal(session, planned)
     return [*map(printable, warnings)]
+
+
+def limit_warnings(planned: Plan) -> list[str]:
+    """Returns a warning if a change allows fewer signers than a sign-off may need."""
+    most = planned.after.limits.max_authors
+    if most >= planned.before.limits.max_authors:
+        return []
+    approvals = "no approval can be asked for" if most == 1 else "approvals have the same limit"
+    text = (
+        f"With max_authors={most}, a sign-off of {most + 1} or more signatures can be neither met"
+        f" nor lifted, and {approvals}. What it guards is frozen until it expires or a vote raises"
+        " the limit again, so have such sign-offs changed first."
+    )
+    return [text]
+
+
+def with_join_file(before: Consortium, file: JoinFile) -> Consortium:
+    """Returns the consortium in which a member has the node of a join file instead of its own."""
+    member = before.member(file.member.name)
+    return before.with_member(replace(member, nodes=file.member.nodes)) if member else before
 
 
 def with_node_changed(before: Consortium, operation: Operation) -> Consortium:
@@ -81,9 +102,7 @@ def with_node_changed(before: Consortium, operation: Operation) -> Consortium:
         LedgerError: JOIN_INVALID.
     """
     if operation.HasField("replace_node"):
-        joining = JoinFile.parse(operation.replace_node.join_file).member
-        member = before.member(joining.name)
-        return before.with_member(replace(member, nodes=joining.nodes)) if member else before
+        return with_join_file(before, JoinFile.parse(operation.replace_node.join_file))
     update = operation.update_node
     peer, client = update.peer_address, update.client_address
     added = (NodeCertificate(update.add_certificate.der, 0),) * update.HasField("add_certificate")
@@ -101,12 +120,14 @@ def with_node_changed(before: Consortium, operation: Operation) -> Consortium:
 
 
 async def _approved_plan(session: Session, operation: Operation) -> tuple[Plan | None, bool]:
-    """Returns the admission or removal that an operation approves, and whether it decides it."""
+    """Returns the change of members or limits that an operation approves, and if it decides it."""
     change: Change | None = None
     if member := operation.propose.remove_member.member:
         change = RemoveMember(MemberName(member))
     elif join_file := operation.propose.admit_member.join_file:
         change = AdmitMember(join_file)
+    elif limits := operation.propose.change_rules.limits:
+        change = ChangeRules((), tuple((each.name, each.value) for each in limits))
     if change is not None:
         planned = (await session.read(read_consortium)).plan(change)
         return planned, planned.approvals_needed <= 1
@@ -117,7 +138,7 @@ async def _approved_plan(session: Session, operation: Operation) -> tuple[Plan |
         is_named = (
             proposal.plan == operation.vote.plan and proposal.number == operation.vote.proposal
         )
-        if is_named and isinstance(proposal.change, AdmitMember | RemoveMember):
+        if is_named and isinstance(proposal.change, AdmitMember | RemoveMember | ChangeRules):
             now = await session.read(read_consortium)
             if now.status_of(proposal, session.time.now_us) == Status.OPEN:
                 planned = now.plan_of(proposal)

@@ -1,12 +1,14 @@
 """`ledger.identities`: admits, revokes and lists identities, and rotates their keys."""
 
+import time
 from collections.abc import AsyncGenerator
 
 from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Seconds, Time
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
-from twinledger.client.needed_parties import losses_without
+from twinledger.client.connection.warning import warn
+from twinledger.client.needed_parties import losses_without, settled
 from twinledger.client.operations import rotate_key
 from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.reading.verified_reads import Reads
@@ -18,6 +20,7 @@ from twinledger.credentials.identity import Identity
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role
+from twinledger.ledger.untrusted import printable
 from twinledger.v1 import consortium_service_pb2
 
 
@@ -64,16 +67,26 @@ class Identities:
     ) -> TransactionReceipt:
         """Revokes an identity permanently; its name is never used again.
 
+        With `force` it is sent at once, without a search for what needs it.
+
         Raises:
-            LedgerError: IDENTITY_NEEDED, unless with `force`, if a sign-off could neither be met
-                nor lifted without it. `rotate` stops a stolen key too, and keeps the identity.
+            LedgerError: IDENTITY_NEEDED, unless with `force`, if a sign-off on a twin of its own
+                member could neither be met nor lifted without it, or if more of those name it than
+                could be examined in time. `rotate` stops a stolen key too, and keeps the identity.
         """
-        operation = operations.revoke_identity(identity)
+        operation, seconds = operations.revoke_identity(identity), timeout_seconds
         if not force:
-            losses = await losses_without(self._session, identity, timeout_seconds)
+            began_s, seconds = time.monotonic(), self._session.seconds(timeout_seconds)
+            losses = await losses_without(self._session, [identity], seconds)
             if losses.sign_offs:
                 raise LedgerError(Code.IDENTITY_NEEDED, losses.frozen)
-        return await self._sender.commit(operation, timeout_seconds)
+            if losses.is_in_doubt:
+                detail = f"sign-offs name {identity}, and {losses.unchecked}; allow more time"
+                raise LedgerError(Code.IDENTITY_NEEDED, detail)
+            warn(map(printable, losses.warnings()))
+            seconds -= min(time.monotonic() - began_s, seconds / 2)
+        with settled(identity):
+            return await self._sender.commit(operation, seconds)
 
     async def rotate(
         self,

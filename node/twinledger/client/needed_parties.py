@@ -6,8 +6,9 @@ can admit somebody for it. The reads are one node's word, so they work while not
 """
 
 import asyncio
-from collections.abc import Iterable
-from contextlib import aclosing
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import aclosing, contextmanager
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -20,35 +21,44 @@ from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.ledger.names import MemberName
 from twinledger.twins.access import READ_ALL
-from twinledger.twins.access_rules import Subject, in_force
+from twinledger.twins.access_rules import SignOff, Subject, in_force, read_sign_off
 from twinledger.twins.approvals import ApprovalRecord, ApprovalStatus
 from twinledger.v1 import consortium_service_pb2 as pb
-from twinledger.v1.twin_service_pb2 import ListTwinsRequest
+from twinledger.v1.twin_service_pb2 import ListTwinsRequest, ListTwinsResponse
 
-_SECONDS_MAX: Final = 10.0
-"""The time for all reads; a stolen key must be revoked quickly."""
 _FOUND_MAX: Final = 1_000
+_NAMES_MAX: Final = 100
+"""The most parties that a node looks for at once."""
+_IDENTITIES_A_PAGE: Final = 100
+
+_settled: Final = ContextVar[str]("settled", default="")
 
 
 @dataclass(slots=True)
 class Losses:
-    """What needs a member or an identity.
+    """What needs some members or identities.
 
     Attributes:
-        name: The member, or the identity as member/name.
+        name: The members, and the identities as member/name, for a sentence.
         sign_offs: The twins, with paths, whose sign-offs could not be met any more.
-        owned: The active twins of the member.
+        of_others: The same, with their owners, for twins of other members than the identities'.
+        owned: The active twins of the members.
         approvals: The numbers of the open approvals that could not get enough answers any more.
         unchecked: Why there may be more; empty if all was examined.
+        is_in_doubt: Whether sign-offs of the identities' own members name them, and the search
+            ended among those.
     """
 
     name: str
     sign_offs: list[str] = field(default_factory=list)
+    of_others: list[str] = field(default_factory=list)
     owned: list[str] = field(default_factory=list)
     approvals: list[str] = field(default_factory=list)
     unchecked: str = ""
+    is_in_doubt: bool = False
 
     @property
     def frozen(self) -> str:
@@ -62,6 +72,11 @@ class Losses:
             warnings.append(
                 f"W{self.frozen[1:]}, nor lifted: what it guards is frozen until it expires, if"
                 " ever. Have its parties lift or change it first (docs/operations/access.md)."
+            )
+        if self.of_others:
+            warnings.append(
+                f"Without {self.name} the sign-off of {some(self.of_others)} cannot be met, nor"
+                " lifted: what it guards is frozen until it expires, if ever. Tell its owner."
             )
         if self.owned:
             warnings.append(
@@ -78,14 +93,27 @@ class Losses:
         return warnings
 
 
-async def losses_without(
-    session: Session, name: str, timeout_seconds: float | None = None
-) -> Losses:
-    """Returns what needs a member or an identity. A read that fails is noted, not raised."""
-    losses = Losses(name)
+@contextmanager
+def settled(identity: str) -> Iterator[None]:
+    """Leaves an identity out of the searches of a block: it was searched for, or is not to be."""
+    token = _settled.set(identity)
     try:
-        async with asyncio.timeout(min(session.seconds(timeout_seconds) / 3, _SECONDS_MAX)):
-            await _Search(session, await session.read(read_consortium), losses).run()
+        yield
+    finally:
+        _settled.reset(token)
+
+
+async def losses_without(
+    session: Session, names: Collection[str], timeout_seconds: float | None = None
+) -> Losses:
+    """Returns what needs members or identities that go together. A failed read is only noted."""
+    leaving = frozenset(names) - {_settled.get()}
+    if not leaving:
+        return Losses("")
+    losses = Losses(some(leaving))
+    try:
+        async with asyncio.timeout(session.seconds(timeout_seconds) / 2):
+            await _Search(session, await session.read(read_consortium), leaving, losses).run()
     except LedgerError as error:
         losses.unchecked = f"not all could be read ({error.code})"
     except TimeoutError:
@@ -96,7 +124,10 @@ async def losses_without(
 class _Search:
     """Compares the parties that can sign now with those that can afterwards."""
 
-    def __init__(self, session: Session, now: ConsortiumState, losses: Losses) -> None:
+    def __init__(
+        self, session: Session, now: ConsortiumState, leaving: frozenset[str], losses: Losses
+    ) -> None:
+        self._leaving = leaving
         self._session = session
         self._reads = PlainReads(session)
         self._now = now
@@ -104,33 +135,62 @@ class _Search:
         self._identities: dict[str, IdentityRecord | None] = {}
 
     async def run(self) -> None:
-        await self._sign_offs()
+        removed = sorted(each for each in self._leaving if "/" not in each)
+        own = {each.partition("/")[0] for each in self._leaving}
+        # The own twins come first, so that no other member can use up the time for them.
+        owners = sorted(
+            (it.name for it in self._now.consortium.members), key=lambda n: n not in own
+        )
+        for owner in [""] if removed else owners:
+            asked = self._leaving if len(self._leaving) <= _NAMES_MAX else own
+            await self._sign_offs(owner, asked, is_own=not owner or owner in own)
+            self._losses.is_in_doubt = False
         if self._now.protocol_in_force > 1:
             await self._approvals()
-        if "/" in self._losses.name:
+        if not removed:
             return  # an admin signs or approves a revocation, and sees everything
-        await self._owned()
+        for member in removed:
+            await self._owned(member)
         caller = self._session.identity
         record = await self._identity(caller.name) if caller else None
         if record and record.role not in READ_ALL:
             self._losses.unchecked = "only an admin or an auditor sees all of them"
 
-    async def _sign_offs(self) -> None:
+    async def _sign_offs(self, owner: str, asked: Collection[str], *, is_own: bool) -> None:
+        found = self._losses.sign_offs if is_own else self._losses.of_others
         request = ListTwinsRequest(
-            sign_off_party=self._losses.name, only_active=True, page_size=PAGE_SIZE
+            owner=owner, sign_off_parties=sorted(asked), only_active=True, page_size=PAGE_SIZE
         )
-        async with aclosing(self._reads.summaries(request)) as twins:
-            async for twin in twins:
-                for each in (await self._reads.policy(twin.id, None)).sign_offs:
+        parsed: dict[bytes, SignOff] = {}  # the twins of a fleet have the same
+
+        async def read(node: RemoteNode, seconds: float) -> ListTwinsResponse:
+            page: ListTwinsResponse = await node.twins.ListTwins(request, timeout=seconds)
+            return page
+
+        async def sign_offs_at(page: ListTwinsResponse, index: int) -> Sequence[SignOff]:
+            if index >= len(page.sign_offs):  # a node of release 1.1.0 or older
+                return (await self._reads.policy(page.twins[index].twin_id, None)).sign_offs
+            messages = {each.SerializeToString(): each for each in page.sign_offs[index].sign_offs}
+            for raw in messages.keys() - parsed.keys():
+                parsed[raw] = read_sign_off(messages[raw], WIDEST_LIMITS)
+            return [parsed[raw] for raw in messages]
+
+        while True:
+            page = await self._session.read(read)
+            self._losses.is_in_doubt |= is_own and bool(page.sign_offs)
+            parsed.clear()
+            for index, twin in enumerate(page.twins):
+                for each in await sign_offs_at(page, index):
                     is_in_force = in_force(each, self._session.time.now_us)
                     if is_in_force and await self._is_lost(each.parties, each.required):
-                        where = f"{twin.id} at {each.path}" if each.path else twin.id
-                        self._losses.sign_offs.append(where)
-                if self._is_full(self._losses.sign_offs):
-                    return
+                        where = f"{twin.twin_id} at {each.path}" if each.path else twin.twin_id
+                        found.append(where if is_own else f"{where} (owner {owner})")
+            request.after_id = page.next_after_id
+            if self._is_full(found) or not request.after_id:
+                return
 
-    async def _owned(self) -> None:
-        request = ListTwinsRequest(owner=self._losses.name, only_active=True, page_size=PAGE_SIZE)
+    async def _owned(self, member: str) -> None:
+        request = ListTwinsRequest(owner=member, only_active=True, page_size=PAGE_SIZE)
         async with aclosing(self._reads.summaries(request)) as twins:
             async for twin in twins:
                 self._losses.owned.append(twin.id)
@@ -162,11 +222,13 @@ class _Search:
             self._losses.unchecked = f"the search ends after {_FOUND_MAX:,}"
         return len(found) >= _FOUND_MAX
 
-    async def _is_lost(self, parties: Iterable[Subject], required: int) -> bool:
+    async def _is_lost(self, parties: Sequence[Subject], required: int) -> bool:
         """Returns whether enough of the parties can sign now, but too few afterwards."""
-        before = [each for each in parties if await self._can_sign(each)]
-        after = [it for it in before if self._losses.name not in (_member_of(it), it.identity)]
-        return len(after) < required <= len(before)
+        going = {
+            it for it in parties if not self._leaving.isdisjoint((_member_of(it), it.identity))
+        }
+        before = [each for each in parties if going and await self._can_sign(each)]
+        return len(set(before) - going) < required <= len(before)
 
     async def _can_sign(self, party: Subject) -> bool:
         """An identity that does not exist yet may still be admitted."""
@@ -181,13 +243,16 @@ class _Search:
         if name not in self._identities:
             # The list is ordered by name, so it reaches this one soon after its name's beginning.
             request = pb.ListIdentitiesRequest(
-                member=name.partition("/")[0], after_identity=name[:-1], page_size=PAGE_SIZE
+                member=name.partition("/")[0],
+                after_identity=name[:-1],
+                page_size=_IDENTITIES_A_PAGE,
             )
-            self._identities[name] = None
+            self._identities[name], count = None, 0
             async with aclosing(self._reads.identities(request)) as records:
                 async for record in records:
                     self._identities[record.identity] = record
-                    if record.identity >= name:
+                    count += 1
+                    if record.identity >= name and count % _IDENTITIES_A_PAGE == 0:
                         break
         return self._identities[name]
 

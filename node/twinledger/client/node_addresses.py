@@ -58,9 +58,13 @@ def node_faults(before: Consortium, after: Consortium) -> list[str]:
     """Returns a clause for each new address or certificate that cannot lead to its node."""
     faults, addresses = [], [*_addresses(after)]
     is_remote = not any(each.is_loopback for each in _addresses(before))
+    held = {(it.node.node_id, it.target): it for it in _addresses(before)}
     for new in new_addresses(before, after):
+        own = held.get((new.node.node_id, new.target), new)
         if other := next((it for it in addresses if it != new and it.target == new.target), None):
             faults.append(f"{new.text} would be {new}, but is {other}")
+        elif own.kind != new.kind:
+            faults.append(f"{new.text} would be {new}, but is its {own.kind} address now")
         elif new.host in ("0.0.0.0", "::") and is_remote:  # noqa: S104 - nothing listens here
             faults.append(f"{new.text} is an address to listen at, and cannot be {new}")
         elif new.is_loopback and is_remote:
@@ -79,7 +83,7 @@ def node_faults(before: Consortium, after: Consortium) -> list[str]:
 def node_warnings(before: Consortium, after: Consortium) -> list[str]:
     """Returns those faults as warnings."""
     return [
-        f"A node could not be reached: {fault}. Its member can correct the record without a vote"
+        f"A node would be unreachable: {fault}. Its member can correct the record without a vote"
         " (docs/operations/replace.md)."
         for fault in node_faults(before, after)
     ]

@@ -69,7 +69,8 @@ class Rotation:
     Attributes:
         certificate: The newest certificate in the node's record, DER.
         height: The block that recorded it.
-        presented: Whether the running node presents it; None if the node is not running.
+        presented: Whether the node presents it; None if it answers neither here nor at its
+            recorded address.
     """
 
     certificate: bytes
@@ -109,7 +110,7 @@ def rotate(
     record = _record_of(connection, node_id)
     previous = [each.der for each in record.certificates]
     if not drop_old:
-        _check_not_in_use(settings, previous[:-1])
+        _check_not_in_use(settings, record)
     held = public_transports(folder)
     certificate = add_transport(folder, owner(settings), passphrase)
     changes = _changes(
@@ -126,22 +127,30 @@ def rotate(
     # Delete at once: a node that lacks the block would sign its votes with a dropped key.
     forget_transports(folder, valid)
     _update_profile(connection, node_id, valid, height)
-    presented = _await_presented(settings, certificate)
+    presented = _await_presented(settings, record, certificate)
     if drop_old:
         _check_dropped(_record_of(connection, node_id), certificate)
     return Rotation(certificate, height, presented)
 
 
-def _check_not_in_use(settings: Configuration, dropped: Sequence[bytes]) -> None:
+def _check_not_in_use(settings: Configuration, record: Node) -> None:
     """Refuses to drop the certificate of a node that has not got the key of the last rotation."""
-    if settings.transport.insecure or not dropped:
+    known = [each.der for each in record.certificates]
+    if settings.transport.insecure or not known[:-1]:
         return
-    if probe(settings.listen.client, None, None).certificate in dropped:
+    # The node may run on another machine, with a copy of its keys.
+    shown = (probe(at, None, None).certificate for at in _addresses(settings, record))
+    if next((each for each in shown if each in known), None) in known[:-1]:
         detail = (
-            f"{settings.node.id} still shows its older certificate, which another rotation would"
-            f" cut off. First give it the newest key in {settings.keys.folder}, or add --drop-old"
+            f"{settings.node.id} still shows its older certificate, so another rotation would cut"
+            f" it off. First give it the newest key in {settings.keys.folder}. If a key has leaked,"
+            " add --drop-old, which cuts the node off until it has the key that is made then"
         )
         raise LedgerError(Code.BAD_REQUEST, detail)
+
+
+def _addresses(settings: Configuration, record: Node) -> list[str]:
+    return [*dict.fromkeys([settings.listen.client, record.client_address])]
 
 
 def _check_dropped(record: Node, certificate: bytes) -> None:
@@ -226,14 +235,17 @@ def _update_profile(
         Profile.load(path).with_certificates(node_id, valid, height).save(path)
 
 
-def _await_presented(settings: Configuration, certificate: bytes) -> bool | None:
+def _await_presented(settings: Configuration, record: Node, certificate: bytes) -> bool | None:
+    """Waits only for a node on this machine: one elsewhere has still to get the key."""
     if settings.transport.insecure:
         return None
+    known = [certificate, *(each.der for each in record.certificates)]
     deadline = time.monotonic() + _PRESENTED_SECONDS
     while True:
         handshake = probe(settings.listen.client, [certificate], None)
         if not handshake.answered:
-            return None
+            shown = probe(record.client_address, [certificate], None).certificate
+            return shown == certificate if shown in known else None
         if handshake.certificate == certificate:
             return True
         if time.monotonic() > deadline:

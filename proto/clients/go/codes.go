@@ -484,9 +484,9 @@ const (
 	ErrProtocolUnknown Code = "PROTOCOL_UNKNOWN"
 	// ErrNodesNotReady: The ledger would stop, because too few nodes are ready for the new protocol.
 	ErrNodesNotReady Code = "NODES_NOT_READY"
-	// ErrAddressUnusable: The node could not be reached at its new address.
+	// ErrAddressUnusable: The new address would not lead to the node.
 	ErrAddressUnusable Code = "ADDRESS_UNUSABLE"
-	// ErrIdentityNeeded: Revoking the identity would freeze what a sign-off guards.
+	// ErrIdentityNeeded: Revoking the identity could freeze what a sign-off guards.
 	ErrIdentityNeeded Code = "IDENTITY_NEEDED"
 	// ErrSnapshotInvalid: The snapshot (a saved copy of the ledger's data) is damaged or does not match its description.
 	ErrSnapshotInvalid Code = "SNAPSHOT_INVALID"
@@ -990,8 +990,8 @@ var catalogue = []catalogueEntry{
 	{ErrOutOfFiles, "The process may open no more files", "Raise the limit of open files (LimitNOFILE, ulimit -n). Nothing is wrong with the disk.", true},
 	{ErrProtocolUnknown, "The members agreed on a protocol version that this program does not know", "Install a version of twinledger that knows it, and start the node or the client again.", false},
 	{ErrNodesNotReady, "The ledger would stop, because too few nodes are ready for the new protocol", "Have those nodes upgraded and running first, or add --force if they will be in time.", false},
-	{ErrAddressUnusable, "The node could not be reached at its new address", "Nothing was sent. Correct the address, or add --force if it will lead to this node.", false},
-	{ErrIdentityNeeded, "Revoking the identity would freeze what a sign-off guards", "Nothing was sent. Lift or change that sign-off first, while the identity can still sign. If its key is lost or stolen, rotate the key instead. To revoke it all the same, add --force (force=True).", false},
+	{ErrAddressUnusable, "The new address would not lead to the node", "Nothing was sent. Correct the address, or add --force if it will lead to this node.", false},
+	{ErrIdentityNeeded, "Revoking the identity could freeze what a sign-off guards", "Nothing was sent. Lift or change that sign-off first, while the identity can still sign. If its key is lost or stolen, rotate the key instead. To revoke it all the same, add --force (force=True).", false},
 	{ErrSnapshotInvalid, "The snapshot (a saved copy of the ledger's data) is damaged or does not match its description", "Nothing of it was installed. Take it from another node or another backup.", false},
 	{ErrBackupInvalid, "The backup is damaged or not the one it should be", "Nothing was restored. Take another backup, or let the node join again.", false},
 	{ErrSnapshotGone, "This node no longer has that snapshot (a saved copy of the ledger's data)", "Ask it for its newest one; a node that catches up does so by itself.", false},

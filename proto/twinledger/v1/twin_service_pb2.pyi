@@ -643,7 +643,7 @@ class ListTwinsRequest(google.protobuf.message.Message):
     ONLY_ACTIVE_FIELD_NUMBER: builtins.int
     PAGE_SIZE_FIELD_NUMBER: builtins.int
     AFTER_ID_FIELD_NUMBER: builtins.int
-    SIGN_OFF_PARTY_FIELD_NUMBER: builtins.int
+    SIGN_OFF_PARTIES_FIELD_NUMBER: builtins.int
     prefix: builtins.str
     """Only ids with this prefix. Empty: all."""
     owner: builtins.str
@@ -656,11 +656,13 @@ class ListTwinsRequest(google.protobuf.message.Message):
     """At most this many, 1 to 1,000. 0 means 100."""
     after_id: builtins.str
     """Continue after this id; the last page's next_after_id. Empty: from the first."""
-    sign_off_party: builtins.str
-    """Only twins with a sign-off, visible to the caller, that has this identity (member/name) as a
-    party, or this member or any of its roles and identities. Empty: all. Nodes up to release 1.1.0
-    ignore it.
-    """
+    @property
+    def sign_off_parties(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        """Only twins with a sign-off, visible to the caller, that has one of these as a party: an
+        identity (member/name), or a member with all its roles and identities. At most 100. Empty: all.
+        Nodes up to release 1.1.0 ignore it.
+        """
+
     def __init__(
         self,
         *,
@@ -670,9 +672,9 @@ class ListTwinsRequest(google.protobuf.message.Message):
         only_active: builtins.bool = ...,
         page_size: builtins.int = ...,
         after_id: builtins.str = ...,
-        sign_off_party: builtins.str = ...,
+        sign_off_parties: collections.abc.Iterable[builtins.str] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["after_id", b"after_id", "model", b"model", "only_active", b"only_active", "owner", b"owner", "page_size", b"page_size", "prefix", b"prefix", "sign_off_party", b"sign_off_party"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["after_id", b"after_id", "model", b"model", "only_active", b"only_active", "owner", b"owner", "page_size", b"page_size", "prefix", b"prefix", "sign_off_parties", b"sign_off_parties"]) -> None: ...
 
 global___ListTwinsRequest = ListTwinsRequest
 
@@ -685,6 +687,7 @@ class ListTwinsResponse(google.protobuf.message.Message):
     TWINS_FIELD_NUMBER: builtins.int
     NEXT_AFTER_ID_FIELD_NUMBER: builtins.int
     HEIGHT_FIELD_NUMBER: builtins.int
+    SIGN_OFFS_FIELD_NUMBER: builtins.int
     next_after_id: builtins.str
     """The after_id for the next page; empty when there are no more. It is the id of a twin that is
     visible to the caller, but need not match the filters.
@@ -695,16 +698,41 @@ class ListTwinsResponse(google.protobuf.message.Message):
     def twins(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___Twin]:
         """The twins."""
 
+    @property
+    def sign_offs(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___TwinSignOffs]:
+        """With sign_off_parties: one entry for each of the twins, in their order."""
+
     def __init__(
         self,
         *,
         twins: collections.abc.Iterable[global___Twin] | None = ...,
         next_after_id: builtins.str = ...,
         height: builtins.int = ...,
+        sign_offs: collections.abc.Iterable[global___TwinSignOffs] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["height", b"height", "next_after_id", b"next_after_id", "twins", b"twins"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["height", b"height", "next_after_id", b"next_after_id", "sign_offs", b"sign_offs", "twins", b"twins"]) -> None: ...
 
 global___ListTwinsResponse = ListTwinsResponse
+
+@typing.final
+class TwinSignOffs(google.protobuf.message.Message):
+    """The sign-offs of a twin that have one of the parties asked for."""
+
+    DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+    SIGN_OFFS_FIELD_NUMBER: builtins.int
+    @property
+    def sign_offs(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[twinledger.v1.access_pb2.SignOff]:
+        """In the order of path."""
+
+    def __init__(
+        self,
+        *,
+        sign_offs: collections.abc.Iterable[twinledger.v1.access_pb2.SignOff] | None = ...,
+    ) -> None: ...
+    def ClearField(self, field_name: typing.Literal["sign_offs", b"sign_offs"]) -> None: ...
+
+global___TwinSignOffs = TwinSignOffs
 
 @typing.final
 class GetHistoryRequest(google.protobuf.message.Message):

@@ -1,6 +1,7 @@
 """An operator's mistake is refused, or stops nothing and can be taken back as printed."""
 
 import json
+import shlex
 import socket
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -38,6 +39,17 @@ def test_a_wrong_address_does_not_stop_a_ledger_of_two(
     output = user.fail("ADDRESS_UNUSABLE", *move, "--peer-address", utility.peer_address)
     assert "is the peer address of utility-1" in output
 
+    swapped = ("--peer-address", maintenance.client_address)
+    swapped += ("--client-address", maintenance.peer_address)
+    assert "is its client address now" in user.fail("ADDRESS_UNUSABLE", *move, *swapped)
+    join = ("--member", "maintenance", "--node", "maintenance-2", "--client-address", dead_address)
+    key = ("--key", devnet / "keys" / "maintenance.admin.key")
+    user.type(
+        "consortium", "join", "init", "new", *join, *key, "--peer-address", utility.peer_address
+    )
+    replace = ("consortium", "replace-node", maintenance.name, "new/join.json", *move[3:])
+    assert "is the peer address of utility-1" in user.fail("ADDRESS_UNUSABLE", *replace)
+
     output = user.type(*move, "--peer-address", dead_address)
     assert f"Warning: maintenance-1 does not answer at {dead_address}" in output
     user.type("twin", "create", "pump-1", *at)
@@ -46,13 +58,22 @@ def test_a_wrong_address_does_not_stop_a_ledger_of_two(
     status = user.attempt("node", "status", "--node", utility.name, *at).output
     assert f"recorded address {dead_address}, but still at {maintenance.peer_address}" in status
 
+    show = ("node", "status", "--node", utility.name, *at)
+    user.type("devnet", "kill", maintenance.name, "--dir", devnet)
+    way = f"must start it at {maintenance.peer_address} again"
+    until(lambda: way in user.attempt(*show).output, "the status names the way back")
+    user.type("devnet", "restart", maintenance.name, "--dir", devnet)
+
     assert "Warning" not in user.follow(Step.MOVE_NODE, output)
     assert dead_address not in user.type("consortium", "show", *at)
 
     output = user.type("consortium", "propose", "rules", "max_authors=1", *at)
+    frozen = "a sign-off of 2 or more signatures can be neither met nor lifted"
+    assert output.count(frozen) == 1
     user.follow(Step.WITHDRAW, output)
     user.type("consortium", "propose", "rules", "max_authors=1", *at)
     output = user.type("consortium", "vote", 2, "--approve", *at, "--as", "maintenance/admin")
+    assert output.count(frozen) == 1
     assert "Proposal 3 is made" in user.follow(Step.PROPOSE_RULES, output)
 
 
@@ -70,6 +91,13 @@ def test_the_only_node_gets_its_client_address_back(
     profile.write_text(profile.read_text().replace(dead_address, node.client_address))
     user.follow(Step.MOVE_NODE, output)
     assert dead_address not in user.type("consortium", "show", "--profile", profile)
+
+    port = node.peer_address.rpartition(":")[2]
+    crossed = ("--peer-address", dead_address, "--client-address", f"[::ffff:127.0.0.1]:{port}")
+    assert "its port for peers answers" in user.fail("ADDRESS_UNUSABLE", *move, *crossed)
+    moved = json.loads(user.attempt(*move, "--peer-address", dead_address, "--json").stdout)
+    assert moved["previous"]["peer_address"] == node.peer_address
+    user.type(*shlex.split(moved["way_back"])[1:])
 
     user.type("identity", "add", "utility/second", "--role", "admin", "--devnet", devnet)
     output = user.type("identity", "revoke", "utility/admin", "--devnet", devnet)

@@ -8,6 +8,7 @@ import pytest
 from tests.support.client.looped import looped
 from tests.support.consortium.governed import World
 from tests.support.ledger.refusals import refused
+from twinledger.cli.consortium.voting import _way_back
 from twinledger.client.consequences import with_node_changed
 from twinledger.client.governing.moves import check_move
 from twinledger.client.node_addresses import node_faults
@@ -44,12 +45,22 @@ def test_an_address_that_cannot_lead_to_its_node_is_a_fault(address: str, fault:
     assert fault in found
 
 
-def test_a_node_may_swap_its_own_ports():
+def test_swapping_a_nodes_own_ports_is_a_fault():
     before, swap = (
         consortium(),
         update_node("a-1", peer_address="a.example:2", client_address="a.example:1"),
     )
-    assert node_faults(before, with_node_changed(before, swap)) == []
+    assert node_faults(before, with_node_changed(before, swap)) == [
+        "a.example:2 would be the peer address of a-1, but is its client address now",
+        "a.example:1 would be the client address of a-1, but is its peer address now",
+    ]
+
+
+def test_the_way_back_to_loopback_is_printed_with_force():
+    after = consortium()
+    before = with_node_changed(after, update_node("a-1", peer_address="127.0.0.1:1"))
+    assert _way_back("a-1", before, after)["way_back"].endswith(" --force")
+    assert "--force" not in _way_back("a-1", after, before)["way_back"]
 
 
 def test_bytes_that_are_no_certificate_are_a_fault():

@@ -7,7 +7,7 @@ import pytest
 
 from twinledger.node.configuration import load
 from twinledger.node.listening.connections import Port
-from twinledger.node.setup_faults import content_warnings, loopback_warnings
+from twinledger.node.setup_faults import content_warnings, loopback_warnings, moved_warnings
 
 
 def settings(folder, peer="127.0.0.1:2", more=""):
@@ -41,3 +41,11 @@ def test_a_content_folder_that_cannot_be_made_is_named_without_its_path(tmp_path
     (warning,) = content_warnings(settings(tmp_path, more='[content]\nfolder = "file/content"'))
     assert warning.startswith("content.folder cannot be written")
     assert str(tmp_path) not in warning
+
+
+@pytest.mark.parametrize(
+    ("listening", "warns"),
+    [("10.0.0.1:2", False), ("0.0.0.0:2", False), ("0.0.0.0:3", True), ("10.0.0.9:2", True)],
+)
+def test_a_node_that_listens_elsewhere_than_recorded_learns_the_way_back(listening, warns):
+    assert ("at its former address" in "".join(moved_warnings("10.0.0.1:2", listening))) == warns

@@ -207,8 +207,8 @@ def _state(record: IdentityRecord, now_us: int) -> str:
 def revoke(name: str, force: bool, connection: Connection) -> None:
     """Revokes an identity for ever; its name is never used again.
 
-    It refuses if a twin's sign-off could neither be met nor lifted afterwards. `identity rotate`
-    stops a lost or stolen key too, and keeps the identity.
+    It refuses if a sign-off on a twin of your member could neither be met nor lifted afterwards.
+    `identity rotate` stops a lost or stolen key too, and keeps the identity.
     """
     signing = connection.signing_for(name)
     if not force and [each.name for each in signing.signers] == [name]:

@@ -269,7 +269,7 @@ def _print(recovery: RecoveryFile) -> None:
     left, before = signatures_missing(recovery), at_fork(recovery).consortium
     after = replace(before, members=tuple(join.member for join in recovery.members))
     advice = "Make that join file anew, and draft again before anybody signs."
-    warn(f"A node could not be reached: {each}. {advice}" for each in node_faults(before, after))
+    warn(f"A node would be unreachable: {each}. {advice}" for each in node_faults(before, after))
     if wants_json():
         print_json(recovery_json(recovery, left))
     else:

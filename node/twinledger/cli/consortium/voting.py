@@ -1,6 +1,7 @@
 """`consortium proposals|vote|withdraw`, and a member's changes to its own node."""
 
 from pathlib import Path
+from typing import Any
 
 import click
 
@@ -34,21 +35,27 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.client import Ledger, TransactionReceipt, operations
 from twinledger.client.connection.warning import warn
-from twinledger.client.consequences import with_node_changed
+from twinledger.client.consequences import with_join_file, with_node_changed
 from twinledger.client.governing.moves import check_move
 from twinledger.client.governing.removals import answering_nodes, replaced_content_warnings
 from twinledger.client.governing.review import check_approval, proposal_to_vote_on, review
 from twinledger.client.ledger import session_of
+from twinledger.client.node_addresses import node_faults
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.proposals import HEIGHT_PASSED, Proposal, Status
+from twinledger.consortium.members import Consortium
 from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import to_json
 from twinledger.maintenance.joining import read_join_file
 
 _PLAN_BYTES = 32
+_force_address_option = click.option(
+    "--force", is_flag=True, help="Go on although an address seems taken or unusable."
+)
 
 
 @exampled_command(example="twinledger consortium proposals --devnet D")
@@ -176,7 +183,7 @@ def withdraw(number: int, connection: Connection) -> None:
 @click.argument("node_id")
 @click.option("--peer-address", metavar="HOST:PORT", help="Where other nodes reach it.")
 @click.option("--client-address", metavar="HOST:PORT", help="Where clients reach it.")
-@click.option("--force", is_flag=True, help="Go on although an address seems taken or unusable.")
+@_force_address_option
 @writing_options
 def update_node(
     node_id: str,
@@ -187,13 +194,14 @@ def update_node(
 ) -> None:
     """Changes the addresses of your member's node on the ledger.
 
-    It refuses an address that another node or service has. If nothing answers at a new address, it
-    warns: move the node there next, or take the change back with the command that it prints.
+    It refuses an address that another node, a service or the node's other port has. If nothing
+    answers at a new address, it warns: move the node there next, or take the change back with the
+    command that it prints.
     """
     operation = operations.update_node(
         node_id, peer_address=peer_address, client_address=client_address
     )
-    way_back: list[str] = []
+    way_back: dict[str, Any] = {}
 
     async def work(ledger: Ledger) -> TransactionReceipt:
         # One node's word is enough, and it is there even while addresses keep the nodes apart.
@@ -201,16 +209,7 @@ def update_node(
         after = with_node_changed(before, operation)
         uses_tls = not connection.target.trusted.insecure
         warn(silences := await check_move(before, after, uses_tls=uses_tls, force=force))
-        way_back.extend(
-            next_command(
-                Step.MOVE_NODE,
-                node_id=node_id,
-                peer_address=old.peer_address,
-                client_address=old.client_address,
-            )
-            for _, old in before.nodes
-            if old.node_id == node_id
-        )
+        way_back.update(_way_back(node_id, before, after))
         receipt = await ledger.submit(operation)
         if len(before.members) == 1 and not silences:
             # The profile may have learned a wrong address, and no other node would correct it.
@@ -220,22 +219,36 @@ def update_node(
 
     receipt = connection.run_up_to_date(work)
     if wants_json():
-        print_json(to_json(receipt) | warnings_json([]))
+        print_json(to_json(receipt) | way_back | warnings_json([]))
         return
     click.echo(f"Changed the record of {node_id} in block {receipt.height}.")
-    for command in way_back:
-        click.echo(f"To take it back: {command}")
+    if way_back:
+        click.echo(f"To take it back: {way_back['way_back']}")
+
+
+def _way_back(node_id: str, before: Consortium, after: Consortium) -> dict[str, Any]:
+    """Returns a node's old addresses, and the command that records them again."""
+    for _, old in before.nodes:
+        if old.node_id == node_id:
+            previous = {"peer_address": old.peer_address, "client_address": old.client_address}
+            command = next_command(Step.MOVE_NODE, node_id=node_id, **previous)
+            if node_faults(after, before):
+                command += " --force"
+            return {"previous": previous, "way_back": command}
+    return {}
 
 
 @exampled_command(example="twinledger consortium replace-node utility-1 join.json --devnet D")
 @click.argument("node_id")
 @click.argument("join_file", type=FILE)
+@_force_address_option
 @writing_options
-def replace_node(node_id: str, join_file: Path, connection: Connection) -> None:
+def replace_node(node_id: str, join_file: Path, force: bool, connection: Connection) -> None:
     """Replaces your member's node by the node of a join file.
 
     The old node's id and keys can never be used again. Make the join file with `consortium join
-    init --key`, so that it names your member's existing admin.
+    init --key`, so that it names your member's existing admin. It refuses an address that
+    another node has.
     """
     file = read_join_file(join_file)
     (joining,) = file.member.nodes
@@ -245,6 +258,9 @@ def replace_node(node_id: str, join_file: Path, connection: Connection) -> None:
             await ledger.consortium(allow_uncertified=True),
             await answering_nodes(ledger),
         )
+        after = with_join_file(now.consortium, file)
+        if (faults := node_faults(now.consortium, after)) and not force:
+            raise LedgerError(Code.ADDRESS_UNUSABLE, "; ".join(faults))
         if not wants_json():
             print_basis(now)
         print_warnings(

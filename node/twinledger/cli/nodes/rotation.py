@@ -96,7 +96,12 @@ def rotate_key(
             " Secret, update that copy. Otherwise its log says why."
         )
     elif done.presented is None and not renew and not settings.transport.insecure:
-        click.echo("The node does not answer; it takes the new key into use when it runs again.")
+        click.echo(
+            "The node does not answer. It takes the new key into use when it runs with this folder"
+            " of keys. If it runs on a copy, update that copy before you rotate again."
+        )
+    if drop_old and not done.presented and not settings.transport.insecure:
+        click.echo("Until it has the new key, it is cut off from nodes and clients.")
 
 
 def _print_signing_keys(done: "SigningRotation", node_id: str) -> None:

@@ -46,6 +46,8 @@ def _try(before: Consortium, new: NodeAddress, uses_tls: bool) -> tuple[str, boo
     own = [each.der for each in new.node.certificates]
     handshake = probe(new.text, own, None)
     if handshake.certificate in own:
+        if new.kind == "client" and handshake.disconnected:  # only peers need a certificate
+            return f"{new.text} would be {new}, but its port for peers answers there", False
         return "", False
     if not handshake.answered:  # a proxy or a load balancer may wait for the node
         return "", True
@@ -73,5 +75,6 @@ def _meanwhile(after: Consortium, new: NodeAddress) -> str:
         return "it is cut off from the other nodes"
     return (
         "the other node reaches it only at its old address, and one of release 1.1.0 or older not"
-        " at all, which stops the ledger (docs/operations/replace.md)"
+        " at all, which stops the ledger. If the address is wrong, keep the node at its old one, or"
+        " start it there again, and take the change back (docs/operations/replace.md)"
     )

@@ -32,7 +32,7 @@ async def removal_warnings(ledger: Ledger, change: Change) -> list[str]:
     if not isinstance(change, RemoveMember):
         return []
     session, member = session_of(ledger), change.member
-    warnings = (await losses_without(session, member)).warnings()
+    warnings = (await losses_without(session, [member])).warnings()
     async with best_effort(session, None):
         reads = PlainReads(session)
         rules = RuleCache(session, reads, Models(sender_of(ledger), reads))

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection
 
+from twinledger.client.consequences import limit_warnings
 from twinledger.client.node_addresses import node_warnings
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import GrantNamespaces
@@ -13,8 +14,12 @@ from twinledger.consortium.rules import default_quorum
 
 def plan_warnings(planned: Plan, answering: Collection[NodeId]) -> list[str]:
     """Returns the risks that a plan shows."""
-    of_nodes = node_warnings(planned.before, planned.after)
-    return [*namespace_warnings(planned), *of_nodes, *quorum_warnings(planned, answering)]
+    return [
+        *namespace_warnings(planned),
+        *node_warnings(planned.before, planned.after),
+        *limit_warnings(planned),
+        *quorum_warnings(planned, answering),
+    ]
 
 
 def namespace_warnings(planned: Plan) -> list[str]:

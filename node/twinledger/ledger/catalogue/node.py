@@ -115,12 +115,12 @@ NODE: dict[Code, Entry] = {
         STATE,
     ),
     Code.ADDRESS_UNUSABLE: Entry(
-        "The node could not be reached at its new address",
+        "The new address would not lead to the node",
         "Nothing was sent. Correct the address, or add --force if it will lead to this node.",
         STATE,
     ),
     Code.IDENTITY_NEEDED: Entry(
-        "Revoking the identity would freeze what a sign-off guards",
+        "Revoking the identity could freeze what a sign-off guards",
         "Nothing was sent. Lift or change that sign-off first, while the identity can still sign."
         " If its key is lost or stolen, rotate the key instead. To revoke it all the same, add"
         " --force (force=True).",

@@ -249,6 +249,13 @@ class Peer:
                 f" at {self._endpoint.address}. Its member must move it or correct the record"
                 " (docs/operations/replace.md)."
             )
+        former = self.former.of(self.node_id)
+        if former and not self.connected and self.callbacks.is_needed(self.node_id):
+            warnings.append(
+                f"{self.node_id} has not answered since its record changed to {self.address}. If"
+                f" that is wrong, its member must start it at {former} again, and then correct the"
+                " record (docs/operations/replace.md)."
+            )
         if self.faults:
             times = "once" if self.faults == 1 else f"{self.faults} times"
             warnings.append(f"{self.node_id} violated the protocol {times}: {self._last_fault}")

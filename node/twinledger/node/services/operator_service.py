@@ -24,6 +24,7 @@ from twinledger.node.ordering.pool import Pool
 from twinledger.node.ordering.replica import Replica
 from twinledger.node.ordering.submission import Outcome
 from twinledger.node.resources import Resources
+from twinledger.node.setup_faults import moved_warnings
 from twinledger.node.snapshots.archive import Archive
 from twinledger.node.snapshots.backup import BackupSender
 from twinledger.v1 import operator_service_pb2 as pb
@@ -206,6 +207,8 @@ class OperatorService:
                 "No leader is known: nothing is ordered until a majority of nodes are connected."
                 " If too many are lost for good, see docs/operations/quorum-loss.md."
             )
+        if self.replica.core.leader is None and (own := self.resources.records.own):
+            warnings += moved_warnings(own.peer_address, self.resources.configuration.listen.peer)
         warnings += self.monitors.leader.warnings()
         warnings += clock_warnings(clock).values()
         warnings += block_time_warnings(clock, block_time_us, consortium.limits.max_clock_lead_us)

@@ -49,6 +49,8 @@ from twinledger.twins.access_rules import (
     WHOLE_TWIN,
     FleetRule,
     Permission,
+    SignOff,
+    Subject,
     permissions_under,
     read_path,
 )
@@ -73,6 +75,9 @@ _MAX_WATCHED: Final = 100
 """The most twins that one call may watch. Each costs some hundred bytes while it is watched."""
 _POLICIES_A_TWIN: Final = 16
 """So many policies are searched for a name in the time that it takes to examine one twin."""
+_PARTIES_ASKED_MAX: Final = 100
+_PARTIES_A_PAGE: Final = 2_000
+"""A page ends once its sign-offs have so many parties, so that it fits into a message."""
 _LIST_SCAN: Final = 10_000
 """The twins examined for one page, so that a narrow filter cannot occupy a thread for long."""
 _BLOCKS_AT_ONCE: Final = 16
@@ -142,11 +147,16 @@ class TwinService:
         size = page_size(request.page_size)
         with self.chain.snapshot() as state:
             rest = _twins(state, request.prefix, request.after_id)
-            if request.sign_off_party:
+            if request.sign_off_parties:
                 rest = _twins_naming(state, request)
             page, next_after_id = _page(rest, request, size, visibility_of(caller, state))
             return pb.ListTwinsResponse(
-                twins=[summary_message(twin) for twin in page],
+                twins=[summary_message(twin) for twin, _ in page],
+                sign_offs=[
+                    pb.TwinSignOffs(sign_offs=map(sign_off_message, sign_offs))
+                    for _, sign_offs in page
+                    if sign_offs
+                ],
                 next_after_id=next_after_id,
                 height=state.applied_height or 0,
             )
@@ -366,11 +376,14 @@ def _twins(state: ChainReader, prefix: str, after: str) -> Iterator[TwinRecord]:
 
 def _twins_naming(state: ChainReader, request: pb.ListTwinsRequest) -> Iterator[TwinRecord]:
     """Yields the twins whose policy has a party's name, and some others at which a page may end."""
-    name, start = request.sign_off_party.encode(), POLICIES + request.after_id.encode()
+    if len(request.sign_off_parties) > _PARTIES_ASKED_MAX:
+        raise LedgerError(Code.BAD_REQUEST, f"at most {_PARTIES_ASKED_MAX} sign_off_parties")
+    asked = [each.encode() for each in request.sign_off_parties]
+    start = POLICIES + request.after_id.encode()
     for number, (key, raw) in enumerate(
         state.scan_after(POLICIES + request.prefix.encode(), start)
     ):
-        if name in raw or number % _POLICIES_A_TWIN == 0:
+        if number % _POLICIES_A_TWIN == 0 or any(name in raw for name in asked):
             yield load_twin(state, TwinId(key[len(POLICIES) :].decode()))
 
 
@@ -379,20 +392,24 @@ def _page(
     request: pb.ListTwinsRequest,
     size: int,
     visibility: Visibility[ChainReader],
-) -> tuple[list[TwinRecord], str]:
+) -> tuple[list[tuple[TwinRecord, list[SignOff]]], str]:
     """Returns a page and the id after which the next begins. It may be short if few twins match.
 
     That id must be of a twin that is visible to the caller. If there is none yet, the scan
     continues past its bound, because a position among hidden twins would disclose the id of one.
     """
-    page, last = list[TwinRecord](), ""
+    page, last = list[tuple[TwinRecord, list[SignOff]]](), ""
+    asked, parties = frozenset(request.sign_off_parties), 0
     for examined, twin in enumerate(twins_after):
-        if last and (len(page) == size or examined >= _LIST_SCAN):
+        if last and (len(page) == size or examined >= _LIST_SCAN or parties >= _PARTIES_A_PAGE):
             return page, last
         if visibility.shows(twin):
             last = twin.twin_id
-            if _matches(twin, request) and _has_party(visibility, twin, request.sign_off_party):
-                page.append(twin)
+            if _matches(twin, request):
+                sign_offs = _sign_offs_naming(visibility, twin, asked) if asked else []
+                parties += sum(len(each.parties) for each in sign_offs)
+                if sign_offs or not asked:
+                    page.append((twin, sign_offs))
     return page, ""
 
 
@@ -404,15 +421,16 @@ def _matches(twin: TwinRecord, request: pb.ListTwinsRequest) -> bool:
     )
 
 
-def _has_party(visibility: Visibility[ChainReader], twin: TwinRecord, name: str) -> bool:
-    if not name:
-        return True
+def _sign_offs_naming(
+    visibility: Visibility[ChainReader], twin: TwinRecord, asked: frozenset[str]
+) -> list[SignOff]:
     _, sign_offs, _ = visibility.policy(twin)
-    return any(
-        name in (party.member, party.identity, (party.identity or "").partition("/")[0])
-        for each in sign_offs
-        for party in each.parties
-    )
+    return [each for each in sign_offs if any(_is_among(party, asked) for party in each.parties)]
+
+
+def _is_among(party: Subject, asked: frozenset[str]) -> bool:
+    identity = party.identity or ""
+    return (party.member or identity.partition("/")[0]) in asked or identity in asked
 
 
 def _policy(

@@ -1317,12 +1317,12 @@ type ListTwinsRequest struct {
 	PageSize uint32 `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// Continue after this id; the last page's next_after_id. Empty: from the first.
 	AfterId string `protobuf:"bytes,6,opt,name=after_id,json=afterId,proto3" json:"after_id,omitempty"`
-	// Only twins with a sign-off, visible to the caller, that has this identity (member/name) as a
-	// party, or this member or any of its roles and identities. Empty: all. Nodes up to release 1.1.0
-	// ignore it.
-	SignOffParty  string `protobuf:"bytes,7,opt,name=sign_off_party,json=signOffParty,proto3" json:"sign_off_party,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Only twins with a sign-off, visible to the caller, that has one of these as a party: an
+	// identity (member/name), or a member with all its roles and identities. At most 100. Empty: all.
+	// Nodes up to release 1.1.0 ignore it.
+	SignOffParties []string `protobuf:"bytes,7,rep,name=sign_off_parties,json=signOffParties,proto3" json:"sign_off_parties,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ListTwinsRequest) Reset() {
@@ -1397,11 +1397,11 @@ func (x *ListTwinsRequest) GetAfterId() string {
 	return ""
 }
 
-func (x *ListTwinsRequest) GetSignOffParty() string {
+func (x *ListTwinsRequest) GetSignOffParties() []string {
 	if x != nil {
-		return x.SignOffParty
+		return x.SignOffParties
 	}
-	return ""
+	return nil
 }
 
 // A page of twins, without their properties and relationships.
@@ -1413,7 +1413,9 @@ type ListTwinsResponse struct {
 	// visible to the caller, but need not match the filters.
 	NextAfterId string `protobuf:"bytes,2,opt,name=next_after_id,json=nextAfterId,proto3" json:"next_after_id,omitempty"`
 	// The height they were read at.
-	Height        uint64 `protobuf:"varint,3,opt,name=height,proto3" json:"height,omitempty"`
+	Height uint64 `protobuf:"varint,3,opt,name=height,proto3" json:"height,omitempty"`
+	// With sign_off_parties: one entry for each of the twins, in their order.
+	SignOffs      []*TwinSignOffs `protobuf:"bytes,4,rep,name=sign_offs,json=signOffs,proto3" json:"sign_offs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1469,6 +1471,59 @@ func (x *ListTwinsResponse) GetHeight() uint64 {
 	return 0
 }
 
+func (x *ListTwinsResponse) GetSignOffs() []*TwinSignOffs {
+	if x != nil {
+		return x.SignOffs
+	}
+	return nil
+}
+
+// The sign-offs of a twin that have one of the parties asked for.
+type TwinSignOffs struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the order of path.
+	SignOffs      []*SignOff `protobuf:"bytes,1,rep,name=sign_offs,json=signOffs,proto3" json:"sign_offs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TwinSignOffs) Reset() {
+	*x = TwinSignOffs{}
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TwinSignOffs) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TwinSignOffs) ProtoMessage() {}
+
+func (x *TwinSignOffs) ProtoReflect() protoreflect.Message {
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TwinSignOffs.ProtoReflect.Descriptor instead.
+func (*TwinSignOffs) Descriptor() ([]byte, []int) {
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *TwinSignOffs) GetSignOffs() []*SignOff {
+	if x != nil {
+		return x.SignOffs
+	}
+	return nil
+}
+
 // Asks for a page of a twin's history.
 type GetHistoryRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1484,7 +1539,7 @@ type GetHistoryRequest struct {
 
 func (x *GetHistoryRequest) Reset() {
 	*x = GetHistoryRequest{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[16]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1496,7 +1551,7 @@ func (x *GetHistoryRequest) String() string {
 func (*GetHistoryRequest) ProtoMessage() {}
 
 func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[16]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1509,7 +1564,7 @@ func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GetHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{16}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetHistoryRequest) GetTwinId() string {
@@ -1549,7 +1604,7 @@ type GetHistoryResponse struct {
 
 func (x *GetHistoryResponse) Reset() {
 	*x = GetHistoryResponse{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[17]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1561,7 +1616,7 @@ func (x *GetHistoryResponse) String() string {
 func (*GetHistoryResponse) ProtoMessage() {}
 
 func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[17]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1574,7 +1629,7 @@ func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GetHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{17}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetHistoryResponse) GetUpdates() []*TwinUpdate {
@@ -1619,7 +1674,7 @@ type GetTotalsRequest struct {
 
 func (x *GetTotalsRequest) Reset() {
 	*x = GetTotalsRequest{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[18]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1631,7 +1686,7 @@ func (x *GetTotalsRequest) String() string {
 func (*GetTotalsRequest) ProtoMessage() {}
 
 func (x *GetTotalsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[18]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1644,7 +1699,7 @@ func (x *GetTotalsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTotalsRequest.ProtoReflect.Descriptor instead.
 func (*GetTotalsRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{18}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetTotalsRequest) GetTwinId() string {
@@ -1722,7 +1777,7 @@ type Totals struct {
 
 func (x *Totals) Reset() {
 	*x = Totals{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[19]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1734,7 +1789,7 @@ func (x *Totals) String() string {
 func (*Totals) ProtoMessage() {}
 
 func (x *Totals) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[19]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1747,7 +1802,7 @@ func (x *Totals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Totals.ProtoReflect.Descriptor instead.
 func (*Totals) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{19}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Totals) GetFromUs() int64 {
@@ -1847,7 +1902,7 @@ type GetTotalsResponse struct {
 
 func (x *GetTotalsResponse) Reset() {
 	*x = GetTotalsResponse{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[20]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1859,7 +1914,7 @@ func (x *GetTotalsResponse) String() string {
 func (*GetTotalsResponse) ProtoMessage() {}
 
 func (x *GetTotalsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[20]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1872,7 +1927,7 @@ func (x *GetTotalsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTotalsResponse.ProtoReflect.Descriptor instead.
 func (*GetTotalsResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{20}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetTotalsResponse) GetTotals() []*Totals {
@@ -1908,7 +1963,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[21]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1920,7 +1975,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[21]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1933,7 +1988,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{21}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *TraceRequest) GetTwinId() string {
@@ -1988,7 +2043,7 @@ type TracedTwin struct {
 
 func (x *TracedTwin) Reset() {
 	*x = TracedTwin{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[22]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2000,7 +2055,7 @@ func (x *TracedTwin) String() string {
 func (*TracedTwin) ProtoMessage() {}
 
 func (x *TracedTwin) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[22]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2013,7 +2068,7 @@ func (x *TracedTwin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TracedTwin.ProtoReflect.Descriptor instead.
 func (*TracedTwin) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{22}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TracedTwin) GetTwinId() string {
@@ -2059,7 +2114,7 @@ type TracedRelationship struct {
 
 func (x *TracedRelationship) Reset() {
 	*x = TracedRelationship{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[23]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2071,7 +2126,7 @@ func (x *TracedRelationship) String() string {
 func (*TracedRelationship) ProtoMessage() {}
 
 func (x *TracedRelationship) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[23]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2084,7 +2139,7 @@ func (x *TracedRelationship) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TracedRelationship.ProtoReflect.Descriptor instead.
 func (*TracedRelationship) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{23}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *TracedRelationship) GetSourceId() string {
@@ -2125,7 +2180,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[24]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2137,7 +2192,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[24]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2150,7 +2205,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{24}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *TraceResponse) GetTwins() []*TracedTwin {
@@ -2196,7 +2251,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[25]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2208,7 +2263,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[25]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2221,7 +2276,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{25}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *WatchRequest) GetTwinIds() []string {
@@ -2260,7 +2315,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[26]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2272,7 +2327,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[26]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2285,7 +2340,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{26}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *WatchResponse) GetUpdates() []*TwinUpdate {
@@ -2313,7 +2368,7 @@ type GetAccessRequest struct {
 
 func (x *GetAccessRequest) Reset() {
 	*x = GetAccessRequest{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[27]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2325,7 +2380,7 @@ func (x *GetAccessRequest) String() string {
 func (*GetAccessRequest) ProtoMessage() {}
 
 func (x *GetAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[27]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2338,7 +2393,7 @@ func (x *GetAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAccessRequest.ProtoReflect.Descriptor instead.
 func (*GetAccessRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{27}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetAccessRequest) GetTwinId() string {
@@ -2370,7 +2425,7 @@ type GetAccessResponse struct {
 
 func (x *GetAccessResponse) Reset() {
 	*x = GetAccessResponse{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[28]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2382,7 +2437,7 @@ func (x *GetAccessResponse) String() string {
 func (*GetAccessResponse) ProtoMessage() {}
 
 func (x *GetAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[28]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2395,7 +2450,7 @@ func (x *GetAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAccessResponse.ProtoReflect.Descriptor instead.
 func (*GetAccessResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{28}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetAccessResponse) GetOwner() string {
@@ -2453,7 +2508,7 @@ type FleetRule struct {
 
 func (x *FleetRule) Reset() {
 	*x = FleetRule{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[29]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2465,7 +2520,7 @@ func (x *FleetRule) String() string {
 func (*FleetRule) ProtoMessage() {}
 
 func (x *FleetRule) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[29]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2478,7 +2533,7 @@ func (x *FleetRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetRule.ProtoReflect.Descriptor instead.
 func (*FleetRule) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{29}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *FleetRule) GetModel() string {
@@ -2506,7 +2561,7 @@ type GetFleetRulesRequest struct {
 
 func (x *GetFleetRulesRequest) Reset() {
 	*x = GetFleetRulesRequest{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[30]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2518,7 +2573,7 @@ func (x *GetFleetRulesRequest) String() string {
 func (*GetFleetRulesRequest) ProtoMessage() {}
 
 func (x *GetFleetRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[30]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2531,7 +2586,7 @@ func (x *GetFleetRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFleetRulesRequest.ProtoReflect.Descriptor instead.
 func (*GetFleetRulesRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{30}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GetFleetRulesRequest) GetMember() string {
@@ -2554,7 +2609,7 @@ type GetFleetRulesResponse struct {
 
 func (x *GetFleetRulesResponse) Reset() {
 	*x = GetFleetRulesResponse{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[31]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2566,7 +2621,7 @@ func (x *GetFleetRulesResponse) String() string {
 func (*GetFleetRulesResponse) ProtoMessage() {}
 
 func (x *GetFleetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[31]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2579,7 +2634,7 @@ func (x *GetFleetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFleetRulesResponse.ProtoReflect.Descriptor instead.
 func (*GetFleetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{31}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetFleetRulesResponse) GetRules() []*FleetRule {
@@ -2611,7 +2666,7 @@ type ExplainAccessRequest struct {
 
 func (x *ExplainAccessRequest) Reset() {
 	*x = ExplainAccessRequest{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[32]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2623,7 +2678,7 @@ func (x *ExplainAccessRequest) String() string {
 func (*ExplainAccessRequest) ProtoMessage() {}
 
 func (x *ExplainAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[32]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2636,7 +2691,7 @@ func (x *ExplainAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainAccessRequest.ProtoReflect.Descriptor instead.
 func (*ExplainAccessRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{32}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ExplainAccessRequest) GetTwinId() string {
@@ -2681,7 +2736,7 @@ type AccessDecision struct {
 
 func (x *AccessDecision) Reset() {
 	*x = AccessDecision{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[33]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2693,7 +2748,7 @@ func (x *AccessDecision) String() string {
 func (*AccessDecision) ProtoMessage() {}
 
 func (x *AccessDecision) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[33]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2706,7 +2761,7 @@ func (x *AccessDecision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessDecision.ProtoReflect.Descriptor instead.
 func (*AccessDecision) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{33}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AccessDecision) GetPermission() Permission {
@@ -2765,7 +2820,7 @@ type ExplainAccessResponse struct {
 
 func (x *ExplainAccessResponse) Reset() {
 	*x = ExplainAccessResponse{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[34]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2777,7 +2832,7 @@ func (x *ExplainAccessResponse) String() string {
 func (*ExplainAccessResponse) ProtoMessage() {}
 
 func (x *ExplainAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[34]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2790,7 +2845,7 @@ func (x *ExplainAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainAccessResponse.ProtoReflect.Descriptor instead.
 func (*ExplainAccessResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{34}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ExplainAccessResponse) GetDecisions() []*AccessDecision {
@@ -2820,7 +2875,7 @@ type TwinMove struct {
 
 func (x *TwinMove) Reset() {
 	*x = TwinMove{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[35]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2832,7 +2887,7 @@ func (x *TwinMove) String() string {
 func (*TwinMove) ProtoMessage() {}
 
 func (x *TwinMove) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[35]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2845,7 +2900,7 @@ func (x *TwinMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TwinMove.ProtoReflect.Descriptor instead.
 func (*TwinMove) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{35}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *TwinMove) GetOwner() string {
@@ -2880,7 +2935,7 @@ type GetTwinRulesRequest struct {
 
 func (x *GetTwinRulesRequest) Reset() {
 	*x = GetTwinRulesRequest{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[36]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2892,7 +2947,7 @@ func (x *GetTwinRulesRequest) String() string {
 func (*GetTwinRulesRequest) ProtoMessage() {}
 
 func (x *GetTwinRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[36]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2905,7 +2960,7 @@ func (x *GetTwinRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTwinRulesRequest.ProtoReflect.Descriptor instead.
 func (*GetTwinRulesRequest) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{36}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GetTwinRulesRequest) GetTwinId() string {
@@ -2953,7 +3008,7 @@ type FanOutProgress struct {
 
 func (x *FanOutProgress) Reset() {
 	*x = FanOutProgress{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[37]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2965,7 +3020,7 @@ func (x *FanOutProgress) String() string {
 func (*FanOutProgress) ProtoMessage() {}
 
 func (x *FanOutProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[37]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2978,7 +3033,7 @@ func (x *FanOutProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FanOutProgress.ProtoReflect.Descriptor instead.
 func (*FanOutProgress) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{37}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *FanOutProgress) GetDone() uint64 {
@@ -3026,7 +3081,7 @@ type TwinRule struct {
 
 func (x *TwinRule) Reset() {
 	*x = TwinRule{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[38]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3038,7 +3093,7 @@ func (x *TwinRule) String() string {
 func (*TwinRule) ProtoMessage() {}
 
 func (x *TwinRule) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[38]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3051,7 +3106,7 @@ func (x *TwinRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TwinRule.ProtoReflect.Descriptor instead.
 func (*TwinRule) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{38}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *TwinRule) GetVersion() string {
@@ -3100,7 +3155,7 @@ type GetTwinRulesResponse struct {
 
 func (x *GetTwinRulesResponse) Reset() {
 	*x = GetTwinRulesResponse{}
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[39]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3112,7 +3167,7 @@ func (x *GetTwinRulesResponse) String() string {
 func (*GetTwinRulesResponse) ProtoMessage() {}
 
 func (x *GetTwinRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_twinledger_v1_twin_service_proto_msgTypes[39]
+	mi := &file_twinledger_v1_twin_service_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3125,7 +3180,7 @@ func (x *GetTwinRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTwinRulesResponse.ProtoReflect.Descriptor instead.
 func (*GetTwinRulesResponse) Descriptor() ([]byte, []int) {
-	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{39}
+	return file_twinledger_v1_twin_service_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *GetTwinRulesResponse) GetRules() []*TwinRule {
@@ -3259,7 +3314,7 @@ const file_twinledger_v1_twin_service_proto_rawDesc = "" +
 	"\x0fGetTwinsRequest\x129\n" +
 	"\brequests\x18\x01 \x03(\v2\x1d.twinledger.v1.GetTwinRequestR\brequests\"P\n" +
 	"\x10GetTwinsResponse\x12<\n" +
-	"\tresponses\x18\x01 \x03(\v2\x1e.twinledger.v1.GetTwinResponseR\tresponses\"\xd5\x01\n" +
+	"\tresponses\x18\x01 \x03(\v2\x1e.twinledger.v1.GetTwinResponseR\tresponses\"\xd9\x01\n" +
 	"\x10ListTwinsRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
@@ -3267,12 +3322,15 @@ const file_twinledger_v1_twin_service_proto_rawDesc = "" +
 	"\vonly_active\x18\x04 \x01(\bR\n" +
 	"onlyActive\x12\x1b\n" +
 	"\tpage_size\x18\x05 \x01(\rR\bpageSize\x12\x19\n" +
-	"\bafter_id\x18\x06 \x01(\tR\aafterId\x12$\n" +
-	"\x0esign_off_party\x18\a \x01(\tR\fsignOffParty\"z\n" +
+	"\bafter_id\x18\x06 \x01(\tR\aafterId\x12(\n" +
+	"\x10sign_off_parties\x18\a \x03(\tR\x0esignOffParties\"\xb4\x01\n" +
 	"\x11ListTwinsResponse\x12)\n" +
 	"\x05twins\x18\x01 \x03(\v2\x13.twinledger.v1.TwinR\x05twins\x12\"\n" +
 	"\rnext_after_id\x18\x02 \x01(\tR\vnextAfterId\x12\x16\n" +
-	"\x06height\x18\x03 \x01(\x04R\x06height\"n\n" +
+	"\x06height\x18\x03 \x01(\x04R\x06height\x128\n" +
+	"\tsign_offs\x18\x04 \x03(\v2\x1b.twinledger.v1.TwinSignOffsR\bsignOffs\"C\n" +
+	"\fTwinSignOffs\x123\n" +
+	"\tsign_offs\x18\x01 \x03(\v2\x16.twinledger.v1.SignOffR\bsignOffs\"n\n" +
 	"\x11GetHistoryRequest\x12\x17\n" +
 	"\atwin_id\x18\x01 \x01(\tR\x06twinId\x12#\n" +
 	"\rafter_version\x18\x02 \x01(\x04R\fafterVersion\x12\x1b\n" +
@@ -3431,7 +3489,7 @@ func file_twinledger_v1_twin_service_proto_rawDescGZIP() []byte {
 }
 
 var file_twinledger_v1_twin_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_twinledger_v1_twin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_twinledger_v1_twin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_twinledger_v1_twin_service_proto_goTypes = []any{
 	(Direction)(0),                // 0: twinledger.v1.Direction
 	(Ground)(0),                   // 1: twinledger.v1.Ground
@@ -3451,48 +3509,49 @@ var file_twinledger_v1_twin_service_proto_goTypes = []any{
 	(*GetTwinsResponse)(nil),      // 15: twinledger.v1.GetTwinsResponse
 	(*ListTwinsRequest)(nil),      // 16: twinledger.v1.ListTwinsRequest
 	(*ListTwinsResponse)(nil),     // 17: twinledger.v1.ListTwinsResponse
-	(*GetHistoryRequest)(nil),     // 18: twinledger.v1.GetHistoryRequest
-	(*GetHistoryResponse)(nil),    // 19: twinledger.v1.GetHistoryResponse
-	(*GetTotalsRequest)(nil),      // 20: twinledger.v1.GetTotalsRequest
-	(*Totals)(nil),                // 21: twinledger.v1.Totals
-	(*GetTotalsResponse)(nil),     // 22: twinledger.v1.GetTotalsResponse
-	(*TraceRequest)(nil),          // 23: twinledger.v1.TraceRequest
-	(*TracedTwin)(nil),            // 24: twinledger.v1.TracedTwin
-	(*TracedRelationship)(nil),    // 25: twinledger.v1.TracedRelationship
-	(*TraceResponse)(nil),         // 26: twinledger.v1.TraceResponse
-	(*WatchRequest)(nil),          // 27: twinledger.v1.WatchRequest
-	(*WatchResponse)(nil),         // 28: twinledger.v1.WatchResponse
-	(*GetAccessRequest)(nil),      // 29: twinledger.v1.GetAccessRequest
-	(*GetAccessResponse)(nil),     // 30: twinledger.v1.GetAccessResponse
-	(*FleetRule)(nil),             // 31: twinledger.v1.FleetRule
-	(*GetFleetRulesRequest)(nil),  // 32: twinledger.v1.GetFleetRulesRequest
-	(*GetFleetRulesResponse)(nil), // 33: twinledger.v1.GetFleetRulesResponse
-	(*ExplainAccessRequest)(nil),  // 34: twinledger.v1.ExplainAccessRequest
-	(*AccessDecision)(nil),        // 35: twinledger.v1.AccessDecision
-	(*ExplainAccessResponse)(nil), // 36: twinledger.v1.ExplainAccessResponse
-	(*TwinMove)(nil),              // 37: twinledger.v1.TwinMove
-	(*GetTwinRulesRequest)(nil),   // 38: twinledger.v1.GetTwinRulesRequest
-	(*FanOutProgress)(nil),        // 39: twinledger.v1.FanOutProgress
-	(*TwinRule)(nil),              // 40: twinledger.v1.TwinRule
-	(*GetTwinRulesResponse)(nil),  // 41: twinledger.v1.GetTwinRulesResponse
-	(Section)(0),                  // 42: twinledger.v1.Section
-	(*Value)(nil),                 // 43: twinledger.v1.Value
-	(*Operation)(nil),             // 44: twinledger.v1.Operation
-	(*AccessRule)(nil),            // 45: twinledger.v1.AccessRule
+	(*TwinSignOffs)(nil),          // 18: twinledger.v1.TwinSignOffs
+	(*GetHistoryRequest)(nil),     // 19: twinledger.v1.GetHistoryRequest
+	(*GetHistoryResponse)(nil),    // 20: twinledger.v1.GetHistoryResponse
+	(*GetTotalsRequest)(nil),      // 21: twinledger.v1.GetTotalsRequest
+	(*Totals)(nil),                // 22: twinledger.v1.Totals
+	(*GetTotalsResponse)(nil),     // 23: twinledger.v1.GetTotalsResponse
+	(*TraceRequest)(nil),          // 24: twinledger.v1.TraceRequest
+	(*TracedTwin)(nil),            // 25: twinledger.v1.TracedTwin
+	(*TracedRelationship)(nil),    // 26: twinledger.v1.TracedRelationship
+	(*TraceResponse)(nil),         // 27: twinledger.v1.TraceResponse
+	(*WatchRequest)(nil),          // 28: twinledger.v1.WatchRequest
+	(*WatchResponse)(nil),         // 29: twinledger.v1.WatchResponse
+	(*GetAccessRequest)(nil),      // 30: twinledger.v1.GetAccessRequest
+	(*GetAccessResponse)(nil),     // 31: twinledger.v1.GetAccessResponse
+	(*FleetRule)(nil),             // 32: twinledger.v1.FleetRule
+	(*GetFleetRulesRequest)(nil),  // 33: twinledger.v1.GetFleetRulesRequest
+	(*GetFleetRulesResponse)(nil), // 34: twinledger.v1.GetFleetRulesResponse
+	(*ExplainAccessRequest)(nil),  // 35: twinledger.v1.ExplainAccessRequest
+	(*AccessDecision)(nil),        // 36: twinledger.v1.AccessDecision
+	(*ExplainAccessResponse)(nil), // 37: twinledger.v1.ExplainAccessResponse
+	(*TwinMove)(nil),              // 38: twinledger.v1.TwinMove
+	(*GetTwinRulesRequest)(nil),   // 39: twinledger.v1.GetTwinRulesRequest
+	(*FanOutProgress)(nil),        // 40: twinledger.v1.FanOutProgress
+	(*TwinRule)(nil),              // 41: twinledger.v1.TwinRule
+	(*GetTwinRulesResponse)(nil),  // 42: twinledger.v1.GetTwinRulesResponse
+	(Section)(0),                  // 43: twinledger.v1.Section
+	(*Value)(nil),                 // 44: twinledger.v1.Value
+	(*Operation)(nil),             // 45: twinledger.v1.Operation
 	(*SignOff)(nil),               // 46: twinledger.v1.SignOff
-	(Permission)(0),               // 47: twinledger.v1.Permission
+	(*AccessRule)(nil),            // 47: twinledger.v1.AccessRule
+	(Permission)(0),               // 48: twinledger.v1.Permission
 }
 var file_twinledger_v1_twin_service_proto_depIdxs = []int32{
 	2,  // 0: twinledger.v1.Origin.cursor:type_name -> twinledger.v1.Cursor
-	42, // 1: twinledger.v1.Property.section:type_name -> twinledger.v1.Section
-	43, // 2: twinledger.v1.Property.value:type_name -> twinledger.v1.Value
+	43, // 1: twinledger.v1.Property.section:type_name -> twinledger.v1.Section
+	44, // 2: twinledger.v1.Property.value:type_name -> twinledger.v1.Value
 	3,  // 3: twinledger.v1.Property.origin:type_name -> twinledger.v1.Origin
 	3,  // 4: twinledger.v1.Relationship.origin:type_name -> twinledger.v1.Origin
-	43, // 5: twinledger.v1.Relationship.properties:type_name -> twinledger.v1.Value
-	43, // 6: twinledger.v1.Series.value:type_name -> twinledger.v1.Value
+	44, // 5: twinledger.v1.Relationship.properties:type_name -> twinledger.v1.Value
+	44, // 6: twinledger.v1.Series.value:type_name -> twinledger.v1.Value
 	3,  // 7: twinledger.v1.Series.origin:type_name -> twinledger.v1.Origin
-	43, // 8: twinledger.v1.Command.value:type_name -> twinledger.v1.Value
-	43, // 9: twinledger.v1.Command.result:type_name -> twinledger.v1.Value
+	44, // 8: twinledger.v1.Command.value:type_name -> twinledger.v1.Value
+	44, // 9: twinledger.v1.Command.result:type_name -> twinledger.v1.Value
 	3,  // 10: twinledger.v1.Command.origin:type_name -> twinledger.v1.Origin
 	3,  // 11: twinledger.v1.ContentRecord.origin:type_name -> twinledger.v1.Origin
 	9,  // 12: twinledger.v1.ContentRecord.holders:type_name -> twinledger.v1.ContentHolder
@@ -3502,63 +3561,65 @@ var file_twinledger_v1_twin_service_proto_depIdxs = []int32{
 	6,  // 16: twinledger.v1.Twin.series:type_name -> twinledger.v1.Series
 	7,  // 17: twinledger.v1.Twin.commands:type_name -> twinledger.v1.Command
 	8,  // 18: twinledger.v1.Twin.contents:type_name -> twinledger.v1.ContentRecord
-	44, // 19: twinledger.v1.TwinUpdate.operation:type_name -> twinledger.v1.Operation
+	45, // 19: twinledger.v1.TwinUpdate.operation:type_name -> twinledger.v1.Operation
 	3,  // 20: twinledger.v1.TwinUpdate.origin:type_name -> twinledger.v1.Origin
 	10, // 21: twinledger.v1.GetTwinResponse.twin:type_name -> twinledger.v1.Twin
 	12, // 22: twinledger.v1.GetTwinsRequest.requests:type_name -> twinledger.v1.GetTwinRequest
 	13, // 23: twinledger.v1.GetTwinsResponse.responses:type_name -> twinledger.v1.GetTwinResponse
 	10, // 24: twinledger.v1.ListTwinsResponse.twins:type_name -> twinledger.v1.Twin
-	11, // 25: twinledger.v1.GetHistoryResponse.updates:type_name -> twinledger.v1.TwinUpdate
-	43, // 26: twinledger.v1.Totals.min:type_name -> twinledger.v1.Value
-	43, // 27: twinledger.v1.Totals.max:type_name -> twinledger.v1.Value
-	21, // 28: twinledger.v1.GetTotalsResponse.totals:type_name -> twinledger.v1.Totals
-	0,  // 29: twinledger.v1.TraceRequest.direction:type_name -> twinledger.v1.Direction
-	24, // 30: twinledger.v1.TraceResponse.twins:type_name -> twinledger.v1.TracedTwin
-	25, // 31: twinledger.v1.TraceResponse.relationships:type_name -> twinledger.v1.TracedRelationship
-	2,  // 32: twinledger.v1.WatchRequest.after:type_name -> twinledger.v1.Cursor
-	11, // 33: twinledger.v1.WatchResponse.updates:type_name -> twinledger.v1.TwinUpdate
-	2,  // 34: twinledger.v1.WatchResponse.cursor:type_name -> twinledger.v1.Cursor
-	45, // 35: twinledger.v1.GetAccessResponse.rules:type_name -> twinledger.v1.AccessRule
-	46, // 36: twinledger.v1.GetAccessResponse.sign_offs:type_name -> twinledger.v1.SignOff
-	31, // 37: twinledger.v1.GetAccessResponse.fleet_rules:type_name -> twinledger.v1.FleetRule
-	45, // 38: twinledger.v1.FleetRule.rule:type_name -> twinledger.v1.AccessRule
-	31, // 39: twinledger.v1.GetFleetRulesResponse.rules:type_name -> twinledger.v1.FleetRule
-	47, // 40: twinledger.v1.AccessDecision.permission:type_name -> twinledger.v1.Permission
-	1,  // 41: twinledger.v1.AccessDecision.ground:type_name -> twinledger.v1.Ground
-	45, // 42: twinledger.v1.AccessDecision.rule:type_name -> twinledger.v1.AccessRule
-	46, // 43: twinledger.v1.AccessDecision.sign_offs:type_name -> twinledger.v1.SignOff
-	35, // 44: twinledger.v1.ExplainAccessResponse.decisions:type_name -> twinledger.v1.AccessDecision
-	37, // 45: twinledger.v1.GetTwinRulesRequest.moves:type_name -> twinledger.v1.TwinMove
-	39, // 46: twinledger.v1.TwinRule.progress:type_name -> twinledger.v1.FanOutProgress
-	40, // 47: twinledger.v1.GetTwinRulesResponse.rules:type_name -> twinledger.v1.TwinRule
-	40, // 48: twinledger.v1.GetTwinRulesResponse.hidden_readers:type_name -> twinledger.v1.TwinRule
-	12, // 49: twinledger.v1.TwinService.GetTwin:input_type -> twinledger.v1.GetTwinRequest
-	14, // 50: twinledger.v1.TwinService.GetTwins:input_type -> twinledger.v1.GetTwinsRequest
-	16, // 51: twinledger.v1.TwinService.ListTwins:input_type -> twinledger.v1.ListTwinsRequest
-	18, // 52: twinledger.v1.TwinService.GetHistory:input_type -> twinledger.v1.GetHistoryRequest
-	20, // 53: twinledger.v1.TwinService.GetTotals:input_type -> twinledger.v1.GetTotalsRequest
-	23, // 54: twinledger.v1.TwinService.Trace:input_type -> twinledger.v1.TraceRequest
-	27, // 55: twinledger.v1.TwinService.Watch:input_type -> twinledger.v1.WatchRequest
-	29, // 56: twinledger.v1.TwinService.GetAccess:input_type -> twinledger.v1.GetAccessRequest
-	34, // 57: twinledger.v1.TwinService.ExplainAccess:input_type -> twinledger.v1.ExplainAccessRequest
-	32, // 58: twinledger.v1.TwinService.GetFleetRules:input_type -> twinledger.v1.GetFleetRulesRequest
-	38, // 59: twinledger.v1.TwinService.GetTwinRules:input_type -> twinledger.v1.GetTwinRulesRequest
-	13, // 60: twinledger.v1.TwinService.GetTwin:output_type -> twinledger.v1.GetTwinResponse
-	15, // 61: twinledger.v1.TwinService.GetTwins:output_type -> twinledger.v1.GetTwinsResponse
-	17, // 62: twinledger.v1.TwinService.ListTwins:output_type -> twinledger.v1.ListTwinsResponse
-	19, // 63: twinledger.v1.TwinService.GetHistory:output_type -> twinledger.v1.GetHistoryResponse
-	22, // 64: twinledger.v1.TwinService.GetTotals:output_type -> twinledger.v1.GetTotalsResponse
-	26, // 65: twinledger.v1.TwinService.Trace:output_type -> twinledger.v1.TraceResponse
-	28, // 66: twinledger.v1.TwinService.Watch:output_type -> twinledger.v1.WatchResponse
-	30, // 67: twinledger.v1.TwinService.GetAccess:output_type -> twinledger.v1.GetAccessResponse
-	36, // 68: twinledger.v1.TwinService.ExplainAccess:output_type -> twinledger.v1.ExplainAccessResponse
-	33, // 69: twinledger.v1.TwinService.GetFleetRules:output_type -> twinledger.v1.GetFleetRulesResponse
-	41, // 70: twinledger.v1.TwinService.GetTwinRules:output_type -> twinledger.v1.GetTwinRulesResponse
-	60, // [60:71] is the sub-list for method output_type
-	49, // [49:60] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	18, // 25: twinledger.v1.ListTwinsResponse.sign_offs:type_name -> twinledger.v1.TwinSignOffs
+	46, // 26: twinledger.v1.TwinSignOffs.sign_offs:type_name -> twinledger.v1.SignOff
+	11, // 27: twinledger.v1.GetHistoryResponse.updates:type_name -> twinledger.v1.TwinUpdate
+	44, // 28: twinledger.v1.Totals.min:type_name -> twinledger.v1.Value
+	44, // 29: twinledger.v1.Totals.max:type_name -> twinledger.v1.Value
+	22, // 30: twinledger.v1.GetTotalsResponse.totals:type_name -> twinledger.v1.Totals
+	0,  // 31: twinledger.v1.TraceRequest.direction:type_name -> twinledger.v1.Direction
+	25, // 32: twinledger.v1.TraceResponse.twins:type_name -> twinledger.v1.TracedTwin
+	26, // 33: twinledger.v1.TraceResponse.relationships:type_name -> twinledger.v1.TracedRelationship
+	2,  // 34: twinledger.v1.WatchRequest.after:type_name -> twinledger.v1.Cursor
+	11, // 35: twinledger.v1.WatchResponse.updates:type_name -> twinledger.v1.TwinUpdate
+	2,  // 36: twinledger.v1.WatchResponse.cursor:type_name -> twinledger.v1.Cursor
+	47, // 37: twinledger.v1.GetAccessResponse.rules:type_name -> twinledger.v1.AccessRule
+	46, // 38: twinledger.v1.GetAccessResponse.sign_offs:type_name -> twinledger.v1.SignOff
+	32, // 39: twinledger.v1.GetAccessResponse.fleet_rules:type_name -> twinledger.v1.FleetRule
+	47, // 40: twinledger.v1.FleetRule.rule:type_name -> twinledger.v1.AccessRule
+	32, // 41: twinledger.v1.GetFleetRulesResponse.rules:type_name -> twinledger.v1.FleetRule
+	48, // 42: twinledger.v1.AccessDecision.permission:type_name -> twinledger.v1.Permission
+	1,  // 43: twinledger.v1.AccessDecision.ground:type_name -> twinledger.v1.Ground
+	47, // 44: twinledger.v1.AccessDecision.rule:type_name -> twinledger.v1.AccessRule
+	46, // 45: twinledger.v1.AccessDecision.sign_offs:type_name -> twinledger.v1.SignOff
+	36, // 46: twinledger.v1.ExplainAccessResponse.decisions:type_name -> twinledger.v1.AccessDecision
+	38, // 47: twinledger.v1.GetTwinRulesRequest.moves:type_name -> twinledger.v1.TwinMove
+	40, // 48: twinledger.v1.TwinRule.progress:type_name -> twinledger.v1.FanOutProgress
+	41, // 49: twinledger.v1.GetTwinRulesResponse.rules:type_name -> twinledger.v1.TwinRule
+	41, // 50: twinledger.v1.GetTwinRulesResponse.hidden_readers:type_name -> twinledger.v1.TwinRule
+	12, // 51: twinledger.v1.TwinService.GetTwin:input_type -> twinledger.v1.GetTwinRequest
+	14, // 52: twinledger.v1.TwinService.GetTwins:input_type -> twinledger.v1.GetTwinsRequest
+	16, // 53: twinledger.v1.TwinService.ListTwins:input_type -> twinledger.v1.ListTwinsRequest
+	19, // 54: twinledger.v1.TwinService.GetHistory:input_type -> twinledger.v1.GetHistoryRequest
+	21, // 55: twinledger.v1.TwinService.GetTotals:input_type -> twinledger.v1.GetTotalsRequest
+	24, // 56: twinledger.v1.TwinService.Trace:input_type -> twinledger.v1.TraceRequest
+	28, // 57: twinledger.v1.TwinService.Watch:input_type -> twinledger.v1.WatchRequest
+	30, // 58: twinledger.v1.TwinService.GetAccess:input_type -> twinledger.v1.GetAccessRequest
+	35, // 59: twinledger.v1.TwinService.ExplainAccess:input_type -> twinledger.v1.ExplainAccessRequest
+	33, // 60: twinledger.v1.TwinService.GetFleetRules:input_type -> twinledger.v1.GetFleetRulesRequest
+	39, // 61: twinledger.v1.TwinService.GetTwinRules:input_type -> twinledger.v1.GetTwinRulesRequest
+	13, // 62: twinledger.v1.TwinService.GetTwin:output_type -> twinledger.v1.GetTwinResponse
+	15, // 63: twinledger.v1.TwinService.GetTwins:output_type -> twinledger.v1.GetTwinsResponse
+	17, // 64: twinledger.v1.TwinService.ListTwins:output_type -> twinledger.v1.ListTwinsResponse
+	20, // 65: twinledger.v1.TwinService.GetHistory:output_type -> twinledger.v1.GetHistoryResponse
+	23, // 66: twinledger.v1.TwinService.GetTotals:output_type -> twinledger.v1.GetTotalsResponse
+	27, // 67: twinledger.v1.TwinService.Trace:output_type -> twinledger.v1.TraceResponse
+	29, // 68: twinledger.v1.TwinService.Watch:output_type -> twinledger.v1.WatchResponse
+	31, // 69: twinledger.v1.TwinService.GetAccess:output_type -> twinledger.v1.GetAccessResponse
+	37, // 70: twinledger.v1.TwinService.ExplainAccess:output_type -> twinledger.v1.ExplainAccessResponse
+	34, // 71: twinledger.v1.TwinService.GetFleetRules:output_type -> twinledger.v1.GetFleetRulesResponse
+	42, // 72: twinledger.v1.TwinService.GetTwinRules:output_type -> twinledger.v1.GetTwinRulesResponse
+	62, // [62:73] is the sub-list for method output_type
+	51, // [51:62] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_twinledger_v1_twin_service_proto_init() }
@@ -3577,7 +3638,7 @@ func file_twinledger_v1_twin_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_twinledger_v1_twin_service_proto_rawDesc), len(file_twinledger_v1_twin_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -9,7 +9,7 @@ from twinledger.cli.consortium.rendering import (
     print_proposals,
     replacement_warnings,
 )
-from twinledger.client.governing.risks import plan_warnings, quorum_warnings
+from twinledger.client.governing.risks import certifying_warnings, plan_warnings, quorum_warnings
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import (
@@ -143,3 +143,11 @@ def test_a_plan_warns_when_fewer_lost_members_would_end_certifying() -> None:
     (warning,) = warned(6)
     assert warning.startswith("Once 2 members are gone for good")
     assert warning.endswith("Without it that takes 3.")
+
+
+def test_the_submitter_of_evidence_learns_if_too_few_are_left_to_certify() -> None:
+    consortium = World.of(4).consortium
+    nodes = [node.node_id for _, node in consortium.nodes]
+    assert certifying_warnings(consortium, nodes[:3]) == []
+    (warning,) = certifying_warnings(consortium, nodes[:2])
+    assert warning.startswith("3 nodes must certify, and 2 can now")

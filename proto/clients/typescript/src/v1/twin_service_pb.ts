@@ -18,7 +18,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file twinledger/v1/twin_service.proto.
  */
 export const file_twinledger_v1_twin_service: GenFile = /*@__PURE__*/
-  fileDesc("CiB0d2lubGVkZ2VyL3YxL3R3aW5fc2VydmljZS5wcm90bxINdHdpbmxlZGdlci52MSInCgZDdXJzb3ISDgoGaGVpZ2h0GAEgASgEEg0KBWluZGV4GAIgASgNIp8BCgZPcmlnaW4SFgoOdHJhbnNhY3Rpb25faWQYASABKAwSDwoHYXV0aG9ycxgCIAMoCRIbCg5vYnNlcnZlZF9hdF91cxgDIAEoA0gAiAEBEhUKDWJsb2NrX3RpbWVfdXMYBCABKAMSJQoGY3Vyc29yGAUgASgLMhUudHdpbmxlZGdlci52MS5DdXJzb3JCEQoPX29ic2VydmVkX2F0X3VzIo0BCghQcm9wZXJ0eRIMCgRwYXRoGAEgASgJEicKB3NlY3Rpb24YAiABKA4yFi50d2lubGVkZ2VyLnYxLlNlY3Rpb24SIwoFdmFsdWUYAyABKAsyFC50d2lubGVkZ2VyLnYxLlZhbHVlEiUKBm9yaWdpbhgEIAEoCzIVLnR3aW5sZWRnZXIudjEuT3JpZ2luIoABCgxSZWxhdGlvbnNoaXASDAoEbmFtZRgBIAEoCRIRCgl0YXJnZXRfaWQYAiABKAkSJQoGb3JpZ2luGAMgASgLMhUudHdpbmxlZGdlci52MS5PcmlnaW4SKAoKcHJvcGVydGllcxgEIAEoCzIULnR3aW5sZWRnZXIudjEuVmFsdWUimQEKBlNlcmllcxIMCgRuYW1lGAEgASgJEg0KBWNvdW50GAIgASgEEhMKC2VhcmxpZXN0X3VzGAMgASgDEhEKCWxhdGVzdF91cxgEIAEoAxIjCgV2YWx1ZRgFIAEoCzIULnR3aW5sZWRnZXIudjEuVmFsdWUSJQoGb3JpZ2luGAYgASgLMhUudHdpbmxlZGdlci52MS5PcmlnaW4i7wEKB0NvbW1hbmQSDgoGbnVtYmVyGAEgASgEEgwKBG5hbWUYAiABKAkSIwoFdmFsdWUYAyABKAsyFC50d2lubGVkZ2VyLnYxLlZhbHVlEg4KBnNlbmRlchgEIAEoCRITCgtkZWFkbGluZV91cxgFIAEoAxIOCgZkZXZpY2UYBiABKAkSEAoIYW5zd2VyZWQYByABKAgSJAoGcmVzdWx0GAggASgLMhQudHdpbmxlZGdlci52MS5WYWx1ZRINCgVlcnJvchgJIAEoCRIlCgZvcmlnaW4YCiABKAsyFS50d2lubGVkZ2VyLnYxLk9yaWdpbiL6AQoNQ29udGVudFJlY29yZBIMCgRwYXRoGAEgASgJEg4KBm51bWJlchgCIAEoBBISCgpjb21taXRtZW50GAMgASgMEiUKBm9yaWdpbhgEIAEoCzIVLnR3aW5sZWRnZXIudjEuT3JpZ2luEg8KB3JlYWRlcnMYBSADKAkSEAoIcHJvdmlkZXIYBiABKAkSLQoHaG9sZGVycxgHIAMoCzIcLnR3aW5sZWRnZXIudjEuQ29udGVudEhvbGRlchIWCg5lcmFzZWRfdGhyb3VnaBgIIAEoBBImCgdlcmFzdXJlGAkgASgLMhUudHdpbmxlZGdlci52MS5PcmlnaW4iPQoNQ29udGVudEhvbGRlchIOCgZtZW1iZXIYASABKAkSDQoFc2luY2UYAiABKAQSDQoFYXNrZWQYAyABKAQi9gIKBFR3aW4SDwoHdHdpbl9pZBgBIAEoCRINCgVtb2RlbBgCIAEoCRINCgVvd25lchgDIAEoCRIPCgd2ZXJzaW9uGAQgASgEEhQKDGhpc3RvcnlfaGVhZBgFIAEoDBIPCgdyZXRpcmVkGAYgASgIEhQKDHN1Y2Nlc3Nvcl9pZBgHIAEoCRIrCgpwcm9wZXJ0aWVzGAggAygLMhcudHdpbmxlZGdlci52MS5Qcm9wZXJ0eRIyCg1yZWxhdGlvbnNoaXBzGAkgAygLMhsudHdpbmxlZGdlci52MS5SZWxhdGlvbnNoaXASJQoGc2VyaWVzGAogAygLMhUudHdpbmxlZGdlci52MS5TZXJpZXMSKAoIY29tbWFuZHMYCyADKAsyFi50d2lubGVkZ2VyLnYxLkNvbW1hbmQSLgoIY29udGVudHMYDCADKAsyHC50d2lubGVkZ2VyLnYxLkNvbnRlbnRSZWNvcmQSDwoHcGFydGlhbBgUIAEoCCLSAQoKVHdpblVwZGF0ZRIPCgd0d2luX2lkGAEgASgJEg8KB3ZlcnNpb24YAiABKAQSKwoJb3BlcmF0aW9uGAMgASgLMhgudHdpbmxlZGdlci52MS5PcGVyYXRpb24SFwoPb3BlcmF0aW9uX2luZGV4GAQgASgNEiUKBm9yaWdpbhgFIAEoCzIVLnR3aW5sZWRnZXIudjEuT3JpZ2luEhEKCWVmZmVjdF9pZBgGIAEoDBIQCghhcHByb3ZhbBgHIAEoBBIQCgh3aXRoaGVsZBgUIAEoCCJVCg5HZXRUd2luUmVxdWVzdBIPCgd0d2luX2lkGAEgASgJEhIKCm1pbl9oZWlnaHQYAiABKAQSEwoGaGVpZ2h0GAMgASgESACIAQFCCQoHX2hlaWdodCJECg9HZXRUd2luUmVzcG9uc2USIQoEdHdpbhgBIAEoCzITLnR3aW5sZWRnZXIudjEuVHdpbhIOCgZoZWlnaHQYAiABKAQiQgoPR2V0VHdpbnNSZXF1ZXN0Ei8KCHJlcXVlc3RzGAEgAygLMh0udHdpbmxlZGdlci52MS5HZXRUd2luUmVxdWVzdCJFChBHZXRUd2luc1Jlc3BvbnNlEjEKCXJlc3BvbnNlcxgBIAMoCzIeLnR3aW5sZWRnZXIudjEuR2V0VHdpblJlc3BvbnNlIpIBChBMaXN0VHdpbnNSZXF1ZXN0Eg4KBnByZWZpeBgBIAEoCRINCgVvd25lchgCIAEoCRINCgVtb2RlbBgDIAEoCRITCgtvbmx5X2FjdGl2ZRgEIAEoCBIRCglwYWdlX3NpemUYBSABKA0SEAoIYWZ0ZXJfaWQYBiABKAkSFgoOc2lnbl9vZmZfcGFydHkYByABKAkiXgoRTGlzdFR3aW5zUmVzcG9uc2USIgoFdHdpbnMYASADKAsyEy50d2lubGVkZ2VyLnYxLlR3aW4SFQoNbmV4dF9hZnRlcl9pZBgCIAEoCRIOCgZoZWlnaHQYAyABKAQiTgoRR2V0SGlzdG9yeVJlcXVlc3QSDwoHdHdpbl9pZBgBIAEoCRIVCg1hZnRlcl92ZXJzaW9uGAIgASgEEhEKCXBhZ2Vfc2l6ZRgDIAEoDSJpChJHZXRIaXN0b3J5UmVzcG9uc2USKgoHdXBkYXRlcxgBIAMoCzIZLnR3aW5sZWRnZXIudjEuVHdpblVwZGF0ZRIXCg9jdXJyZW50X3ZlcnNpb24YAiABKAQSDgoGaGVpZ2h0GAMgASgEIncKEEdldFRvdGFsc1JlcXVlc3QSDwoHdHdpbl9pZBgBIAEoCRIOCgZzZXJpZXMYAiABKAkSDwoHZnJvbV91cxgDIAEoAxINCgV0b191cxgEIAEoAxIOCgZob3VybHkYBSABKAgSEgoKbWluX2hlaWdodBgGIAEoBCKAAgoGVG90YWxzEg8KB2Zyb21fdXMYASABKAMSDQoFdG9fdXMYAiABKAMSDQoFY291bnQYAyABKAQSDwoHbnVtYmVycxgEIAEoBBIhCgNtaW4YBSABKAsyFC50d2lubGVkZ2VyLnYxLlZhbHVlEiEKA21heBgGIAEoCzIULnR3aW5sZWRnZXIudjEuVmFsdWUSCwoDc3VtGAcgASgBEhUKDWZpcnN0X3ZlcnNpb24YCCABKAQSFAoMbGFzdF92ZXJzaW9uGAkgASgEEg4KBmRpZ2VzdBgKIAEoDBITCgtjb3JyZWN0aW9ucxgLIAEoBBIRCglyZXZpc2lvbnMYDCABKAQiSgoRR2V0VG90YWxzUmVzcG9uc2USJQoGdG90YWxzGAEgAygLMhUudHdpbmxlZGdlci52MS5Ub3RhbHMSDgoGaGVpZ2h0GAIgASgEIoEBCgxUcmFjZVJlcXVlc3QSDwoHdHdpbl9pZBgBIAEoCRIrCglkaXJlY3Rpb24YAiABKA4yGC50d2lubGVkZ2VyLnYxLkRpcmVjdGlvbhIRCgltYXhfZGVwdGgYAyABKA0SDQoFbmFtZXMYBCADKAkSEQoJbWF4X3R3aW5zGAUgASgNIkwKClRyYWNlZFR3aW4SDwoHdHdpbl9pZBgBIAEoCRINCgVtb2RlbBgCIAEoCRINCgVkZXB0aBgDIAEoDRIPCgdyZXRpcmVkGAQgASgIIkgKElRyYWNlZFJlbGF0aW9uc2hpcBIRCglzb3VyY2VfaWQYASABKAkSDAoEbmFtZRgCIAEoCRIRCgl0YXJnZXRfaWQYAyABKAkilgEKDVRyYWNlUmVzcG9uc2USKAoFdHdpbnMYASADKAsyGS50d2lubGVkZ2VyLnYxLlRyYWNlZFR3aW4SOAoNcmVsYXRpb25zaGlwcxgCIAMoCzIhLnR3aW5sZWRnZXIudjEuVHJhY2VkUmVsYXRpb25zaGlwEhEKCXRydW5jYXRlZBgDIAEoCBIOCgZoZWlnaHQYBCABKAQiVgoMV2F0Y2hSZXF1ZXN0EhAKCHR3aW5faWRzGAEgAygJEg4KBnByZWZpeBgCIAEoCRIkCgVhZnRlchgDIAEoCzIVLnR3aW5sZWRnZXIudjEuQ3Vyc29yImIKDVdhdGNoUmVzcG9uc2USKgoHdXBkYXRlcxgBIAMoCzIZLnR3aW5sZWRnZXIudjEuVHdpblVwZGF0ZRIlCgZjdXJzb3IYAiABKAsyFS50d2lubGVkZ2VyLnYxLkN1cnNvciIjChBHZXRBY2Nlc3NSZXF1ZXN0Eg8KB3R3aW5faWQYASABKAkixwEKEUdldEFjY2Vzc1Jlc3BvbnNlEg0KBW93bmVyGAEgASgJEigKBXJ1bGVzGAIgAygLMhkudHdpbmxlZGdlci52MS5BY2Nlc3NSdWxlEikKCXNpZ25fb2ZmcxgDIAMoCzIWLnR3aW5sZWRnZXIudjEuU2lnbk9mZhIPCgdwYXJ0aWFsGAQgASgIEg4KBmhlaWdodBgFIAEoBBItCgtmbGVldF9ydWxlcxgGIAMoCzIYLnR3aW5sZWRnZXIudjEuRmxlZXRSdWxlIkMKCUZsZWV0UnVsZRINCgVtb2RlbBgBIAEoCRInCgRydWxlGAIgASgLMhkudHdpbmxlZGdlci52MS5BY2Nlc3NSdWxlIiYKFEdldEZsZWV0UnVsZXNSZXF1ZXN0Eg4KBm1lbWJlchgBIAEoCSJQChVHZXRGbGVldFJ1bGVzUmVzcG9uc2USJwoFcnVsZXMYASADKAsyGC50d2lubGVkZ2VyLnYxLkZsZWV0UnVsZRIOCgZoZWlnaHQYAiABKAQiRwoURXhwbGFpbkFjY2Vzc1JlcXVlc3QSDwoHdHdpbl9pZBgBIAEoCRIQCghpZGVudGl0eRgCIAEoCRIMCgRwYXRoGAMgASgJIuABCg5BY2Nlc3NEZWNpc2lvbhItCgpwZXJtaXNzaW9uGAEgASgOMhkudHdpbmxlZGdlci52MS5QZXJtaXNzaW9uEg8KB2FsbG93ZWQYAiABKAgSJQoGZ3JvdW5kGAMgASgOMhUudHdpbmxlZGdlci52MS5Hcm91bmQSJwoEcnVsZRgEIAEoCzIZLnR3aW5sZWRnZXIudjEuQWNjZXNzUnVsZRIpCglzaWduX29mZnMYBSADKAsyFi50d2lubGVkZ2VyLnYxLlNpZ25PZmYSEwoLZmxlZXRfbW9kZWwYBiABKAkiWQoVRXhwbGFpbkFjY2Vzc1Jlc3BvbnNlEjAKCWRlY2lzaW9ucxgBIAMoCzIdLnR3aW5sZWRnZXIudjEuQWNjZXNzRGVjaXNpb24SDgoGaGVpZ2h0GAIgASgEIigKCFR3aW5Nb3ZlEg0KBW93bmVyGAEgASgJEg0KBW1vZGVsGAIgASgJInUKE0dldFR3aW5SdWxlc1JlcXVlc3QSDwoHdHdpbl9pZBgBIAEoCRISCgptaW5faGVpZ2h0GAIgASgEEiYKBW1vdmVzGAMgAygLMhcudHdpbmxlZGdlci52MS5Ud2luTW92ZRIRCglhc193cml0ZXIYBCABKAgiTwoORmFuT3V0UHJvZ3Jlc3MSDAoEZG9uZRgBIAEoBBIOCgZmYWlsZWQYAiABKAQSDQoFdG90YWwYAyABKAQSEAoIZmluaXNoZWQYBCABKAgibgoIVHdpblJ1bGUSDwoHdmVyc2lvbhgBIAEoCRIOCgZyZWNvcmQYAiABKAwSEAoIZm9sbG93ZWQYAyABKAgSLwoIcHJvZ3Jlc3MYBCABKAsyHS50d2lubGVkZ2VyLnYxLkZhbk91dFByb2dyZXNzIpkBChRHZXRUd2luUnVsZXNSZXNwb25zZRImCgVydWxlcxgBIAMoCzIXLnR3aW5sZWRnZXIudjEuVHdpblJ1bGUSDgoGaGVpZ2h0GAIgASgEEi8KDmhpZGRlbl9yZWFkZXJzGAMgAygLMhcudHdpbmxlZGdlci52MS5Ud2luUnVsZRIYChBoYXNfbW9yZV9yZWFkZXJzGAQgASgIKlgKCURpcmVjdGlvbhIZChVESVJFQ1RJT05fVU5TUEVDSUZJRUQQABIYChRESVJFQ1RJT05fRE9XTlNUUkVBTRABEhYKEkRJUkVDVElPTl9VUFNUUkVBTRACKoYBCgZHcm91bmQSFgoSR1JPVU5EX1VOU1BFQ0lGSUVEEAASFgoSR1JPVU5EX09XTkVSX0FETUlOEAESFAoQR1JPVU5EX1JFQURTX0FMTBACEg8KC0dST1VORF9SVUxFEAMSEgoOR1JPVU5EX0RFRkFVTFQQBBIRCg1HUk9VTkRfQ0xPU0VEEAUyggcKC1R3aW5TZXJ2aWNlEkgKB0dldFR3aW4SHS50d2lubGVkZ2VyLnYxLkdldFR3aW5SZXF1ZXN0Gh4udHdpbmxlZGdlci52MS5HZXRUd2luUmVzcG9uc2USSwoIR2V0VHdpbnMSHi50d2lubGVkZ2VyLnYxLkdldFR3aW5zUmVxdWVzdBofLnR3aW5sZWRnZXIudjEuR2V0VHdpbnNSZXNwb25zZRJOCglMaXN0VHdpbnMSHy50d2lubGVkZ2VyLnYxLkxpc3RUd2luc1JlcXVlc3QaIC50d2lubGVkZ2VyLnYxLkxpc3RUd2luc1Jlc3BvbnNlElEKCkdldEhpc3RvcnkSIC50d2lubGVkZ2VyLnYxLkdldEhpc3RvcnlSZXF1ZXN0GiEudHdpbmxlZGdlci52MS5HZXRIaXN0b3J5UmVzcG9uc2USTgoJR2V0VG90YWxzEh8udHdpbmxlZGdlci52MS5HZXRUb3RhbHNSZXF1ZXN0GiAudHdpbmxlZGdlci52MS5HZXRUb3RhbHNSZXNwb25zZRJCCgVUcmFjZRIbLnR3aW5sZWRnZXIudjEuVHJhY2VSZXF1ZXN0GhwudHdpbmxlZGdlci52MS5UcmFjZVJlc3BvbnNlEkQKBVdhdGNoEhsudHdpbmxlZGdlci52MS5XYXRjaFJlcXVlc3QaHC50d2lubGVkZ2VyLnYxLldhdGNoUmVzcG9uc2UwARJOCglHZXRBY2Nlc3MSHy50d2lubGVkZ2VyLnYxLkdldEFjY2Vzc1JlcXVlc3QaIC50d2lubGVkZ2VyLnYxLkdldEFjY2Vzc1Jlc3BvbnNlEloKDUV4cGxhaW5BY2Nlc3MSIy50d2lubGVkZ2VyLnYxLkV4cGxhaW5BY2Nlc3NSZXF1ZXN0GiQudHdpbmxlZGdlci52MS5FeHBsYWluQWNjZXNzUmVzcG9uc2USWgoNR2V0RmxlZXRSdWxlcxIjLnR3aW5sZWRnZXIudjEuR2V0RmxlZXRSdWxlc1JlcXVlc3QaJC50d2lubGVkZ2VyLnYxLkdldEZsZWV0UnVsZXNSZXNwb25zZRJXCgxHZXRUd2luUnVsZXMSIi50d2lubGVkZ2VyLnYxLkdldFR3aW5SdWxlc1JlcXVlc3QaIy50d2lubGVkZ2VyLnYxLkdldFR3aW5SdWxlc1Jlc3BvbnNlQkBCEFR3aW5TZXJ2aWNlUHJvdG9QAVoqdHdpbmxlZGdlci5leGFtcGxlL3R3aW5sZWRnZXIvdHdpbmxlZGdlcnYxYgZwcm90bzM", [file_twinledger_v1_access, file_twinledger_v1_operation, file_twinledger_v1_value]);
+  fileDesc("CiB0d2lubGVkZ2VyL3YxL3R3aW5fc2VydmljZS5wcm90bxINdHdpbmxlZGdlci52MSInCgZDdXJzb3ISDgoGaGVpZ2h0GAEgASgEEg0KBWluZGV4GAIgASgNIp8BCgZPcmlnaW4SFgoOdHJhbnNhY3Rpb25faWQYASABKAwSDwoHYXV0aG9ycxgCIAMoCRIbCg5vYnNlcnZlZF9hdF91cxgDIAEoA0gAiAEBEhUKDWJsb2NrX3RpbWVfdXMYBCABKAMSJQoGY3Vyc29yGAUgASgLMhUudHdpbmxlZGdlci52MS5DdXJzb3JCEQoPX29ic2VydmVkX2F0X3VzIo0BCghQcm9wZXJ0eRIMCgRwYXRoGAEgASgJEicKB3NlY3Rpb24YAiABKA4yFi50d2lubGVkZ2VyLnYxLlNlY3Rpb24SIwoFdmFsdWUYAyABKAsyFC50d2lubGVkZ2VyLnYxLlZhbHVlEiUKBm9yaWdpbhgEIAEoCzIVLnR3aW5sZWRnZXIudjEuT3JpZ2luIoABCgxSZWxhdGlvbnNoaXASDAoEbmFtZRgBIAEoCRIRCgl0YXJnZXRfaWQYAiABKAkSJQoGb3JpZ2luGAMgASgLMhUudHdpbmxlZGdlci52MS5PcmlnaW4SKAoKcHJvcGVydGllcxgEIAEoCzIULnR3aW5sZWRnZXIudjEuVmFsdWUimQEKBlNlcmllcxIMCgRuYW1lGAEgASgJEg0KBWNvdW50GAIgASgEEhMKC2VhcmxpZXN0X3VzGAMgASgDEhEKCWxhdGVzdF91cxgEIAEoAxIjCgV2YWx1ZRgFIAEoCzIULnR3aW5sZWRnZXIudjEuVmFsdWUSJQoGb3JpZ2luGAYgASgLMhUudHdpbmxlZGdlci52MS5PcmlnaW4i7wEKB0NvbW1hbmQSDgoGbnVtYmVyGAEgASgEEgwKBG5hbWUYAiABKAkSIwoFdmFsdWUYAyABKAsyFC50d2lubGVkZ2VyLnYxLlZhbHVlEg4KBnNlbmRlchgEIAEoCRITCgtkZWFkbGluZV91cxgFIAEoAxIOCgZkZXZpY2UYBiABKAkSEAoIYW5zd2VyZWQYByABKAgSJAoGcmVzdWx0GAggASgLMhQudHdpbmxlZGdlci52MS5WYWx1ZRINCgVlcnJvchgJIAEoCRIlCgZvcmlnaW4YCiABKAsyFS50d2lubGVkZ2VyLnYxLk9yaWdpbiL6AQoNQ29udGVudFJlY29yZBIMCgRwYXRoGAEgASgJEg4KBm51bWJlchgCIAEoBBISCgpjb21taXRtZW50GAMgASgMEiUKBm9yaWdpbhgEIAEoCzIVLnR3aW5sZWRnZXIudjEuT3JpZ2luEg8KB3JlYWRlcnMYBSADKAkSEAoIcHJvdmlkZXIYBiABKAkSLQoHaG9sZGVycxgHIAMoCzIcLnR3aW5sZWRnZXIudjEuQ29udGVudEhvbGRlchIWCg5lcmFzZWRfdGhyb3VnaBgIIAEoBBImCgdlcmFzdXJlGAkgASgLMhUudHdpbmxlZGdlci52MS5PcmlnaW4iPQoNQ29udGVudEhvbGRlchIOCgZtZW1iZXIYASABKAkSDQoFc2luY2UYAiABKAQSDQoFYXNrZWQYAyABKAQi9gIKBFR3aW4SDwoHdHdpbl9pZBgBIAEoCRINCgVtb2RlbBgCIAEoCRINCgVvd25lchgDIAEoCRIPCgd2ZXJzaW9uGAQgASgEEhQKDGhpc3RvcnlfaGVhZBgFIAEoDBIPCgdyZXRpcmVkGAYgASgIEhQKDHN1Y2Nlc3Nvcl9pZBgHIAEoCRIrCgpwcm9wZXJ0aWVzGAggAygLMhcudHdpbmxlZGdlci52MS5Qcm9wZXJ0eRIyCg1yZWxhdGlvbnNoaXBzGAkgAygLMhsudHdpbmxlZGdlci52MS5SZWxhdGlvbnNoaXASJQoGc2VyaWVzGAogAygLMhUudHdpbmxlZGdlci52MS5TZXJpZXMSKAoIY29tbWFuZHMYCyADKAsyFi50d2lubGVkZ2VyLnYxLkNvbW1hbmQSLgoIY29udGVudHMYDCADKAsyHC50d2lubGVkZ2VyLnYxLkNvbnRlbnRSZWNvcmQSDwoHcGFydGlhbBgUIAEoCCLSAQoKVHdpblVwZGF0ZRIPCgd0d2luX2lkGAEgASgJEg8KB3ZlcnNpb24YAiABKAQSKwoJb3BlcmF0aW9uGAMgASgLMhgudHdpbmxlZGdlci52MS5PcGVyYXRpb24SFwoPb3BlcmF0aW9uX2luZGV4GAQgASgNEiUKBm9yaWdpbhgFIAEoCzIVLnR3aW5sZWRnZXIudjEuT3JpZ2luEhEKCWVmZmVjdF9pZBgGIAEoDBIQCghhcHByb3ZhbBgHIAEoBBIQCgh3aXRoaGVsZBgUIAEoCCJVCg5HZXRUd2luUmVxdWVzdBIPCgd0d2luX2lkGAEgASgJEhIKCm1pbl9oZWlnaHQYAiABKAQSEwoGaGVpZ2h0GAMgASgESACIAQFCCQoHX2hlaWdodCJECg9HZXRUd2luUmVzcG9uc2USIQoEdHdpbhgBIAEoCzITLnR3aW5sZWRnZXIudjEuVHdpbhIOCgZoZWlnaHQYAiABKAQiQgoPR2V0VHdpbnNSZXF1ZXN0Ei8KCHJlcXVlc3RzGAEgAygLMh0udHdpbmxlZGdlci52MS5HZXRUd2luUmVxdWVzdCJFChBHZXRUd2luc1Jlc3BvbnNlEjEKCXJlc3BvbnNlcxgBIAMoCzIeLnR3aW5sZWRnZXIudjEuR2V0VHdpblJlc3BvbnNlIpQBChBMaXN0VHdpbnNSZXF1ZXN0Eg4KBnByZWZpeBgBIAEoCRINCgVvd25lchgCIAEoCRINCgVtb2RlbBgDIAEoCRITCgtvbmx5X2FjdGl2ZRgEIAEoCBIRCglwYWdlX3NpemUYBSABKA0SEAoIYWZ0ZXJfaWQYBiABKAkSGAoQc2lnbl9vZmZfcGFydGllcxgHIAMoCSKOAQoRTGlzdFR3aW5zUmVzcG9uc2USIgoFdHdpbnMYASADKAsyEy50d2lubGVkZ2VyLnYxLlR3aW4SFQoNbmV4dF9hZnRlcl9pZBgCIAEoCRIOCgZoZWlnaHQYAyABKAQSLgoJc2lnbl9vZmZzGAQgAygLMhsudHdpbmxlZGdlci52MS5Ud2luU2lnbk9mZnMiOQoMVHdpblNpZ25PZmZzEikKCXNpZ25fb2ZmcxgBIAMoCzIWLnR3aW5sZWRnZXIudjEuU2lnbk9mZiJOChFHZXRIaXN0b3J5UmVxdWVzdBIPCgd0d2luX2lkGAEgASgJEhUKDWFmdGVyX3ZlcnNpb24YAiABKAQSEQoJcGFnZV9zaXplGAMgASgNImkKEkdldEhpc3RvcnlSZXNwb25zZRIqCgd1cGRhdGVzGAEgAygLMhkudHdpbmxlZGdlci52MS5Ud2luVXBkYXRlEhcKD2N1cnJlbnRfdmVyc2lvbhgCIAEoBBIOCgZoZWlnaHQYAyABKAQidwoQR2V0VG90YWxzUmVxdWVzdBIPCgd0d2luX2lkGAEgASgJEg4KBnNlcmllcxgCIAEoCRIPCgdmcm9tX3VzGAMgASgDEg0KBXRvX3VzGAQgASgDEg4KBmhvdXJseRgFIAEoCBISCgptaW5faGVpZ2h0GAYgASgEIoACCgZUb3RhbHMSDwoHZnJvbV91cxgBIAEoAxINCgV0b191cxgCIAEoAxINCgVjb3VudBgDIAEoBBIPCgdudW1iZXJzGAQgASgEEiEKA21pbhgFIAEoCzIULnR3aW5sZWRnZXIudjEuVmFsdWUSIQoDbWF4GAYgASgLMhQudHdpbmxlZGdlci52MS5WYWx1ZRILCgNzdW0YByABKAESFQoNZmlyc3RfdmVyc2lvbhgIIAEoBBIUCgxsYXN0X3ZlcnNpb24YCSABKAQSDgoGZGlnZXN0GAogASgMEhMKC2NvcnJlY3Rpb25zGAsgASgEEhEKCXJldmlzaW9ucxgMIAEoBCJKChFHZXRUb3RhbHNSZXNwb25zZRIlCgZ0b3RhbHMYASADKAsyFS50d2lubGVkZ2VyLnYxLlRvdGFscxIOCgZoZWlnaHQYAiABKAQigQEKDFRyYWNlUmVxdWVzdBIPCgd0d2luX2lkGAEgASgJEisKCWRpcmVjdGlvbhgCIAEoDjIYLnR3aW5sZWRnZXIudjEuRGlyZWN0aW9uEhEKCW1heF9kZXB0aBgDIAEoDRINCgVuYW1lcxgEIAMoCRIRCgltYXhfdHdpbnMYBSABKA0iTAoKVHJhY2VkVHdpbhIPCgd0d2luX2lkGAEgASgJEg0KBW1vZGVsGAIgASgJEg0KBWRlcHRoGAMgASgNEg8KB3JldGlyZWQYBCABKAgiSAoSVHJhY2VkUmVsYXRpb25zaGlwEhEKCXNvdXJjZV9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEhEKCXRhcmdldF9pZBgDIAEoCSKWAQoNVHJhY2VSZXNwb25zZRIoCgV0d2lucxgBIAMoCzIZLnR3aW5sZWRnZXIudjEuVHJhY2VkVHdpbhI4Cg1yZWxhdGlvbnNoaXBzGAIgAygLMiEudHdpbmxlZGdlci52MS5UcmFjZWRSZWxhdGlvbnNoaXASEQoJdHJ1bmNhdGVkGAMgASgIEg4KBmhlaWdodBgEIAEoBCJWCgxXYXRjaFJlcXVlc3QSEAoIdHdpbl9pZHMYASADKAkSDgoGcHJlZml4GAIgASgJEiQKBWFmdGVyGAMgASgLMhUudHdpbmxlZGdlci52MS5DdXJzb3IiYgoNV2F0Y2hSZXNwb25zZRIqCgd1cGRhdGVzGAEgAygLMhkudHdpbmxlZGdlci52MS5Ud2luVXBkYXRlEiUKBmN1cnNvchgCIAEoCzIVLnR3aW5sZWRnZXIudjEuQ3Vyc29yIiMKEEdldEFjY2Vzc1JlcXVlc3QSDwoHdHdpbl9pZBgBIAEoCSLHAQoRR2V0QWNjZXNzUmVzcG9uc2USDQoFb3duZXIYASABKAkSKAoFcnVsZXMYAiADKAsyGS50d2lubGVkZ2VyLnYxLkFjY2Vzc1J1bGUSKQoJc2lnbl9vZmZzGAMgAygLMhYudHdpbmxlZGdlci52MS5TaWduT2ZmEg8KB3BhcnRpYWwYBCABKAgSDgoGaGVpZ2h0GAUgASgEEi0KC2ZsZWV0X3J1bGVzGAYgAygLMhgudHdpbmxlZGdlci52MS5GbGVldFJ1bGUiQwoJRmxlZXRSdWxlEg0KBW1vZGVsGAEgASgJEicKBHJ1bGUYAiABKAsyGS50d2lubGVkZ2VyLnYxLkFjY2Vzc1J1bGUiJgoUR2V0RmxlZXRSdWxlc1JlcXVlc3QSDgoGbWVtYmVyGAEgASgJIlAKFUdldEZsZWV0UnVsZXNSZXNwb25zZRInCgVydWxlcxgBIAMoCzIYLnR3aW5sZWRnZXIudjEuRmxlZXRSdWxlEg4KBmhlaWdodBgCIAEoBCJHChRFeHBsYWluQWNjZXNzUmVxdWVzdBIPCgd0d2luX2lkGAEgASgJEhAKCGlkZW50aXR5GAIgASgJEgwKBHBhdGgYAyABKAki4AEKDkFjY2Vzc0RlY2lzaW9uEi0KCnBlcm1pc3Npb24YASABKA4yGS50d2lubGVkZ2VyLnYxLlBlcm1pc3Npb24SDwoHYWxsb3dlZBgCIAEoCBIlCgZncm91bmQYAyABKA4yFS50d2lubGVkZ2VyLnYxLkdyb3VuZBInCgRydWxlGAQgASgLMhkudHdpbmxlZGdlci52MS5BY2Nlc3NSdWxlEikKCXNpZ25fb2ZmcxgFIAMoCzIWLnR3aW5sZWRnZXIudjEuU2lnbk9mZhITCgtmbGVldF9tb2RlbBgGIAEoCSJZChVFeHBsYWluQWNjZXNzUmVzcG9uc2USMAoJZGVjaXNpb25zGAEgAygLMh0udHdpbmxlZGdlci52MS5BY2Nlc3NEZWNpc2lvbhIOCgZoZWlnaHQYAiABKAQiKAoIVHdpbk1vdmUSDQoFb3duZXIYASABKAkSDQoFbW9kZWwYAiABKAkidQoTR2V0VHdpblJ1bGVzUmVxdWVzdBIPCgd0d2luX2lkGAEgASgJEhIKCm1pbl9oZWlnaHQYAiABKAQSJgoFbW92ZXMYAyADKAsyFy50d2lubGVkZ2VyLnYxLlR3aW5Nb3ZlEhEKCWFzX3dyaXRlchgEIAEoCCJPCg5GYW5PdXRQcm9ncmVzcxIMCgRkb25lGAEgASgEEg4KBmZhaWxlZBgCIAEoBBINCgV0b3RhbBgDIAEoBBIQCghmaW5pc2hlZBgEIAEoCCJuCghUd2luUnVsZRIPCgd2ZXJzaW9uGAEgASgJEg4KBnJlY29yZBgCIAEoDBIQCghmb2xsb3dlZBgDIAEoCBIvCghwcm9ncmVzcxgEIAEoCzIdLnR3aW5sZWRnZXIudjEuRmFuT3V0UHJvZ3Jlc3MimQEKFEdldFR3aW5SdWxlc1Jlc3BvbnNlEiYKBXJ1bGVzGAEgAygLMhcudHdpbmxlZGdlci52MS5Ud2luUnVsZRIOCgZoZWlnaHQYAiABKAQSLwoOaGlkZGVuX3JlYWRlcnMYAyADKAsyFy50d2lubGVkZ2VyLnYxLlR3aW5SdWxlEhgKEGhhc19tb3JlX3JlYWRlcnMYBCABKAgqWAoJRGlyZWN0aW9uEhkKFURJUkVDVElPTl9VTlNQRUNJRklFRBAAEhgKFERJUkVDVElPTl9ET1dOU1RSRUFNEAESFgoSRElSRUNUSU9OX1VQU1RSRUFNEAIqhgEKBkdyb3VuZBIWChJHUk9VTkRfVU5TUEVDSUZJRUQQABIWChJHUk9VTkRfT1dORVJfQURNSU4QARIUChBHUk9VTkRfUkVBRFNfQUxMEAISDwoLR1JPVU5EX1JVTEUQAxISCg5HUk9VTkRfREVGQVVMVBAEEhEKDUdST1VORF9DTE9TRUQQBTKCBwoLVHdpblNlcnZpY2USSAoHR2V0VHdpbhIdLnR3aW5sZWRnZXIudjEuR2V0VHdpblJlcXVlc3QaHi50d2lubGVkZ2VyLnYxLkdldFR3aW5SZXNwb25zZRJLCghHZXRUd2lucxIeLnR3aW5sZWRnZXIudjEuR2V0VHdpbnNSZXF1ZXN0Gh8udHdpbmxlZGdlci52MS5HZXRUd2luc1Jlc3BvbnNlEk4KCUxpc3RUd2lucxIfLnR3aW5sZWRnZXIudjEuTGlzdFR3aW5zUmVxdWVzdBogLnR3aW5sZWRnZXIudjEuTGlzdFR3aW5zUmVzcG9uc2USUQoKR2V0SGlzdG9yeRIgLnR3aW5sZWRnZXIudjEuR2V0SGlzdG9yeVJlcXVlc3QaIS50d2lubGVkZ2VyLnYxLkdldEhpc3RvcnlSZXNwb25zZRJOCglHZXRUb3RhbHMSHy50d2lubGVkZ2VyLnYxLkdldFRvdGFsc1JlcXVlc3QaIC50d2lubGVkZ2VyLnYxLkdldFRvdGFsc1Jlc3BvbnNlEkIKBVRyYWNlEhsudHdpbmxlZGdlci52MS5UcmFjZVJlcXVlc3QaHC50d2lubGVkZ2VyLnYxLlRyYWNlUmVzcG9uc2USRAoFV2F0Y2gSGy50d2lubGVkZ2VyLnYxLldhdGNoUmVxdWVzdBocLnR3aW5sZWRnZXIudjEuV2F0Y2hSZXNwb25zZTABEk4KCUdldEFjY2VzcxIfLnR3aW5sZWRnZXIudjEuR2V0QWNjZXNzUmVxdWVzdBogLnR3aW5sZWRnZXIudjEuR2V0QWNjZXNzUmVzcG9uc2USWgoNRXhwbGFpbkFjY2VzcxIjLnR3aW5sZWRnZXIudjEuRXhwbGFpbkFjY2Vzc1JlcXVlc3QaJC50d2lubGVkZ2VyLnYxLkV4cGxhaW5BY2Nlc3NSZXNwb25zZRJaCg1HZXRGbGVldFJ1bGVzEiMudHdpbmxlZGdlci52MS5HZXRGbGVldFJ1bGVzUmVxdWVzdBokLnR3aW5sZWRnZXIudjEuR2V0RmxlZXRSdWxlc1Jlc3BvbnNlElcKDEdldFR3aW5SdWxlcxIiLnR3aW5sZWRnZXIudjEuR2V0VHdpblJ1bGVzUmVxdWVzdBojLnR3aW5sZWRnZXIudjEuR2V0VHdpblJ1bGVzUmVzcG9uc2VCQEIQVHdpblNlcnZpY2VQcm90b1ABWip0d2lubGVkZ2VyLmV4YW1wbGUvdHdpbmxlZGdlci90d2lubGVkZ2VydjFiBnByb3RvMw", [file_twinledger_v1_access, file_twinledger_v1_operation, file_twinledger_v1_value]);
 
 /**
  * A position in the chain: after the operations of transaction `index` in block `height`.
@@ -766,13 +766,13 @@ export type ListTwinsRequest = Message<"twinledger.v1.ListTwinsRequest"> & {
   afterId: string;
 
   /**
-   * Only twins with a sign-off, visible to the caller, that has this identity (member/name) as a
-   * party, or this member or any of its roles and identities. Empty: all. Nodes up to release 1.1.0
-   * ignore it.
+   * Only twins with a sign-off, visible to the caller, that has one of these as a party: an
+   * identity (member/name), or a member with all its roles and identities. At most 100. Empty: all.
+   * Nodes up to release 1.1.0 ignore it.
    *
-   * @generated from field: string sign_off_party = 7;
+   * @generated from field: repeated string sign_off_parties = 7;
    */
-  signOffParty: string;
+  signOffParties: string[];
 };
 
 /**
@@ -809,6 +809,13 @@ export type ListTwinsResponse = Message<"twinledger.v1.ListTwinsResponse"> & {
    * @generated from field: uint64 height = 3;
    */
   height: bigint;
+
+  /**
+   * With sign_off_parties: one entry for each of the twins, in their order.
+   *
+   * @generated from field: repeated twinledger.v1.TwinSignOffs sign_offs = 4;
+   */
+  signOffs: TwinSignOffs[];
 };
 
 /**
@@ -817,6 +824,27 @@ export type ListTwinsResponse = Message<"twinledger.v1.ListTwinsResponse"> & {
  */
 export const ListTwinsResponseSchema: GenMessage<ListTwinsResponse> = /*@__PURE__*/
   messageDesc(file_twinledger_v1_twin_service, 15);
+
+/**
+ * The sign-offs of a twin that have one of the parties asked for.
+ *
+ * @generated from message twinledger.v1.TwinSignOffs
+ */
+export type TwinSignOffs = Message<"twinledger.v1.TwinSignOffs"> & {
+  /**
+   * In the order of path.
+   *
+   * @generated from field: repeated twinledger.v1.SignOff sign_offs = 1;
+   */
+  signOffs: SignOff[];
+};
+
+/**
+ * Describes the message twinledger.v1.TwinSignOffs.
+ * Use `create(TwinSignOffsSchema)` to create a new message.
+ */
+export const TwinSignOffsSchema: GenMessage<TwinSignOffs> = /*@__PURE__*/
+  messageDesc(file_twinledger_v1_twin_service, 16);
 
 /**
  * Asks for a page of a twin's history.
@@ -851,7 +879,7 @@ export type GetHistoryRequest = Message<"twinledger.v1.GetHistoryRequest"> & {
  * Use `create(GetHistoryRequestSchema)` to create a new message.
  */
 export const GetHistoryRequestSchema: GenMessage<GetHistoryRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 16);
+  messageDesc(file_twinledger_v1_twin_service, 17);
 
 /**
  * A page of a twin's history.
@@ -887,7 +915,7 @@ export type GetHistoryResponse = Message<"twinledger.v1.GetHistoryResponse"> & {
  * Use `create(GetHistoryResponseSchema)` to create a new message.
  */
 export const GetHistoryResponseSchema: GenMessage<GetHistoryResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 17);
+  messageDesc(file_twinledger_v1_twin_service, 18);
 
 /**
  * Asks for the totals of a series.
@@ -943,7 +971,7 @@ export type GetTotalsRequest = Message<"twinledger.v1.GetTotalsRequest"> & {
  * Use `create(GetTotalsRequestSchema)` to create a new message.
  */
 export const GetTotalsRequestSchema: GenMessage<GetTotalsRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 18);
+  messageDesc(file_twinledger_v1_twin_service, 19);
 
 /**
  * The totals of a series over whole hours, by the times of its samples.
@@ -1041,7 +1069,7 @@ export type Totals = Message<"twinledger.v1.Totals"> & {
  * Use `create(TotalsSchema)` to create a new message.
  */
 export const TotalsSchema: GenMessage<Totals> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 19);
+  messageDesc(file_twinledger_v1_twin_service, 20);
 
 /**
  * Totals at a height.
@@ -1069,7 +1097,7 @@ export type GetTotalsResponse = Message<"twinledger.v1.GetTotalsResponse"> & {
  * Use `create(GetTotalsResponseSchema)` to create a new message.
  */
 export const GetTotalsResponseSchema: GenMessage<GetTotalsResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 20);
+  messageDesc(file_twinledger_v1_twin_service, 21);
 
 /**
  * Asks for the twins upstream or downstream of a twin.
@@ -1118,7 +1146,7 @@ export type TraceRequest = Message<"twinledger.v1.TraceRequest"> & {
  * Use `create(TraceRequestSchema)` to create a new message.
  */
 export const TraceRequestSchema: GenMessage<TraceRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 21);
+  messageDesc(file_twinledger_v1_twin_service, 22);
 
 /**
  * One twin that was reached.
@@ -1160,7 +1188,7 @@ export type TracedTwin = Message<"twinledger.v1.TracedTwin"> & {
  * Use `create(TracedTwinSchema)` to create a new message.
  */
 export const TracedTwinSchema: GenMessage<TracedTwin> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 22);
+  messageDesc(file_twinledger_v1_twin_service, 23);
 
 /**
  * One relationship that was followed.
@@ -1195,7 +1223,7 @@ export type TracedRelationship = Message<"twinledger.v1.TracedRelationship"> & {
  * Use `create(TracedRelationshipSchema)` to create a new message.
  */
 export const TracedRelationshipSchema: GenMessage<TracedRelationship> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 23);
+  messageDesc(file_twinledger_v1_twin_service, 24);
 
 /**
  * The twins and relationships that were reached.
@@ -1237,7 +1265,7 @@ export type TraceResponse = Message<"twinledger.v1.TraceResponse"> & {
  * Use `create(TraceResponseSchema)` to create a new message.
  */
 export const TraceResponseSchema: GenMessage<TraceResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 24);
+  messageDesc(file_twinledger_v1_twin_service, 25);
 
 /**
  * Asks for updates.
@@ -1272,7 +1300,7 @@ export type WatchRequest = Message<"twinledger.v1.WatchRequest"> & {
  * Use `create(WatchRequestSchema)` to create a new message.
  */
 export const WatchRequestSchema: GenMessage<WatchRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 25);
+  messageDesc(file_twinledger_v1_twin_service, 26);
 
 /**
  * Some updates, in chain order. A block without updates for the caller causes no message.
@@ -1302,7 +1330,7 @@ export type WatchResponse = Message<"twinledger.v1.WatchResponse"> & {
  * Use `create(WatchResponseSchema)` to create a new message.
  */
 export const WatchResponseSchema: GenMessage<WatchResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 26);
+  messageDesc(file_twinledger_v1_twin_service, 27);
 
 /**
  * Asks for a twin's policy.
@@ -1323,7 +1351,7 @@ export type GetAccessRequest = Message<"twinledger.v1.GetAccessRequest"> & {
  * Use `create(GetAccessRequestSchema)` to create a new message.
  */
 export const GetAccessRequestSchema: GenMessage<GetAccessRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 27);
+  messageDesc(file_twinledger_v1_twin_service, 28);
 
 /**
  * A twin's policy.
@@ -1380,7 +1408,7 @@ export type GetAccessResponse = Message<"twinledger.v1.GetAccessResponse"> & {
  * Use `create(GetAccessResponseSchema)` to create a new message.
  */
 export const GetAccessResponseSchema: GenMessage<GetAccessResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 28);
+  messageDesc(file_twinledger_v1_twin_service, 29);
 
 /**
  * A member's access rule for all its twins of a model.
@@ -1408,7 +1436,7 @@ export type FleetRule = Message<"twinledger.v1.FleetRule"> & {
  * Use `create(FleetRuleSchema)` to create a new message.
  */
 export const FleetRuleSchema: GenMessage<FleetRule> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 29);
+  messageDesc(file_twinledger_v1_twin_service, 30);
 
 /**
  * Asks for a member's fleet rules.
@@ -1429,7 +1457,7 @@ export type GetFleetRulesRequest = Message<"twinledger.v1.GetFleetRulesRequest">
  * Use `create(GetFleetRulesRequestSchema)` to create a new message.
  */
 export const GetFleetRulesRequestSchema: GenMessage<GetFleetRulesRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 30);
+  messageDesc(file_twinledger_v1_twin_service, 31);
 
 /**
  * A member's fleet rules.
@@ -1457,7 +1485,7 @@ export type GetFleetRulesResponse = Message<"twinledger.v1.GetFleetRulesResponse
  * Use `create(GetFleetRulesResponseSchema)` to create a new message.
  */
 export const GetFleetRulesResponseSchema: GenMessage<GetFleetRulesResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 31);
+  messageDesc(file_twinledger_v1_twin_service, 32);
 
 /**
  * Asks which rule decides.
@@ -1492,7 +1520,7 @@ export type ExplainAccessRequest = Message<"twinledger.v1.ExplainAccessRequest">
  * Use `create(ExplainAccessRequestSchema)` to create a new message.
  */
 export const ExplainAccessRequestSchema: GenMessage<ExplainAccessRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 32);
+  messageDesc(file_twinledger_v1_twin_service, 33);
 
 /**
  * One decision.
@@ -1548,7 +1576,7 @@ export type AccessDecision = Message<"twinledger.v1.AccessDecision"> & {
  * Use `create(AccessDecisionSchema)` to create a new message.
  */
 export const AccessDecisionSchema: GenMessage<AccessDecision> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 33);
+  messageDesc(file_twinledger_v1_twin_service, 34);
 
 /**
  * The decisions, one for each permission.
@@ -1577,7 +1605,7 @@ export type ExplainAccessResponse = Message<"twinledger.v1.ExplainAccessResponse
  * Use `create(ExplainAccessResponseSchema)` to create a new message.
  */
 export const ExplainAccessResponseSchema: GenMessage<ExplainAccessResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 34);
+  messageDesc(file_twinledger_v1_twin_service, 35);
 
 /**
  * A transfer or a migration of a twin.
@@ -1605,7 +1633,7 @@ export type TwinMove = Message<"twinledger.v1.TwinMove"> & {
  * Use `create(TwinMoveSchema)` to create a new message.
  */
 export const TwinMoveSchema: GenMessage<TwinMove> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 35);
+  messageDesc(file_twinledger_v1_twin_service, 36);
 
 /**
  * Asks for the rules that bind a twin.
@@ -1648,7 +1676,7 @@ export type GetTwinRulesRequest = Message<"twinledger.v1.GetTwinRulesRequest"> &
  * Use `create(GetTwinRulesRequestSchema)` to create a new message.
  */
 export const GetTwinRulesRequestSchema: GenMessage<GetTwinRulesRequest> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 36);
+  messageDesc(file_twinledger_v1_twin_service, 37);
 
 /**
  * How far a rule's last action on each related twin has come.
@@ -1690,7 +1718,7 @@ export type FanOutProgress = Message<"twinledger.v1.FanOutProgress"> & {
  * Use `create(FanOutProgressSchema)` to create a new message.
  */
 export const FanOutProgressSchema: GenMessage<FanOutProgress> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 37);
+  messageDesc(file_twinledger_v1_twin_service, 38);
 
 /**
  * A version of a rule that binds a twin.
@@ -1732,7 +1760,7 @@ export type TwinRule = Message<"twinledger.v1.TwinRule"> & {
  * Use `create(TwinRuleSchema)` to create a new message.
  */
 export const TwinRuleSchema: GenMessage<TwinRule> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 38);
+  messageDesc(file_twinledger_v1_twin_service, 39);
 
 /**
  * The rules that bind a twin.
@@ -1775,7 +1803,7 @@ export type GetTwinRulesResponse = Message<"twinledger.v1.GetTwinRulesResponse">
  * Use `create(GetTwinRulesResponseSchema)` to create a new message.
  */
 export const GetTwinRulesResponseSchema: GenMessage<GetTwinRulesResponse> = /*@__PURE__*/
-  messageDesc(file_twinledger_v1_twin_service, 39);
+  messageDesc(file_twinledger_v1_twin_service, 40);
 
 /**
  * The direction in which to follow relationships.
