@@ -91,3 +91,9 @@ def test_an_altered_file_is_refused_by_every_verb(files: Path, run: Run) -> None
     file.write_bytes(file.read_bytes().replace(b'"last": 8', b'"last": 7'))
     for verb in (("show",), ("profile", "--out", files / "no.toml"), ("compare", file)):
         assert error_of(run("consortium", "recover", *verb, file, "--json")) == "RECOVERY_INVALID"
+
+
+def test_show_warns_of_a_new_node_that_would_be_unreachable(files: Path, run: Run) -> None:
+    """The certificates of these nodes are made up."""
+    output = run("consortium", "recover", "show", files / "two.json").output
+    assert "A node would be unreachable: the new certificate of maker-e1 is unusable" in output
