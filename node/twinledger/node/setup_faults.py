@@ -34,19 +34,6 @@ def loopback_warnings(resources: Resources, ports: Iterable[Port]) -> list[str]:
     return warnings
 
 
-def moved_warnings(recorded: str, listening: str) -> list[str]:
-    """Tells a node without a leader the way back, if its peer address is not where it listens."""
-    (host, port), (own_host, own_port) = host_and_port(recorded), host_and_port(listening)
-    if port == own_port and own_host in (host, "0.0.0.0", "::"):  # noqa: S104 - only compared
-        return []
-    text = (
-        f"This node listens for peers at {listening}, but its record says {recorded}. If the record"
-        " is wrong, start the node at its former address again, and correct the record once there"
-        " is a leader (docs/operations/replace.md)."
-    )
-    return [text]
-
-
 def content_warnings(configuration: Configuration) -> list[str]:
     """Warns of folders for private values and files that cannot be written or made."""
     content = configuration.content

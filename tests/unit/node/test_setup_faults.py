@@ -7,7 +7,8 @@ import pytest
 
 from twinledger.node.configuration import load
 from twinledger.node.listening.connections import Port
-from twinledger.node.setup_faults import content_warnings, loopback_warnings, moved_warnings
+from twinledger.node.peers.former_addresses import moved_warnings
+from twinledger.node.setup_faults import content_warnings, loopback_warnings
 
 
 def settings(folder, peer="127.0.0.1:2", more=""):

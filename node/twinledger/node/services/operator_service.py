@@ -23,8 +23,8 @@ from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.ordering.pool import Pool
 from twinledger.node.ordering.replica import Replica
 from twinledger.node.ordering.submission import Outcome
+from twinledger.node.peers.former_addresses import moved_warnings
 from twinledger.node.resources import Resources
-from twinledger.node.setup_faults import moved_warnings
 from twinledger.node.snapshots.archive import Archive
 from twinledger.node.snapshots.backup import BackupSender
 from twinledger.v1 import operator_service_pb2 as pb
