@@ -452,6 +452,42 @@ def test_there_are_no_buttons_in_the_past_on_a_retired_twin_or_without_the_right
 
 
 @full
+def test_an_old_reading_commands_a_machine_only_once_the_person_allows_it(ana, tmp_path):
+    pump = ana.twin(model="")
+    ana.twins__record(pump, {"flow": [(hour(1), 1.0), (hour(2), 2.0), (hour(3), 3.0)]})
+    rule = f'rule {pump} for twin "{pump}" when telemetry.flow > 90 then send stop within 1m'
+    ana.rules__add(rule, accept=True)
+    ana.open(f"/twins/{pump}")
+    ana.press("Correct flow")
+    ana.dialog.get_by_role("button", name="Correct 2 of").click()
+    ana.field("Reason").fill("a slip")
+    ana.field("flow").fill("95")
+    ana.press("Review")
+    expect(ana.dialog.get_by_role("alert")).to_contain_text("go back and choose “Go on”")
+    ana.check("correction-stopped")
+    assert not ana.twins__get(pump).commands
+    ana.press("Back")
+    ana.field("If a rule would command a machine").select_option("yes")
+    ana.sign("Correct", "95")
+    assert len(ana.twins__get(pump).commands) == 1
+
+    ana.open("/import")
+    table = "time,flow\n2026-03-13T04:00:00Z,4.5\n2026-03-13T05:00:00Z,96.5\n"
+    ana.upload("File", tmp_path / "old.csv", table.encode())
+    ana.press("Show the plan")
+    ana.field("Twin").fill(pump)
+    ana.press("Show the plan")
+    expect(ana.page.locator("main")).to_contain_text("would fire 1 time")
+    ana.check("import-stopped")
+    assert len(ana.twins__samples(pump, "flow")) == 3
+    ana.field("Let old readings command machines").select_option("yes")
+    ana.press("Show the plan")
+    ana.press("Record 2 samples")
+    expect(ana.page.locator("main")).to_contain_text("Recorded 2 samples")
+    assert len(ana.twins__get(pump).commands) == 2
+
+
+@full
 def test_an_import_asks_what_is_ambiguous_and_records_its_plan(ana, tmp_path):
     pump = ana.twin(model="")
     table = f"Zeit;{MARKUP}\n13.03.2026 08:50;73,9\n13.03.2026 08:55;74\n13.03.2026 09:00;1\nx;2\n"
