@@ -61,6 +61,11 @@ class SetAside:
         """The mirror's height when it read a refused event."""
         return self.span.debt.height if self.span.debt else None
 
+    @property
+    def is_mixed(self) -> bool:
+        """Whether some of its events were read at other heights."""
+        return self.span.debt is not None and self.span.debt.has_other_heights
+
 
 @dataclass(frozen=True, slots=True)
 class StoredCursor:
@@ -128,6 +133,8 @@ class StoredCursor:
             return replace(self, set_aside=tuple(entries), entries_made=made)
         first = min(last.span, new.span, key=lambda each: each.position)
         span = replace(first, through=max(last.through, new.through))
+        if span.debt and (last.read_height != new.read_height or last.is_mixed or new.is_mixed):
+            span = replace(span, debt=replace(span.debt, has_other_heights=True))
         joined = replace(last, span=span, count=last.count + new.count)
         return replace(self, set_aside=tuple(joined if it is last else it for it in self.set_aside))
 

@@ -150,11 +150,13 @@ class Debt:
         selection: The settings of that time.
         start: The position before the first event. It stays while they are sent again.
         height: The mirror's height when it read an event that was refused.
+        has_other_heights: Whether some of the events were read at heights that are not kept.
     """
 
     selection: Selection
     start: Position
     height: int | None = None
+    has_other_heights: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -315,7 +317,9 @@ def _events(view: View, hook: Hook, span: Span, limit: int) -> tuple[list[_Event
         limit=limit,
     )
     end = min(batch.cursor, horizon or batch.cursor)
-    entitled = Entitled(hook.entry.identity, span.debt.height if span.debt else None)
+    entitled = Entitled(hook.entry.identity)
+    if span.debt:
+        entitled = Entitled(hook.entry.identity, span.debt.height, span.debt.has_other_heights)
     is_owed = partial(_is_owed, hook, span)
     losses, end = lost_rights.of_updates(view, entitled, kinds, (cursor, end), is_owed)
     updates = [it for it in batch.updates if Cursor(it.origin.height, it.origin.index) <= end]

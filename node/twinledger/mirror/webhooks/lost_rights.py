@@ -66,10 +66,12 @@ class Entitled:
     Attributes:
         identity: The webhook's identity; for events that are set aside, the one that it had then.
         height: The rights after this block count too, because a refused event was read with them.
+        has_other_heights: Whether rights after unknown blocks count too.
     """
 
     identity: str
     height: int | None = None
+    has_other_heights: bool = False
 
 
 def horizon(view: View, cursor: Cursor, kinds: Sequence[EventKind] | None) -> Cursor | None:
@@ -134,7 +136,7 @@ def of_approval(
         then, earlier = _rights(view, entitled, state, each), find_approval(state, number)
         if then is not None and earlier is not None and then.reads_approval(earlier):
             return _certain(view, earlier.twins, height)
-    return None
+    return Loss.UNCERTAIN if entitled.has_other_heights else None
 
 
 def _certain(view: View, twin_ids: Iterable[str], height: int) -> Loss:
@@ -195,7 +197,8 @@ def _of_update(view: View, entitled: Entitled, update: pb.TwinUpdate) -> Loss | 
     for each, state in {height: after, read_height: when_read}.items():
         if _has_lost(view, _rights(view, entitled, state, each), update):
             return _certain(view, [update.twin_id], height)
-    return _within_block(view, entitled, update, after)
+    loss = _within_block(view, entitled, update, after)
+    return loss or (Loss.UNCERTAIN if entitled.has_other_heights else None)
 
 
 def _within_block(

@@ -10,7 +10,7 @@ from twinledger.client import operations as op
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.roles import Role
 from twinledger.mirror.database.schema import version_ranges
-from twinledger.mirror.webhooks import lost_rights
+from twinledger.mirror.webhooks import cursors, lost_rights
 from twinledger.twins.access_rules import Effect, Permission
 
 METER = "identity:maker/meter"
@@ -167,6 +167,23 @@ def test_a_part_that_was_readable_only_when_it_was_refused_is_missed_too(scene):
     scene.run(*restricted("secret", "erp"))
     scene.deliver(courier)
     assert resend(scene, courier) == (["open", "events.skipped"], [("no longer readable", 1)])
+
+
+def test_such_a_part_is_missed_also_in_the_last_entry_of_a_full_list(scene, monkeypatch):
+    monkeypatch.setattr(cursors, "ENTRIES_MAX", 1)
+    courier = erp(scene, events=["updates"])
+    scene.run(*restricted("secret", "erp"))
+    scene.deliver(courier)
+    refuse_both(scene, ["open"])
+    scene.insist(courier)
+    refuse_both(scene)
+    scene.run(op.delete_rule("secret", "identity:utility/erp", effect=Effect.REVOKE))
+    scene.insist(courier)
+    scene.run(*restricted("secret", "erp"))
+    scene.deliver(courier)
+    arrived, left = resend(scene, courier)
+    assert "secret" not in arrived
+    assert [reason for reason, _ in left] == ["perhaps no longer readable"]
 
 
 def test_a_refused_alarm_leaves_the_list_whatever_else_its_transaction_has_lost(scene):
