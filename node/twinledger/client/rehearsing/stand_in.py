@@ -113,14 +113,18 @@ class StandIn:
 
     def __init__(self, twin_id: str, model: str, bindings: Sequence[Binding], scene: Scene) -> None:
         """It is a new twin until `begin`."""
-        self.id, self.model, self.scene = twin_id, model, scene
+        self.id: str = twin_id
+        self.model: str = model
+        self.scene: Scene = scene
         self.bindings: Sequence[Binding] = ()
         self.leaves: Leaves = {}
-        self.targets = defaultdict[str, list[StandIn]](list)
+        self.targets: defaultdict[str, list[StandIn]] = defaultdict(list)
         self.sources: list[StandIn] = []
         self.offspring: dict[str, StandIn] = {}
-        self.exists = self.is_partial = self.is_hidden = False
-        self.is_linked = True
+        self.exists: bool = False
+        self.is_partial: bool = False
+        self.is_hidden: bool = False
+        self.is_linked: bool = True
         self._confirmed_us: dict[str, int] = {}
         """For each derived property, the time of the newest cause that has left it as it is."""
         self.rebind(bindings)

@@ -87,7 +87,7 @@ class PlainValues:
     __slots__ = ("deleted", "is_public", "paths", "put")
 
     def __init__(self, operations: Iterable[Operation], *, is_public: bool = False) -> None:
-        self.is_public = is_public
+        self.is_public: bool = is_public
         self.paths: dict[TwinPath, int] = {}
         self.deleted: list[str] = []
         puts, erased = list[TwinPath](), set[TwinPath]()

@@ -57,8 +57,8 @@ class Budget:
 
     def __init__(self, limit: int) -> None:
         self.limit: Final = limit
-        self.used = 0
-        self.is_spent = False
+        self.used: int = 0
+        self.is_spent: bool = False
 
     def charge(self, work: int) -> None:
         """Counts work, or raises RULE_TOO_COSTLY."""

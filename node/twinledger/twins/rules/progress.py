@@ -45,9 +45,9 @@ class Run:
     __slots__ = ("acted_us", "since_us", "until_us")
 
     def __init__(self, since_us: int, until_us: int, acted_us: int = 0) -> None:
-        self.since_us = since_us
-        self.until_us = until_us
-        self.acted_us = acted_us
+        self.since_us: int = since_us
+        self.until_us: int = until_us
+        self.acted_us: int = acted_us
 
 
 @final
@@ -66,8 +66,8 @@ class Watch:
     __slots__ = ("acceptance", "failing", "fired_us", "late", "late_fired_us", "run")
 
     def __init__(self) -> None:
-        self.acceptance = 0
-        self.failing = False
+        self.acceptance: int = 0
+        self.failing: bool = False
         self.run: Run | None = None
         self.late: Run | None = None
         self.fired_us: int | None = None
