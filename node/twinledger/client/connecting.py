@@ -298,7 +298,7 @@ class _Connector:
         endpoints = endpoints_of(updated)
         if not self._discover:
             endpoints = [each for each in endpoints if each.address in self._named]
-        if len(nodes) == 1:
+        if endpoints and len(nodes) == 1:
             # No other node could take the correction of a mistyped address.
             current = self._session.nodes.current.endpoint
             if current.certificate in updated.nodes[0].certificates:

@@ -91,5 +91,5 @@ def node_warnings(before: Consortium, after: Consortium) -> list[str]:
 
 def _addresses(consortium: Consortium) -> Iterator[NodeAddress]:
     for _, node in consortium.nodes:
-        yield NodeAddress(node, "peer", node.peer_address)
-        yield NodeAddress(node, "client", node.client_address)
+        texts = {"peer": node.peer_address, "client": node.client_address}
+        yield from (NodeAddress(node, kind, text) for kind, text in texts.items() if text)

@@ -79,8 +79,8 @@ class Calls:
     async def relate(self, twin: str, name: str, target: str, **arguments: Any) -> Any:
         return receipt_json(await self.ledger.twins.relate(twin, name, target, **arguments))
 
-    async def record(self, twin: str, samples: Any) -> None:
-        await self.ledger.twins.record(twin, samples)
+    async def record(self, twin: str, samples: Any, **arguments: Any) -> None:
+        await self.ledger.twins.record(twin, samples, **arguments)
 
     async def command(self, twin: str, name: str, value: Any, within_seconds: float) -> Any:
         outcome = await self.ledger.twins.command(twin, name, value, within_seconds=within_seconds)
