@@ -20,7 +20,7 @@ from tests.support.cli.commands import run
 from tests.support.lengths import endurance
 from tests.support.nodes.accounts import POLL_S, WITHIN_S
 from tests.support.nodes.membership import SLOW_TICKS, Membership
-from twinledger.client import Identity, connect
+from twinledger.client import Identity, LedgerWarning, connect
 from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet
 from twinledger.devnet.creation import create
@@ -209,7 +209,8 @@ async def one_lost_and_others_leave(membership: Membership) -> None:
     await membership.voting(new)
     membership.end(third)
     # Three of four must certify the removal, so the leaving node has to cosign.
-    gone = await membership.remove(third.member)
+    with pytest.warns(LedgerWarning, match="Keep that node running"):
+        gone = await membership.remove(third.member)
     change = op.update_twin("pump", [op.set_property("count", 2)])
     await ledger.submit(change, certified=True, timeout_seconds=WITHIN_S)
     (last,) = await membership.replace(fourth, suffix="2")

@@ -23,7 +23,7 @@ from twinledger.client.records.chain import NodeStatus
 from twinledger.consensus import NodeId
 from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.governance.changes import AdmitMember, Change, ChangeRules, RemoveMember
-from twinledger.consortium.governance.plan import Plan
+from twinledger.consortium.governance.plan import Plan, Quorums
 from twinledger.consortium.governance.proposals import Status
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.nodes import NodeCertificate
@@ -44,6 +44,10 @@ _logger = logging.getLogger(__name__)
 
 class _TooFewAnswer(LedgerError):  # noqa: N818 - named like the errors of the SDK
     """A remaining node sees too few others to certify a removal."""
+
+
+class _NeedsLeavingNode(LedgerError):  # noqa: N818 - likewise
+    """It sees enough only together with the node that is to be removed."""
 
 
 async def examine(
@@ -71,7 +75,7 @@ async def examine(
                 deciding += [planned] * is_deciding
     warnings += (await losses_without(session, leaving, seconds)).warnings()
     for planned in deciding if refuses else ():
-        await _check_deciding_removal(session, planned)
+        warnings += await _check_deciding_removal(session, planned)
     return [*map(printable, warnings)]
 
 
@@ -146,15 +150,22 @@ async def _approved_plan(session: Session, operation: Operation) -> tuple[Plan |
     return None, False
 
 
-async def _check_deciding_removal(session: Session, planned: Plan) -> None:
-    """Refuses only for nodes that are seen to be down: a program may know few nodes."""
+async def _check_deciding_removal(session: Session, planned: Plan) -> list[str]:
+    """Returns warnings. Refuses only for nodes that are seen to be down: it may know few nodes."""
     try:
         await check_removal(session, planned)
+    except _NeedsLeavingNode:
+        text = (
+            "The removal cannot be certified without the node that it removes. Keep that node"
+            " running until it is, or certification stops until others are back."
+        )
+        return [text]
     except _TooFewAnswer as error:
         override = "To send it all the same, use ledger.send(ledger.sign(operation))"
         raise LedgerError(error.code, f"{error.detail}. {override}") from None
     except LedgerError as error:
         _logger.info("cannot tell whether a removal would be certified: %s", error.summary)
+    return []
 
 
 def answering_in(status: NodeStatus) -> frozenset[NodeId]:
@@ -192,7 +203,9 @@ async def check_removal(session: Session, planned: Plan) -> None:
                     " (docs/operations/replace.md)"
                 )
             if able < needed:
-                raise _TooFewAnswer(Code.QUORUM_IMPOSSIBLE, detail)
+                up = answering_in(status).intersection(Quorums.of(planned.before).cosigning)
+                kind = _TooFewAnswer if len(up) < needed else _NeedsLeavingNode
+                raise kind(Code.QUORUM_IMPOSSIBLE, detail)
             detail = f"height {certified + 1} waits to be certified, perhaps by that member"
             raise LedgerError(Code.QUORUM_IMPOSSIBLE, detail)
         await asyncio.sleep(_POLL_SECONDS)

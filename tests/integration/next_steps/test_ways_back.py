@@ -170,9 +170,9 @@ def test_whoever_removes_a_member_or_an_identity_learns_what_needs_it(
         with pytest.raises(LedgerWarning, match=frozen):
             ledger.submit(vote)
 
-        user.type("devnet", "kill", "maintenance-1", "--dir", devnet)
-        peers = lambda: [each.node_id for each in ledger.status().peers if each.connected]  # noqa: E731
-        until(lambda: peers() == ["sensors-1"], "utility-1 has noticed")
+        for node in ("maintenance-1", "sensors-1"):
+            user.type("devnet", "kill", node, "--dir", devnet)
+        until(lambda: not any(it.connected for it in ledger.status().peers), "utility-1 is alone")
         monkeypatch.setattr("twinledger.client.consequences._ANSWER_SECONDS", -1.0)
         with refused(Code.QUORUM_IMPOSSIBLE, "ledger.send(ledger.sign(operation))"):
             ledger.submit(vote)

@@ -51,7 +51,7 @@ def addresses(rig: Rig) -> dict[str, list[str]]:
     plan = rig.ledger.consortium().plan(ChangeRules((), (("max_operations", 999),)))
     rig.write(op.propose(plan.ground, plan.change))
     rig.write(*adopted(parse_rule(RULE)))
-    written = rig.write(
+    written = rig.ledger.submit(
         op.create_twin("pump-7", set={"flow": 1.5, "raw": b"hi"}, desired={"at": Timestamp(1)}),
         op.create_twin("tank-1", model="dtmi:utility:Valve;1"),
         op.relate("pump-7", "feeds", "tank-1"),
@@ -59,6 +59,7 @@ def addresses(rig: Rig) -> dict[str, list[str]]:
         op.record("pump-7", {"flow": [(DAY_US, 1.0)], "state": [(DAY_US, "on")]}),
         op.send_command("pump-7", "stop", 1, deadline=rig.ledger.now_us + 600_000_000),
         *restricted("pump-7", rig.admit("d-guest"), "reported/flow"),
+        allow_commands=True,
     )
     rig.wait_for(rig.ledger.content.set("pump-7", {"price": b"dear"}).height)
     given = rig.ledger.predictions.read("pump-7", "flow").input
