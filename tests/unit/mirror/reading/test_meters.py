@@ -38,6 +38,10 @@ CASES: dict[str, tuple[list[float], float, str]] = {
     "plug": (PLUG, 30.458, "fell 9 times"),
     "late": (LATE_RUN, 9.136, "fell 2 times"),
     "shift": ([100, 200, 110, 205, 95, 200, 105, 210], 715, "fell 3 times"),
+    "yield": ([114, 101, 96, 92, 112], 309, "fell 3 times"),
+    "sunday": ([1000, 970, 990, 960, 0, 980, 975, 1010], 3940, "fell 4 times"),
+    "resting": ([5.1, 5.1, 5.0, 5.1, 5.1], 0, "stepped back"),
+    "shaky": ([10, 12, 11.5, 14, 13.5, 16], 6, "stepped back"),
     "rain": ([0, 5, 5, 5, 0, 0, 5, 5.2, 5.4, 5.6, 5.8], 10.8, "fell once"),
     "batches": ([0, 500, 500] * 4, 2000, "fell 3 times"),
     "spikes": ([8215, 8315, 65535, 65535, 8615, 8715], 500, "far off"),
@@ -87,8 +91,14 @@ def noise(seed: int) -> list[float]:
     return [chance.choice([0, 3, 100, 100.5, 101, 999, 9e5, -4]) for _ in range(HOURS)]
 
 
+def yields(spread: int) -> list[float]:
+    chance = random.Random(spread)
+    return [round(100 + chance.uniform(-spread, spread), 1) for _ in range(100)]
+
+
 SERIES = {name: case[0] for name, case in CASES.items()}
 SERIES |= {f"meter{seed}": simulated(seed)[0] for seed in range(8)}
+SERIES |= {f"yields{spread}": yields(spread) for spread in (5, 10, 30)}
 SERIES |= {f"noise{seed}": noise(seed) for seed in range(2)}
 
 
@@ -143,6 +153,12 @@ def test_a_stated_kind_decides(view: View, name: str, kind: CounterKind, expecte
     result = ranking.rank(view, name, by=ranking.Statistic.INCREASE, counter_kind=kind)
     assert result.twins[0].increase == expected
     assert not any("counter_kind" in each for each in result.warnings)
+
+
+@pytest.mark.parametrize("spread", [5, 10, 30])
+def test_each_fall_of_a_counter_that_is_reset_between_readings_is_a_reset(view: View, spread: int):
+    expected = sum(new if new < old else new - old for old, new in pairwise(yields(spread)))
+    assert increase(view, f"yields{spread}", 0, HOURS) == pytest.approx(expected)
 
 
 @pytest.mark.parametrize("seed", range(8))

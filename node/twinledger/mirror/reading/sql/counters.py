@@ -14,7 +14,7 @@ from array import array
 from collections.abc import Callable, Iterator, Sequence
 from decimal import Decimal
 from enum import Enum, StrEnum, auto
-from itertools import compress, count, islice
+from itertools import compress, count, islice, pairwise
 from operator import gt
 from statistics import median_high
 from typing import Final, NamedTuple
@@ -28,7 +28,7 @@ CONTEXT: Final = 4 * _FAR
 _JITTER: Final = 0.01
 """The share of its count by which any counter may step back."""
 _STEP_BACK_MAX: Final = 0.2
-"""The share by which it may if that is at most a usual step."""
+"""The share by which it may if that is at most a usual step, or 1 in its last decimal."""
 _ROUNDING: Final = 1e-12
 """The share by which a counter may seem to fall because its unit was converted."""
 _DIGITS: Final = 4
@@ -68,6 +68,14 @@ class Step(NamedTuple):
 def exact(number: float) -> Decimal:
     """Returns a number as it is written, so that 100.1 to 100.3 is 0.2."""
     return Decimal(repr(number))
+
+
+def _is_jitter(old: float, new: float) -> bool:
+    """Returns whether a fall is so small that any counter may show it."""
+    if old - new <= _JITTER * abs(old):
+        return True
+    is_small = old - new < 1 and old - new <= _STEP_BACK_MAX * old
+    return is_small and (exact(old) - exact(new)).as_tuple().digits == (1,)
 
 
 class Counter:
@@ -144,6 +152,8 @@ class Counter:
         if self._kind is CounterKind.NEVER_RESETS:
             return True
         old, low, new = self.levels[first - 1], self.levels[first], self.levels[end]
+        if self._keeps_resetting(first, (old + low) / 2):
+            return False
         is_only_dip = self._stays_above((old + low) / 2, range(first, end))
         if usual := median_high([*self._paces(first), *self._paces(end)] or [0.0]):
             keeps_pace = new - old <= max(_FAST * usual * (end - first + 1), _JITTER * old)
@@ -151,6 +161,23 @@ class Counter:
             return keeps_pace and is_sudden and (is_only_dip or old > _LEAP * usual)
         is_same = new == old or (is_only_dip and new - old <= _JITTER * old)
         return is_same and len(exact(old).normalize().as_tuple().digits) >= _DIGITS
+
+    def _keeps_resetting(self, index: int, floor: float) -> bool:
+        """Returns whether the readings above a floor go up and down near a step, and get nowhere.
+
+        A counter does so if it is reset about as often as it is read, such as a day's yield. Its
+        falls are resets however small they are.
+        """
+        if self._kind is CounterKind.NEVER_RESETS or floor <= 0:
+            return False
+        near = self.levels[max(index - 1 - _NEAR, 0) : index + 1 + _NEAR]
+        if min(near) >= (1 - _JITTER) * max(near):
+            return False
+        steps = [(old, new) for old, new in pairwise(near) if old > floor and new > floor]
+        falls = [(old, new) for old, new in steps if new < old and not _is_jitter(old, new)]
+        risen = sum(new - old for old, new in steps if new > old)
+        is_flicker = len({new for _, new in falls}) <= 1
+        return not is_flicker and 2 * sum(old - new for old, new in falls) > risen
 
     def _stays_above(self, level: float, around: range) -> bool:
         """Returns whether all readings on either side of some are above a level."""
@@ -165,7 +192,9 @@ class Counter:
             end = self._return(first, old)
             if end is None and first + _NEAR >= len(levels):
                 end = len(levels)
-            if end is not None and self._is_slight(first):
+            if end is None or self._keeps_resetting(first, levels[first] / 2):
+                continue
+            if self._is_slight(first):
                 for index in range(first, end):
                     if index > first and levels[index] < 2 * levels[first] - old - _JITTER * old:
                         break  # a greater fall, which is judged by itself
@@ -178,13 +207,13 @@ class Counter:
 
     def _is_slight(self, index: int) -> bool:
         old, new = self.levels[index - 1], self.levels[index]
-        if old - new <= _JITTER * abs(old):
+        if _is_jitter(old, new):
             return True
         return old - new <= _STEP_BACK_MAX * old and old - new <= self._usual(index) < new
 
     def _explain_fall(self, index: int) -> Step:
         old, new = self.levels[index - 1], self.levels[index]
-        if self._kind is CounterKind.RESETS:
+        if self._kind is CounterKind.RESETS or self._keeps_resetting(index, new / 2):
             return Step(Event.RESET, exact(old))
         if self._is_slight(index):
             return Step(Event.STEP_BACK)
