@@ -3,8 +3,9 @@
 Nothing is queued: a webhook is a position in the chain, and reads what follows it from the tables.
 An event that cannot be delivered is set aside, which stores only where it is in the chain.
 
-Read in this order: `settings` (the operator's file), `events` (what follows a position),
-`transfers` (what a seller still learns), `lost_rights` (what an identity can no longer read),
+Read in this order: `settings` (the operator's file), `spans` (positions, and what is left to send),
+`events` (what follows a position), `transfers` (what a seller still learns),
+`lost_rights` (what an identity can no longer read),
 `cursors` (the stored position, and what is set aside), `orders` (the operator's commands),
 `book` (each change of a cursor), `receiver` (one request), `delivery` (one webhook),
 `dispatcher` (all).

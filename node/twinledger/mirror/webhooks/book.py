@@ -11,9 +11,10 @@ from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.webhooks import cursors, orders
 from twinledger.mirror.webhooks.cursors import SetAside, StoredCursor
-from twinledger.mirror.webhooks.events import Debt, Delivery, Position, Selection, Span
+from twinledger.mirror.webhooks.events import Delivery
 from twinledger.mirror.webhooks.lost_rights import Loss
 from twinledger.mirror.webhooks.settings import Hook
+from twinledger.mirror.webhooks.spans import Debt, Early, Position, Selection, Span
 
 _logger = logging.getLogger(__name__)
 
@@ -33,6 +34,8 @@ class Book:
         self._address = hashlib.sha256(entry.url.encode()).hexdigest()
         self._selection = Selection.of(hook)
         self._saved: tuple[object, ...] = ()
+        self._saved_early: tuple[Early, ...] = ()
+        self._has_unsaved_entry = False
         self.problem: str | None = None
         self.cursor = self._resume(StoredCursor(chain_id.hex(), entry.after, added_at_us, None))
         self.save()
@@ -71,6 +74,26 @@ class Book:
         """Changes fields of that `Span`."""
         self.cursor = self.cursor.with_span(number, replace(self.span(number), **fields))
 
+    def note_offer(self, later: Delivery) -> None:
+        """Notes that the receiver may get an event before its turn."""
+        at = later.position
+        early = self.span(None).early_of(later.kind) or Early(later.kind, at, at)
+        self._put(replace(early, first=min(early.first, at), last=max(early.last, at)))
+
+    def note_accepted(self, delivery: Delivery, maybe_sent: Position) -> None:
+        """Notes an event of the chain that was accepted in its turn.
+
+        Those that have passed it must come again. So must their successors up to `maybe_sent`,
+        which the receiver may have from before a kill.
+        """
+        early = self.span(None).early_of(delivery.kind)
+        if early is not None and delivery.position < early.last:
+            self._put(replace(early, last=max(early.last, maybe_sent), passed=delivery.position))
+
+    def _put(self, early: Early) -> None:
+        others = (each for each in self.cursor.early if each.kind != early.kind)
+        self.change(None, early=(*others, early))
+
     def set_aside(self, number: int | None, delivery: Delivery, reason: str, height: int) -> None:
         """Lists an event that was read at a height, and moves past it.
 
@@ -78,7 +101,9 @@ class Book:
         """
         span, is_notice = self.span(number), delivery.loss not in (None, Loss.UNWANTED)
         debt = span.debt or Debt(self._selection, delivery.start, None if is_notice else height)
-        own = Span(delivery.start, delivery.position, span.split, debt=debt)
+        early = tuple(each for each in span.early if each.first <= delivery.position)
+        own = Span(delivery.start, delivery.position, span.split, debt=debt, early=early)
+        self._has_unsaved_entry = True
         self.change(number, position=delivery.position)
         if number is None or self.cursor.entry(number) is not None:
             number = self.cursor.entries_made + 1
@@ -121,9 +146,15 @@ class Book:
             self._note_problem(f"cannot take its orders: {error.detail}")
         return self.cursor is not before
 
+    def save_order(self) -> None:
+        """Stores the cursor if a restart would otherwise send events in another order."""
+        if self._has_unsaved_entry or self.cursor.early != self._saved_early:
+            self.save()
+
     def save(self) -> None:
         """Stores the cursor if it has changed."""
         cursor = self.cursor
+        self._has_unsaved_entry, self._saved_early = False, cursor.early
         # Positions are equal whatever their blocks.
         content = (cursor, cursor.position and cursor.position.block)
         if content == self._saved:

@@ -3,8 +3,7 @@
 Both are in one file, so no crash can store a position that has passed an event without its entry.
 """
 
-import json
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final, Self
 
@@ -13,8 +12,8 @@ from pydantic import TypeAdapter, ValidationError
 from twinledger.files import durable
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.webhooks.events import Gap, Position, Selection, Span, Split
 from twinledger.mirror.webhooks.orders import Action, Order
+from twinledger.mirror.webhooks.spans import Early, Gap, Position, Selection, Span, Split
 
 CURSORS_FOLDER: Final = "webhooks"
 """The folder of these files, in the mirror's folder."""
@@ -80,6 +79,7 @@ class StoredCursor:
         split: As in `Span`.
         noticed_height: As in `Span`.
         gap: As in `Span`.
+        early: As in `Span`.
         entries_made: The number of the newest entry.
         gone: The hash of the address that has answered 410.
     """
@@ -91,6 +91,7 @@ class StoredCursor:
     split: Split | None = None
     noticed_height: int = -1
     gap: Gap | None = None
+    early: tuple[Early, ...] = ()
     set_aside: tuple[SetAside, ...] = ()
     entries_made: int = 0
     gone: str | None = None
@@ -104,7 +105,7 @@ class StoredCursor:
         """Returns what is left of an entry or, without a number, of the chain."""
         if number is None:
             rest = (self.split, self.noticed_height, self.gap)
-            return Span(self.position, None, *rest) if self.position else None
+            return Span(self.position, None, *rest, early=self.early) if self.position else None
         entry = self.entry(number)
         return entry.span if entry else None
 
@@ -114,7 +115,8 @@ class StoredCursor:
             span = replace(span, split=None)
         if number is None:
             moved = replace(self, position=span.position, split=span.split, gap=span.gap)
-            return replace(moved, noticed_height=span.noticed_height)
+            early = tuple(each for each in span.early if span.position < each.last)
+            return replace(moved, noticed_height=span.noticed_height, early=early)
         entries = (replace(it, span=span) if it.number == number else it for it in self.set_aside)
         left = (it for it in entries if it.number != number or span.position < it.through)
         return replace(self, set_aside=tuple(left))
@@ -175,7 +177,9 @@ def load(path: Path) -> StoredCursor | None:
 def save(path: Path, cursor: StoredCursor) -> None:
     """Replaces the file durably, or raises CONFIG_INVALID."""
     # Release 1.1.0 reads format 1, and would overlook what only format 2 says.
-    cursor = replace(cursor, format=FORMAT if cursor.set_aside or cursor.gone else 1)
+    cursor = replace(
+        cursor, format=FORMAT if cursor.set_aside or cursor.gone or cursor.early else 1
+    )
     with errors_naming(path):
         path.parent.mkdir(mode=0o700, exist_ok=True)
-        durable.replace(path, json.dumps(asdict(cursor)).encode(), sole_writer=True, private=True)
+        durable.replace(path, _ADAPTER.dump_json(cursor), sole_writer=True, private=True)

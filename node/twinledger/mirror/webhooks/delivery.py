@@ -9,7 +9,8 @@ position stays, and each further try is followed by the offer of one later event
 Only if an offer is accepted are the events before it set aside, as far as they are still refused.
 A receiver that is mended during a pause thus gets its events in order. One that is mended between a
 try and its offer gets that one event early. An event that has passed others of its kind is sent
-again at its place, under another id, so that no receiver ends on a stale value.
+again at its place, under another id, so that no receiver ends on a stale value. For that, each
+offer and each entry is stored before the next request leaves.
 """
 
 import asyncio
@@ -32,10 +33,11 @@ from twinledger.mirror.reading import chain
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.webhooks.book import Book
 from twinledger.mirror.webhooks.cursors import SetAside
-from twinledger.mirror.webhooks.events import Batch, Delivery, Message, Position, Span, batch_of
+from twinledger.mirror.webhooks.events import Batch, Delivery, Message, batch_of
 from twinledger.mirror.webhooks.lost_rights import Loss
 from twinledger.mirror.webhooks.receiver import Failure, Receiver
 from twinledger.mirror.webhooks.settings import Hook
+from twinledger.mirror.webhooks.spans import Position, Span
 
 Answer = TypeVar("Answer")
 
@@ -96,7 +98,6 @@ class _Doubt:
         leapt: The position up to which leaps have looked.
         last_offers: The number of the last offer of each type.
         accepted: The later event that was accepted.
-        is_early: Whether an earlier event of its kind was accepted after it.
     """
 
     refusals: int = 0
@@ -105,7 +106,6 @@ class _Doubt:
     leapt: Position | None = None
     last_offers: dict[str, int] = field(default_factory=dict)
     accepted: Delivery | None = None
-    is_early: bool = False
 
 
 def backoff_s(failures: int, retry_after_s: float) -> float:
@@ -133,6 +133,8 @@ class Courier:
         self._logged = (0, 0)
         """The posts and the deliveries that the log of access has."""
         self._posted_height = 0
+        self._first_height = 0
+        """The mirror's height at the first read. No earlier run has sent anything beyond it."""
 
     @property
     def report(self) -> WebhookReport:
@@ -201,6 +203,7 @@ class Courier:
     async def _send(self) -> float | None:
         """Delivers the next batch of the chain."""
         batch, count = await self._read(self._book.span(None), self._limit), 0
+        self._first_height = self._first_height or batch.height
         for count, delivery in enumerate(self._while_fresh(batch), 1):
             if failure := await self._settle(None, delivery, batch):
                 self._limit = count
@@ -229,7 +232,7 @@ class Courier:
         reason: str | None = loss
         failure = None
         if loss is None or (loss is Loss.UNREADABLE and not is_noticed):
-            failure = await self._post_in_place(delivery, accepted)
+            failure = await self._post_in_turn(number, delivery)
         if failure and failure.status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE and loss is None:
             if delivery.split is not None:
                 book.change(number, split=delivery.split)
@@ -252,15 +255,14 @@ class Courier:
             book.change(number, position=delivery.position)
         return None
 
-    async def _post_in_place(self, delivery: Delivery, accepted: Delivery | None) -> Failure | None:
-        """Posts an event. One that is accepted already is repeated if it has passed its kind."""
-        if accepted is None or accepted.message.id != delivery.message.id:
-            failure = await self._post(delivery, delivery.message)
-            if accepted and failure is None and delivery.kind == accepted.kind:
-                self._doubt.is_early = True
-            return failure
-        failure = await self._post(delivery, delivery.repeat) if self._doubt.is_early else None
-        return None if failure is None or failure.is_refusal else failure  # it has it already
+    async def _post_in_turn(self, number: int | None, delivery: Delivery) -> Failure | None:
+        """Posts an event, unless it was accepted as an offer and has passed none of its kind."""
+        message, accepted = delivery.message_in(self._book.span(number)), self._doubt.accepted
+        is_known = accepted is not None and accepted.message.id == message.id
+        failure = None if is_known else await self._post(delivery, message)
+        if failure is None and number is None:
+            self._book.note_accepted(delivery, Position(self._first_height))
+        return failure
 
     async def _after_failure(self, delivery: Delivery, failure: Failure) -> float:
         """Returns the pause, after offering a later event if this one is refused repeatedly."""
@@ -283,7 +285,9 @@ class Courier:
         if doubt.offers > _OFFERS_IN_TURN and doubt.offers % 2:
             events, doubt.leapt = await self._events_after(doubt.leapt or held, doubt.last_offers)
             offer_of = doubt.last_offers.get
-            later = min(events[::-1], key=lambda it: offer_of(it.subject["type"], 0), default=None)
+            # The first event of a new type passes none of its like, and so needs no repeat.
+            events = [it for it in events if not offer_of(it.subject["type"])] or events[::-1]
+            later = min(events, key=lambda it: offer_of(it.subject["type"], 0), default=None)
         if later is None:
             events, end = await self._events_after(doubt.in_turn or held, ())
             later = events[0] if events else None
@@ -310,7 +314,12 @@ class Courier:
 
     async def _offer(self, later: Delivery) -> Failure | None:
         """Posts a later event or, if that is too large, the first thing that it would become."""
+        book, early = self._book, self._book.cursor.early
+        book.note_offer(later)
+        later = replace(later, message=later.message_in(book.span(None)))
         failure = await self._post(later, later.message)
+        if failure and failure.is_refusal:  # after any other failure it may have been processed
+            book.change(None, early=early)
         if failure and failure.status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE:
             if later.split is not None:
                 span = Span(later.start, later.position, later.split)
@@ -370,6 +379,7 @@ class Courier:
     async def _post(self, delivery: Delivery, message: Message) -> Failure | None:
         receiver = self._receiver = self._receiver or Receiver(self.hook)
         self._posted, self._posted_height = self._posted + 1, delivery.position.height
+        self._book.save_order()
         failure = await receiver.post(message)
         if failure is None:
             self._delivered += 1

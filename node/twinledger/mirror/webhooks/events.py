@@ -11,11 +11,11 @@ import hashlib
 import json
 import re
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import astuple, dataclass, replace
 from datetime import timedelta
 from functools import partial
 from itertools import groupby
-from typing import Any, Final, Self
+from typing import Any, Final
 
 from sqlalchemy import BigInteger, Select, literal, select, tuple_
 
@@ -34,10 +34,8 @@ from twinledger.mirror.reading.view import Budget, View
 from twinledger.mirror.webhooks import lost_rights, transfers
 from twinledger.mirror.webhooks.lost_rights import Entitled, Loss
 from twinledger.mirror.webhooks.settings import Hook, Kind
-from twinledger.queries.updates import WHOLE_BLOCK
+from twinledger.mirror.webhooks.spans import WHOLE_TRANSACTION, Debt, Gap, Position, Span, Split
 
-WHOLE_TRANSACTION: Final = WHOLE_BLOCK
-"""The part of a position that lies after every event of its transaction."""
 _NOTICE: Final = WHOLE_TRANSACTION - 1
 """The part of the notice that events of its transaction are skipped."""
 EVENT_BYTES_MAX = 1_000_000
@@ -78,110 +76,6 @@ _ALARM_KINDS: Final = (EventKind.EVENT_RAISED, EventKind.ALARM_CLOSED)
 _TRANSACTIONS: Final = schema.transactions.c
 
 
-@dataclass(frozen=True, slots=True, order=True)
-class Position:
-    """The point in the chain after an event, a transaction or a block.
-
-    Attributes:
-        part: 0 after a transaction's updates; else 1 more than a position in its receipt.
-        operation: In part 0, the last update of an event after which more of them follow.
-        block: The block's hash in hex, which gives a recovery away; None while it is unknown.
-    """
-
-    height: int
-    index: int = WHOLE_BLOCK
-    part: int = WHOLE_TRANSACTION
-    operation: int = WHOLE_TRANSACTION
-    block: str | None = field(default=None, compare=False)
-
-    @property
-    def cursor(self) -> Cursor:
-        """The cursor after the last transaction of which no event is left."""
-        if self.part == WHOLE_TRANSACTION:
-            return Cursor(self.height, self.index)
-        if self.index:
-            return Cursor(self.height, self.index - 1)
-        return Cursor(self.height - 1, WHOLE_BLOCK)
-
-    @property
-    def whole_height(self) -> int:
-        """The last block of which no event is left."""
-        return self.height - (self.index != WHOLE_BLOCK)
-
-
-@dataclass(frozen=True, slots=True)
-class Split:
-    """The size of the pieces of one transaction's updates, which a receiver has found too large."""
-
-    height: int
-    index: int
-    bytes_max: int
-
-
-@dataclass(frozen=True, slots=True)
-class Gap:
-    """A loss in a transaction that is partly sent. Its notice is due even if the right returns."""
-
-    height: int
-    index: int
-    loss: Loss
-
-
-@dataclass(frozen=True, slots=True)
-class Selection:
-    """The settings that decide which events a webhook gets, as `Hook` has them."""
-
-    identity: str
-    events: tuple[Kind, ...]
-    twin_ids: tuple[str, ...]
-    prefix: str
-
-    @classmethod
-    def of(cls, hook: Hook) -> Self:
-        """Returns those of a webhook."""
-        return cls(hook.entry.identity, hook.entry.events, hook.twin_ids, hook.prefix)
-
-
-@dataclass(frozen=True, slots=True)
-class Debt:
-    """What events that are set aside consist of, whatever rights and settings become.
-
-    Attributes:
-        selection: The settings of that time.
-        start: The position before the first event. It stays while they are sent again.
-        height: The mirror's height when it read an event that was refused.
-        has_other_heights: Whether some of the events were read at heights that are not kept.
-    """
-
-    selection: Selection
-    start: Position
-    height: int | None = None
-    has_other_heights: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class Span:
-    """The events that are yet to be sent.
-
-    Attributes:
-        position: They follow it.
-        through: They end with it; None if they never end.
-        noticed_height: The receiver was told that events up to this block may be missing.
-        debt: Only events that are set aside have it.
-    """
-
-    position: Position
-    through: Position | None = None
-    split: Split | None = None
-    noticed_height: int = -1
-    gap: Gap | None = None
-    debt: Debt | None = None
-
-    def owes(self, position: Position) -> bool:
-        """Returns whether the receiver would miss an event of one of its transactions."""
-        return self.debt is None or self.debt.start < position <= (self.through or position)
-
-
 @dataclass(frozen=True, slots=True)
 class Message:
     """What one request posts."""
@@ -220,10 +114,12 @@ class Delivery:
         """What it is about, such as `alarm`."""
         return _kind(self.subject["type"])
 
-    @property
-    def repeat(self) -> Message:
-        """Its message under another id, which a receiver does not skip."""
-        return _message(f"{self.message.id} again", self.message.body)
+    def message_in(self, span: Span) -> Message:
+        """Returns its message, under another id if it has passed an event of its kind."""
+        early = span.early_of(self.kind)
+        if early is None or early.passed is None or not early.first <= self.position <= early.last:
+            return self.message
+        return _message(f"{self.message.id} after {astuple(early.passed)}", self.message.body)
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,7 @@
 """Bad receivers, and everything that could make a webhook skip an event."""
 
 import asyncio
+import json
 import logging
 import stat
 from base64 import b64encode
@@ -249,7 +250,7 @@ def test_a_cursor_that_is_foreign_damaged_or_unwritable_is_reported(scene):
     assert scene.deliver(foreign := scene.courier(mirror={"chain_id": bytes(32)}))
     assert "erp.json is of another ledger" in foreign.report.problem
     stored = file.read_text()
-    for text in (stored[:20], stored.replace('"format": 1', '"format": 3')):
+    for text in (stored[:20], json.dumps(json.loads(stored) | {"format": 3})):
         file.write_text(text)
         assert scene.deliver(damaged := scene.courier())
         assert "erp.json is damaged or of a newer version" in damaged.report.problem

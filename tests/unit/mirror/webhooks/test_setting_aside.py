@@ -114,6 +114,79 @@ def test_a_receiver_that_is_mended_just_before_an_offer_ends_on_no_stale_value(s
     assert (levels(scene), courier.report.set_aside) == ([7, 2, 3, 4, 5, 6, 7], 0)
 
 
+@pytest.mark.parametrize("is_killed", [False, True])
+@pytest.mark.parametrize("taken", [1, 2, 6])
+def test_a_restart_after_an_early_event_ends_on_no_stale_value(scene, taken, is_killed):
+    courier = backlog(scene)
+    scene.receiver.replies += [status(400)] * 11
+    scene.receiver.decide = lambda _: 204 if len(scene.receiver.accepted) < taken else 503
+    scene.insist(courier)
+    assert levels(scene) == [7, 2, 3, 4, 5, 6][:taken]
+    if not is_killed:
+        scene.stop(courier)
+    mend(scene)
+    assert scene.deliver(scene.courier(events=["updates"])) is None
+    assert levels(scene) == [7, 2, 3, 4, 5, 6, 7]
+
+
+def test_a_kill_during_an_offer_ends_on_no_stale_value(scene):
+    courier, file, stored = backlog(scene), scene.folder / "webhooks" / "erp.json", []
+    scene.receiver.replies += [status(400)] * 11
+    scene.receiver.decide = lambda _: stored.append(file.read_bytes()) or 204
+    while not stored:
+        scene.runner.run(courier.step())
+    file.write_bytes(stored[0])
+    assert scene.deliver(scene.courier(events=["updates"])) is None
+    assert levels(scene) == [7, 2, 3, 4, 5, 6, 7]
+
+
+def test_an_offer_that_is_processed_behind_a_proxy_s_timeout_ends_on_no_stale_value(scene):
+    def process_too_slowly(handler):
+        scene.receiver.accepted.append(scene.receiver.posted[-1])
+        status(504)(handler)
+
+    courier = backlog(scene)
+    scene.receiver.replies += [*[status(400)] * 11, process_too_slowly]
+    assert scene.insist(courier) is None
+    assert levels(scene) == [7, 2, 3, 4, 5, 6, 7]
+
+
+def test_a_repeat_that_is_refused_is_set_aside_and_keeps_its_new_id(scene):
+    courier = backlog(scene)
+    scene.receiver.replies += [status(400)] * 11
+    scene.receiver.decide = lambda it: (
+        400 if len(scene.receiver.accepted) >= 6 and "tank" in json.dumps(it.event) else 204
+    )
+    assert scene.insist(courier)
+    scene.create("other")
+    assert (scene.insist(courier), courier.report.set_aside) == (None, 1)
+    scene.stop(courier)
+    mend(scene)
+    scene.command("resend", "erp")
+    scene.deliver(scene.courier(events=["updates"]))
+    assert levels(scene) == [7, 2, 3, 4, 5, 6, 1, 7]
+
+
+def test_a_kill_sends_no_event_that_was_set_aside_after_its_successors(scene):
+    scene.create("tank")
+    courier = scene.courier()
+    taking_up_to(scene, 5_000)
+    for note in ("x" * 6_000, "small"):
+        scene.run(op.update_twin("tank", set={"note": note}))
+    scene.deliver(courier)
+    mend(scene)
+    scene.receiver.accepted.clear()
+    scene.deliver(courier := scene.courier())
+    assert (levels(scene), courier.report.set_aside) == ([3], 1)
+
+
+def test_an_early_event_among_those_that_a_kill_repeats_ends_on_no_stale_value(scene):
+    scene.deliver(backlog(scene))
+    scene.receiver.replies += [status(400)] * 3
+    assert scene.insist(scene.courier(events=["updates"])) is None
+    assert levels(scene) == [2, 3, 4, 5, 6, 7, 3, 4, 5, 6, 7]
+
+
 def test_an_alarm_gets_past_a_long_backlog_of_refused_updates_in_a_few_rounds(scene):
     scene.create("pump")
     courier = scene.courier()
@@ -121,6 +194,16 @@ def test_an_alarm_gets_past_a_long_backlog_of_refused_updates_in_a_few_rounds(sc
     scene.create(*(f"valve-{each}" for each in range(20)))
     scene.run(op.raise_event("pump", "leak"))
     assert (scene.insist(courier), accepted(scene)) == (None, ["leak"])
+
+
+def test_alarms_behind_a_long_backlog_come_once_and_in_order(scene):
+    scene.create("pump")
+    courier = scene.courier()
+    refusing(scene, 400, "twins.updated")
+    scene.create(*(f"valve-{each}" for each in range(8)))
+    for name in ("leak", "fire"):
+        scene.run(op.raise_event("pump", name))
+    assert (scene.insist(courier), accepted(scene)) == (None, ["leak", "fire"])
 
 
 @pytest.mark.parametrize(("size", "types"), [(900, {"twins.updated"}), (4_000, {"too_large"})])
@@ -322,6 +405,15 @@ def test_the_commands_refuse_what_they_do_not_know_and_order_nothing(listed):
     ]
     result = invoke("mirror", "webhook", "resend", "erp", "--dir", listed.folder)
     assert result.output == "The mirror sends 2 entries again when it starts.\n"
+
+
+def test_a_file_of_format_2_without_early_events_opens(listed):
+    file = listed.folder / "webhooks" / "erp.json"
+    cursor, stored = cursors.load(file), json.loads(file.read_text())
+    for each in (stored, *(entry["span"] for entry in stored["set_aside"])):
+        del each["early"]
+    file.write_text(json.dumps(stored))
+    assert cursors.load(file) == cursor
 
 
 def test_a_position_file_of_release_1_1_0_opens_and_keeps_its_format_without_trouble(scene):
