@@ -116,6 +116,31 @@ def test_a_name_in_another_case_leads_to_no_later_mapping(condition):
     assert outcome(BEN | {"groups": ["staff"]}, mapping=[narrow | NARROW, staff]) == "maker/wide"
 
 
+@pytest.mark.parametrize(
+    ("mapped", "sent", "is_near"),
+    [
+        ("/plant/temps", "temps", True),
+        ("temps", "MAKER\\temps", True),
+        ("MAKER\\temps", "temps", True),
+        ("G\u00e4ste", "Ga\u0308ste", True),
+        ("/plant/temps", "/office/temps", False),
+        ("/plant/temps", "/temps", False),
+        ("MAKER\\temps", "OTHER\\temps", False),
+    ],
+)
+def test_a_group_nearly_fits_without_its_parents_but_not_under_others(mapped, sent, is_near):
+    result = outcome(BEN | {"groups": [sent]}, mapping=[NARROW | {"group": mapped}, WIDE])
+    assert ("nearly fits mapping 1" if is_near else "maker/wide") in result
+
+
+def test_the_advice_about_a_template_that_nearly_fits_lets_the_person_in():
+    mapping = [{"domain": "Maker.example", "identity": "maker/tech-{name}", "sign": True}, NARROW]
+    claims = BEN | {"groups": ["contractors"]}
+    assert "this name and an identity of their own" in outcome(claims, mapping=mapping)
+    own = {"name": "ben@maker.example", "identity": "maker/tech-ben", "sign": True}
+    assert outcome(claims, mapping=[own, *mapping]) == "maker/tech-ben"
+
+
 def test_groups_with_commas_and_spellings_that_are_mapped_keep_working():
     ldap = "cn=contractors,ou=groups,dc=maker"
     for groups in (ldap, [ldap]):
@@ -185,3 +210,14 @@ def test_the_log_has_the_groups_that_came_or_else_the_names_of_the_claims(caplog
     assert none.levelno == logging.WARNING
     assert many.message.endswith("(10,000 in all)")
     assert len(many.message) < LOGGED_LENGTH_MAX + 100
+
+
+def test_a_near_miss_does_not_gain_the_right_to_sign_as_the_same_identity():
+    own = {"domain": "maker.example", "identity": "maker/p-{name}"}
+    mapping = [own | {"group": "contractors"}, own | {"sign": True}]
+    assert "nearly fits mapping 1" in outcome(BEN | {"groups": ["Contractors"]}, mapping=mapping)
+
+
+def test_a_domain_that_a_later_mapping_spells_exactly_is_no_near_miss():
+    other = {"domain": "Maker.example", "identity": "maker/narrow"}
+    assert outcome(BEN, mapping=[other, WIDE]) == "maker/wide"

@@ -7,6 +7,7 @@ mapping and would get a later one, which may give more.
 
 import hashlib
 import re
+import unicodedata
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from functools import cached_property, lru_cache
@@ -152,10 +153,15 @@ class Mapping(Section):
         return misses[0] if misses else None
 
     def _resembles(self, sent: str, person: Person) -> bool:
-        """Returns whether a text has its group in another case, as a path, or among others."""
-        name = re.escape((self.group or "").casefold().removeprefix("/"))
+        """Returns whether a text has its group in another spelling, or among others.
+
+        A provider may leave out a group's parents, and leave out or add its Windows domain.
+        """
+        own, sent = (unicodedata.normalize("NFC", it).casefold() for it in (self.group or "", sent))
+        short = own.rpartition("/" if own.startswith("/") else "\\")[2] or own
+        name = rf"((/|[\w.-]{{1,64}}\\)?{re.escape(own.removeprefix('/'))}|{re.escape(short)})"
         mark = r"""[,;|\[\]"'\s]""" if person.groups_are_text else r"""[,;|\[\]"']"""
-        return bool(re.search(rf"(^|{mark}) ?/?{name} ?($|{mark})", sent.casefold()))
+        return bool(re.search(rf"(^|{mark}) ?{name} ?($|{mark})", sent))
 
 
 @dataclass(frozen=True, slots=True)
@@ -302,8 +308,9 @@ class Configuration(Section):
             if not is_same and (miss := earlier.near_miss(person, mapping)):
                 reason = (
                     f"nearly fits mapping {number}, and a later one may give more: {miss}."
-                    " Put a mapping with that exact spelling first, or have the provider send"
-                    " the mapped one, and groups as a list"
+                    " Correct the mapping, or have the provider send that spelling, and groups as a"
+                    " list. For this person alone, put a mapping with this name and an identity of"
+                    " their own first"
                 )
                 raise not_mapped(person.name, reason)
         if person.has_private_account and not mapping.allow_private_account:
