@@ -261,11 +261,18 @@ def _seat_row(seat: Seat) -> tuple[object, ...]:
     metavar="HEX",
     help="Fail with APPROVAL_DIFFERS, and sign nothing, unless the approval has this hash.",
 )
+@click.option("--force", is_flag=True, help="Revoke an identity although a sign-off needs it.")
 @dry_run_option
 @full_option
 @connection_options
 def approve(
-    number: int, expected: str | None, dry_run: bool, full: bool, connection: Connection
+    *,
+    number: int,
+    expected: str | None,
+    force: bool,
+    dry_run: bool,
+    full: bool,
+    connection: Connection,
 ) -> None:
     """Prints an approval and approves it for your party. The last one needed executes it.
 
@@ -280,7 +287,7 @@ def approve(
             _print_approval(approval, preview, rules, full=full)
             click.echo()
         signed = approval_hash or approval.hash
-        return await ledger.approvals.approve(number, signed, dry_run=dry_run)
+        return await ledger.approvals.approve(number, signed, dry_run=dry_run, force=force)
 
     _print_answer(connection.run(work), "Would approve" if dry_run else "Approved", dry_run=dry_run)
 

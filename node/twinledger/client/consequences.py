@@ -6,6 +6,7 @@ wants to know before a vote.
 
 import asyncio
 import logging
+import math
 import time
 from collections.abc import Sequence
 from dataclasses import replace
@@ -43,7 +44,7 @@ _logger = logging.getLogger(__name__)
 
 
 class _TooFewAnswer(LedgerError):  # noqa: N818 - named like the errors of the SDK
-    """A remaining node sees too few others to certify a removal."""
+    """A remaining node sees too few others to certify a removal, or what follows it."""
 
 
 class _NeedsLeavingNode(LedgerError):  # noqa: N818 - likewise
@@ -75,7 +76,7 @@ async def examine(
                 deciding += [planned] * is_deciding
     warnings += (await losses_without(session, leaving, seconds)).warnings()
     for planned in deciding if refuses else ():
-        warnings += await _check_deciding_removal(session, planned)
+        warnings += await _check_deciding_removal(session, planned, session.seconds(seconds) / 2)
     return [*map(printable, warnings)]
 
 
@@ -150,10 +151,10 @@ async def _approved_plan(session: Session, operation: Operation) -> tuple[Plan |
     return None, False
 
 
-async def _check_deciding_removal(session: Session, planned: Plan) -> list[str]:
+async def _check_deciding_removal(session: Session, planned: Plan, seconds: float) -> list[str]:
     """Returns warnings. Refuses only for nodes that are seen to be down: it may know few nodes."""
     try:
-        await check_removal(session, planned)
+        await check_removal(session, planned, seconds)
     except _NeedsLeavingNode:
         text = (
             "The removal cannot be certified without the node that it removes. Keep that node"
@@ -174,7 +175,7 @@ def answering_in(status: NodeStatus) -> frozenset[NodeId]:
     return frozenset(map(NodeId, (status.node_id, *connected)))
 
 
-async def check_removal(session: Session, planned: Plan) -> None:
+async def check_removal(session: Session, planned: Plan, seconds: float = math.inf) -> None:
     """Refuses a removal that too few nodes could certify now.
 
     Any other change is certified once lost nodes are replaced. But the node of a removed member
@@ -186,7 +187,7 @@ async def check_removal(session: Session, planned: Plan) -> None:
     """
     if not isinstance(planned.change, RemoveMember):
         return
-    deadline = time.monotonic() + _ANSWER_SECONDS
+    deadline = time.monotonic() + min(seconds, _ANSWER_SECONDS)
     node, initial = await _remaining_node(session, planned)
     while True:
         status = await node.status()
@@ -203,8 +204,9 @@ async def check_removal(session: Session, planned: Plan) -> None:
                     " (docs/operations/replace.md)"
                 )
             if able < needed:
-                up = answering_in(status).intersection(Quorums.of(planned.before).cosigning)
-                kind = _TooFewAnswer if len(up) < needed else _NeedsLeavingNode
+                up, quorums = answering_in(status), map(Quorums.of, (planned.before, planned.after))
+                stops = any(len(up.intersection(it.cosigning)) < it.certifying for it in quorums)
+                kind = _TooFewAnswer if stops else _NeedsLeavingNode
                 raise kind(Code.QUORUM_IMPOSSIBLE, detail)
             detail = f"height {certified + 1} waits to be certified, perhaps by that member"
             raise LedgerError(Code.QUORUM_IMPOSSIBLE, detail)

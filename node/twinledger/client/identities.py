@@ -7,8 +7,7 @@ from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Seconds, Time
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
-from twinledger.client.needed_parties import losses_without, settled
+from twinledger.client.needed_parties import check_revocation, settled
 from twinledger.client.operations import rotate_key
 from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.reading.verified_reads import Reads
@@ -18,9 +17,7 @@ from twinledger.client.wire import PAGE_SIZE
 from twinledger.consortium.identities import IdentityRecord, endorse_admin
 from twinledger.credentials.identity import Identity
 from twinledger.ledger import names
-from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role
-from twinledger.ledger.untrusted import printable
 from twinledger.v1 import consortium_service_pb2
 
 
@@ -77,15 +74,9 @@ class Identities:
         operation, seconds = operations.revoke_identity(identity), timeout_seconds
         if not force:
             began_s, seconds = time.monotonic(), self._session.seconds(timeout_seconds)
-            losses = await losses_without(self._session, [identity], seconds)
-            if losses.sign_offs:
-                raise LedgerError(Code.IDENTITY_NEEDED, losses.frozen)
-            if losses.is_in_doubt:
-                detail = f"sign-offs name {identity}, and {losses.unchecked}; allow more time"
-                raise LedgerError(Code.IDENTITY_NEEDED, detail)
-            warn(map(printable, losses.warnings()))
+            await check_revocation(self._session, [identity], seconds)
             seconds -= min(time.monotonic() - began_s, seconds / 2)
-        with settled(identity):
+        with settled([identity]):
             return await self._sender.commit(operation, seconds)
 
     async def rotate(

@@ -14,15 +14,17 @@ from typing import Final
 
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import warn
 from twinledger.client.reading.best_effort import some
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.consortium.identities import IdentityRecord
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.ledger.names import MemberName
+from twinledger.ledger.untrusted import printable
 from twinledger.twins.access import READ_ALL
 from twinledger.twins.access_rules import SignOff, Subject, in_force, read_sign_off
 from twinledger.twins.approvals import ApprovalRecord, ApprovalStatus
@@ -34,7 +36,7 @@ _NAMES_MAX: Final = 100
 """The most parties that a node looks for at once."""
 _IDENTITIES_A_PAGE: Final = 100
 
-_settled: Final = ContextVar[str]("settled", default="")
+_settled: Final = ContextVar[Collection[str]]("settled", default=())
 
 
 @dataclass(slots=True)
@@ -94,9 +96,9 @@ class Losses:
 
 
 @contextmanager
-def settled(identity: str) -> Iterator[None]:
-    """Leaves an identity out of the searches of a block: it was searched for, or is not to be."""
-    token = _settled.set(identity)
+def settled(identities: Collection[str]) -> Iterator[None]:
+    """Leaves identities out of the searches of a block: they were checked, or are not to be."""
+    token = _settled.set(identities)
     try:
         yield
     finally:
@@ -107,7 +109,7 @@ async def losses_without(
     session: Session, names: Collection[str], timeout_seconds: float | None = None
 ) -> Losses:
     """Returns what needs members or identities that go together. A failed read is only noted."""
-    leaving = frozenset(names) - {_settled.get()}
+    leaving = frozenset(names).difference(_settled.get())
     if not leaving:
         return Losses("")
     losses = Losses(some(leaving))
@@ -119,6 +121,19 @@ async def losses_without(
     except TimeoutError:
         losses.unchecked = "reading all of them took too long"
     return losses
+
+
+async def check_revocation(
+    session: Session, identities: Collection[str], timeout_seconds: float | None
+) -> None:
+    """Raises IDENTITY_NEEDED if a sign-off of their own member needs them. Warns of the rest."""
+    losses = await losses_without(session, identities, timeout_seconds)
+    if losses.sign_offs:
+        raise LedgerError(Code.IDENTITY_NEEDED, losses.frozen)
+    if losses.is_in_doubt:
+        detail = f"sign-offs name {losses.name}, and {losses.unchecked}; allow more time"
+        raise LedgerError(Code.IDENTITY_NEEDED, detail)
+    warn(map(printable, losses.warnings()))
 
 
 class _Search:

@@ -170,9 +170,13 @@ def test_whoever_removes_a_member_or_an_identity_learns_what_needs_it(
         with pytest.raises(LedgerWarning, match=frozen):
             ledger.submit(vote)
 
-        for node in ("maintenance-1", "sensors-1"):
-            user.type("devnet", "kill", node, "--dir", devnet)
-        until(lambda: not any(it.connected for it in ledger.status().peers), "utility-1 is alone")
+        def connected():
+            return {it.node_id for it in ledger.status().peers if it.connected}
+
         monkeypatch.setattr("twinledger.client.consequences._ANSWER_SECONDS", -1.0)
-        with refused(Code.QUORUM_IMPOSSIBLE, "ledger.send(ledger.sign(operation))"):
-            ledger.submit(vote)
+        # With sensors-1 the removal itself would be certified, but nothing after it.
+        for node, left in (("maintenance-1", {"sensors-1"}), ("sensors-1", set())):
+            user.type("devnet", "kill", node, "--dir", devnet)
+            until(lambda left=left: connected() == left, f"{node} is gone")
+            with refused(Code.QUORUM_IMPOSSIBLE, "ledger.send(ledger.sign(operation))"):
+                ledger.submit(vote)

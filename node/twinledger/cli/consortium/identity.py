@@ -213,7 +213,8 @@ def revoke(name: str, force: bool, connection: Connection) -> None:
     signing = connection.signing_for(name)
     if not force and [each.name for each in signing.signers] == [name]:
         _check_others_remain(name, signing)
-    receipt = signing.run_up_to_date(lambda ledger: ledger.identities.revoke(name, force=force))
+    run = signing.run if force else signing.run_up_to_date
+    receipt = run(lambda ledger: ledger.identities.revoke(name, force=force))
     print_answer(receipt, f"Revoked {name} in block {receipt.height}.")
 
 

@@ -15,6 +15,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.correcting.approving import approve_with, lacks_recount, recountings_for
 from twinledger.client.correcting.recounting import RECOUNT_NEEDED, Recounting
+from twinledger.client.needed_parties import check_revocation, settled
 from twinledger.client.operations import Operation
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.verified_reads import Reads, VerifiedReads
@@ -154,6 +155,7 @@ class Approvals:
         approval_hash: bytes,
         *,
         dry_run: bool = False,
+        force: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> AnsweredApproval:
         """Approves what `get` returned; `approval_hash` is its `hash`. The last one executes it.
@@ -164,7 +166,8 @@ class Approvals:
         Raises:
             Rejected: the operations would fail.
             LedgerError: APPROVAL_NOT_FOUND, APPROVAL_DIFFERS, APPROVAL_CLOSED, APPROVAL_EXPIRED,
-                APPROVAL_OUTDATED or NOT_AN_APPROVER.
+                APPROVAL_OUTDATED or NOT_AN_APPROVER; without `force` also IDENTITY_NEEDED, as
+                `identities.revoke` does.
         """
         approval, preview = await self._reads.one(number, timeout_seconds, with_preview=True)
         _require_open(approval, approval_hash)
@@ -176,10 +179,13 @@ class Approvals:
         recount = partial(recountings_for, self._session, self._series_reads, approval.operations)
         is_ready = preview.simulation is not None and preview.simulation.receipt.committed
         recountings = [] if is_ready else await recount()
+        revoked = {each.revoke_identity.identity for each in approval.operations} - {""}
+        if not force:
+            await check_revocation(self._session, revoked, timeout_seconds)
         if lookout := self._sender.rule_warnings:
-            await lookout.before(
-                approval.operations, member_of(approval.asked.identity), timeout_seconds
-            )
+            with settled(revoked):
+                asker = member_of(approval.asked.identity)
+                await lookout.before(approval.operations, asker, timeout_seconds)
         operation = operations.approve(number, approval.hash)
         trial = await self._try(operation, timeout_seconds)
         if dry_run and recountings:

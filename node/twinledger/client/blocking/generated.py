@@ -2115,6 +2115,7 @@ class SyncApprovals:
         approval_hash: bytes,
         *,
         dry_run: bool = False,
+        force: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> AnsweredApproval:
         """Approves what `get` returned; `approval_hash` is its `hash`. The last one executes it.
@@ -2123,7 +2124,7 @@ class SyncApprovals:
         """
         return self._thread.run(
             self._async.approve(
-                number, approval_hash, dry_run=dry_run, timeout_seconds=timeout_seconds
+                number, approval_hash, dry_run=dry_run, force=force, timeout_seconds=timeout_seconds
             )
         )
 

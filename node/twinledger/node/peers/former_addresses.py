@@ -26,8 +26,8 @@ def moved_warnings(recorded: str, listening: str) -> list[str]:
         return []
     text = (
         f"This node listens for peers at {listening}, but its record says {recorded}. If the record"
-        " is wrong, start the node at its former address again, and correct the record once there"
-        " is a leader (docs/operations/replace.md)."
+        " is wrong, correct it. If the other nodes have no leader either, first start this one at"
+        " its former address (docs/operations/replace.md)."
     )
     return [text]
 
