@@ -266,3 +266,33 @@ def test_another_type_does_not_make_an_export_prove_the_history_of_an_unmigrated
     monkeypatch.delattr(Migrations, "_timeline")
     ledger.export(tmp_path / "all.zip", samples=True, progress=lambda *it: stages.append(it))
     assert ("Looking for migrations", 1, 1) in stages
+
+
+def test_a_rule_of_the_earlier_model_hides_none_of_the_later_one(exports: Path, target: TestLedger):
+    ledger = target.client("utility")
+    ledger.models.add(MODELS)
+    for rule in (
+        f'rule high for model "{V1}" when pressure > 1 then raise high',
+        f'rule stop for model "{V2}" when pressureBar > 1 then set desired.size = 0',
+    ):
+        ledger.rules.add(rule, accept=True)
+    with refused(Code.OLD_SAMPLES_WOULD_COMMAND):
+        ledger.imports.load(exports / "renamed.zip")
+
+
+def test_a_part_has_the_earlier_model_if_only_a_type_changed(target: TestLedger, tmp_path: Path):
+    ledger = target.client("utility")
+    ledger.models.add(MODELS)
+    ledger.twins.create("retyped", model=V1)
+    ledger.twins.record("retyped", {"mode": [(T0, 1)]})
+    ledger.submit(migrate("retyped", V2), certified=True)
+    ledger.export(tmp_path / "part.zip", samples=True, prefix="retyped")
+    with zipfile.ZipFile(tmp_path / "part.zip") as archive:
+        assert json.loads(archive.read("earlier_models.jsonl"))["models"] == [V1, V2]
+
+
+def test_a_copy_that_is_two_models_behind_is_told_the_next_one(exports: Path, target: TestLedger):
+    ledger = target.client("utility")
+    ledger.models.add(MODELS)
+    ledger.twins.create("converted", model=V1, set={"size": 2.0})
+    assert f"needs {V2}" in repr(ledger.imports.plan(exports / "all.zip").refusals)

@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.cli.commands import invoke, refusal, run
 from twinledger import testing
-from twinledger.client import Code, LedgerError, RecordingError, Role
+from twinledger.client import Code, LedgerError, RecordingError, Role, SampleChange
 from twinledger.client import operations as op
 from twinledger.connectors import Outbox, Reading
 from twinledger.ledger.json_form import to_json
@@ -146,3 +146,12 @@ def test_each_command_refuses_it_and_takes_public(site, ledger, twin, tmp_path):
         assert run(*command, "--public", *access, text=line).exit_code == 0
     assert ledger.twins.samples(twin, "tenant").values == [1, 2, 3]
     assert ledger.twins.get(twin).reported["tenant"] == 4
+
+
+def test_a_withdrawal_lets_no_new_value_of_the_same_correction_through(ledger, twin):
+    first = 1_772_323_200_000_000
+    ledger.twins.record(twin, {"tenant": [(first, "a"), (first + 1, "b")]}, public=True)
+    changes = [SampleChange(first, "a", None, withdrawn=True), SampleChange(first + 1, "b", SECRET)]
+    with pytest.raises(LedgerError) as caught:
+        ledger.twins.correct_many(twin, "tenant", changes, reason="r")
+    assert caught.value.code is PRIVATE

@@ -4,7 +4,7 @@ import json
 import random
 from collections import Counter
 from datetime import UTC, datetime, timedelta
-from itertools import count
+from itertools import count, pairwise
 
 import pytest
 
@@ -399,3 +399,37 @@ def test_the_check_waits_for_the_ledger_as_long_as_the_call_would(machine, monke
     monkeypatch.setattr(RuleCache, "refresh", failing)
     assert machine.record(log(60))
     assert not failures
+
+
+def test_a_sample_is_old_after_ten_minutes(machine):
+    machine.rules(STOP)
+    machine.refuses(lambda: machine.record([(ago(11), 95.0)]))
+    machine.record([(ago(9), 95.0)])
+    assert machine.state == (1, False)
+
+
+def test_a_command_to_each_of_several_twins_is_seen(machine, site, tmp_path):
+    for _ in range(2):
+        machine.ledger.twins.relate(machine.id, "feeds", Machine(site, tmp_path).id)
+    machine.rules(f"when {HEAT} then send stop on each feeds within 1m")
+    machine.refuses(lambda: machine.record(log(60, 95)))
+
+
+def test_the_rule_of_a_twin_three_relationships_away_is_seen(machine, site, tmp_path):
+    chain = [machine, *(Machine(site, tmp_path) for _ in range(3))]
+    for source, target in pairwise(chain):
+        machine.ledger.twins.relate(source.id, "feeds", target.id)
+        condition = HEAT if source is machine else "has(hot) for 1s"
+        source.rules(f"when {condition} then set hot = true on feeds")
+    chain[-1].rules("derive desired.running = !has(hot)")
+    machine.refuses(lambda: machine.record(log(60, 95)))
+
+
+def test_who_may_neither_read_nor_record_learns_nothing_of_a_twins_rules(machine, site):
+    machine.rules(STOP)
+    site.admit("plant/guest", Role.OPERATOR)
+    rights = [Permission.READ, Permission.WRITE]
+    machine.ledger.access.revoke(machine.id, "identity:plant/guest", rights)
+    with pytest.raises(LedgerError) as caught:
+        site.client("plant/guest").twins.record(machine.id, {"heat": log(60, 95)})
+    assert caught.value.code is Code.ACCESS_DENIED
