@@ -112,6 +112,14 @@ def test_a_private_property_is_never_sent_in_plain(file, ledger):
     assert "would make it public" in plan.refusals[0].cause
 
 
+def test_a_refusal_names_public_once_the_private_property_is_erased(file, ledger):
+    ledger.twins.create("erased", set={"price": 5}, readers=[])
+    name = file("Tag,price", "erased,6")
+    assert "--public" not in ledger.imports.plan(name, id="Tag").refusals[0].cause
+    ledger.content.erase("erased", "price")
+    assert "--public" in ledger.imports.plan(name, id="Tag").refusals[0].cause
+
+
 def test_a_missing_right_shows_in_the_plan(file, layout, ledger):
     ledger.twins.create("theirs")
     name = file("time,flow", "2026-03-01T08:00:00Z,1")

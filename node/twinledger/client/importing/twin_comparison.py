@@ -269,6 +269,8 @@ def _refuse_private(twin: Twin, key: _Key, *, is_public: bool) -> None:
             continue
         if path.startswith(f"{each.path}/") or each.path.startswith(path):
             cause = "the property is private in the ledger, and an import would make it public"
+            if each.erased:
+                cause = "the property was private; --public shows it to every member for ever"
             raise _RefusedError(f"{cause}; --ignore leaves out a column", path_name(key[1]))
 
 
