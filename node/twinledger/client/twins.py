@@ -146,7 +146,10 @@ class Twins:
         if readers is None:
             with consenting(public):
                 self._opener.private.check(twin_id, operation.update_twin.changes)
-                return await self._sender.commit(operation, timeout_seconds)
+                receipt = await self._sender.commit(operation, timeout_seconds)
+            if public:
+                self._opener.private.note_public(twin_id, operation.update_twin.changes)
+            return receipt
         if public:
             raise LedgerError(Code.BAD_REQUEST, "pass either readers or public")
         if unless_late:
@@ -412,7 +415,10 @@ class Twins:
         )
         with consenting(public):
             self._opener.private.check(twin_id, update.update_twin.changes)
-            return await migration.run(dry_run=dry_run)
+            result = await migration.run(dry_run=dry_run)
+        if public and not dry_run:
+            self._opener.private.note_public(twin_id, update.update_twin.changes)
+        return result
 
     async def command(
         self,

@@ -155,3 +155,20 @@ def test_a_withdrawal_lets_no_new_value_of_the_same_correction_through(ledger, t
     with pytest.raises(LedgerError) as caught:
         ledger.twins.correct_many(twin, "tenant", changes, reason="r")
     assert caught.value.code is PRIVATE
+
+
+def test_a_client_that_has_published_a_path_writes_to_it_as_to_any_other(ledger, twin):
+    ledger.twins.update(twin, set={"tenant": "vacant"}, public=True)
+    assert ledger.twins.update(twin, set={"tenant": "still vacant"}).committed
+
+
+def test_a_long_write_that_ends_with_a_private_name_sends_nothing(site, ledger, twin, tmp_path):
+    samples = {"steps": [(now(1), 1)], "tenant": [(now(), SECRET)]}
+    with pytest.raises(RecordingError, match=r"name of a private property.*--public"):
+        ledger.twins.record(twin, samples, one_by_one=True)
+    lines = (to_json(op.record(twin, {name: each})) for name, each in samples.items())
+    (file := tmp_path / "lines.jsonl").write_text("\n".join(map(json.dumps, lines)))
+    done = invoke("tx", "submit", file, "--profile", site.profile_file("clinic"))
+    assert all(each in done.stderr for each in (PRIVATE, "--public", "Nothing was sent"))
+    ledger.linearize()
+    assert not ledger.twins.get(twin).series

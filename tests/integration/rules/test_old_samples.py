@@ -21,6 +21,7 @@ from twinledger.client import (
     RuleFirings,
 )
 from twinledger.client import operations as op
+from twinledger.client.rehearsing.casting import Cast
 from twinledger.client.rule_warnings.cache import RuleCache
 from twinledger.ledger.json_form import to_json
 
@@ -433,3 +434,95 @@ def test_who_may_neither_read_nor_record_learns_nothing_of_a_twins_rules(machine
     with pytest.raises(LedgerError) as caught:
         site.client("plant/guest").twins.record(machine.id, {"heat": log(60, 95)})
     assert caught.value.code is Code.ACCESS_DENIED
+
+
+def submit_lines(machine, *operations):
+    lines = (json.dumps(to_json(each)) for each in operations)
+    (file := machine.folder / "lines.jsonl").write_text("\n".join(lines))
+    return invoke("tx", "submit", file, "--in-order", *machine.access)
+
+
+def test_an_old_reading_that_the_ledger_has_already_stops_no_present_cause(machine):
+    machine.ledger.twins.record(machine.id, {"phase": [(ago(180), "bake")]})
+    machine.rules(f'when telemetry.phase == "bake" && {HEAT} for 5m then send stop within 30m')
+    plan = machine.ledger.imports.plan(machine.csv([(ago(0), 95.0)]), twin=machine.id)
+    assert [each.old_commands for each in plan.firings] == [0]
+    machine.record([(ago(30), 60.0), (ago(20), 95.0), (ago(0), 96.0)])
+    assert machine.state == (1, True)
+
+
+@pytest.mark.parametrize("is_created", [True, False])
+def test_a_deadline_that_old_samples_set_is_seen(machine, site, tmp_path, is_created):
+    due, order = 'due = now + duration("4h")', Machine(site, tmp_path)
+    if is_created:
+        order.rules("when now > reported.due then send stop on concerns within 1m")
+        machine.rules(f'when {HEAT} then create "{order.id}" related by concerns with {due}')
+    else:
+        machine.rules(
+            f"when {HEAT} then set {due}", "when now > reported.due then send stop within 1m"
+        )
+    assert "may fire" in machine.refuses(lambda: machine.record(log(60, 95, 60))).detail
+    assert machine.record([*log(60), (ago(0), 95.0)])
+
+
+def test_a_deadline_that_old_samples_leave_as_it_is_stops_nothing(machine):
+    machine.rules(
+        f'when now > timestamp("2080-01-01T00:00:00Z") || {HEAT} then send stop within 1m'
+    )
+    assert machine.record(log(60, 61))
+
+
+def test_relationships_that_change_with_the_samples_are_followed(machine, site, tmp_path):
+    old, new = ((machine.id, "feeds", Machine(site, tmp_path).id) for _ in range(2))
+    machine.ledger.twins.relate(*old)
+    machine.rules(f"when {HEAT} then send stop on feeds within 1m")
+    samples = op.record(machine.id, {"heat": log(60, 95)})
+    machine.refuses(lambda: machine.ledger.submit(op.unrelate(*old), op.relate(*new), samples))
+    assert REFUSED in submit_lines(machine, op.relate(*old), samples).stderr
+
+
+def test_a_twin_that_gets_its_first_rule_by_a_migration_keeps_its_values_and_targets(tmp_path):
+    with testing.TestLedger(["plant"]) as site:
+        machine, model = Machine(site, tmp_path), "dtmi:plant:Oven;1"
+        ledger, valve = machine.ledger, Machine(site, tmp_path)
+        parts = (
+            content("Telemetry", "heat", schema="double"),
+            content("Property", "running", schema="boolean", writable=True),
+            content("Relationship", "feeds"),
+        )
+        ledger.models.add([interface(*parts, model_id=model)])
+        ledger.twins.relate(machine.id, "feeds", valve.id)
+        text = f"when desired.running && {HEAT} then send stop on feeds within 1m"
+        ledger.rules.add(f'rule hot for model "{model}" {text}', accept=True)
+        migration = op.Operation(migrate_twin={"twin_id": machine.id, "model": model})
+        samples = op.record(machine.id, {"heat": log(60, 95)})
+        machine.refuses(lambda: ledger.submit(migration, samples))
+
+
+def test_what_a_corrected_recent_sample_sets_commands_nothing_either(machine):
+    machine.record([(recent := ago(2), 60.0), (ago(0), 60.0)])
+    machine.rules(f"when {HEAT} then set hot = true", "derive desired.running = !has(hot)")
+    twins = machine.ledger.twins
+    machine.refuses(lambda: twins.correct(machine.id, "heat", recent, 95.0, reason="r"))
+
+
+def test_standard_input_is_rehearsed_with_the_lines_before_its_first_old_sample(machine):
+    machine.rules(STOP)
+    new = f"{machine.id}-new"
+    lines = op.create_twin(new, model=machine.id), op.record(new, {"heat": log(60, 95)})
+    text = "".join(f"{json.dumps(to_json(each))}\n" for each in lines)
+    assert REFUSED in run("tx", "submit", "-", *machine.access, text=text).stderr
+
+
+def test_only_twins_that_old_samples_can_reach_are_read(machine, site, tmp_path, monkeypatch):
+    cooler, read, original = Machine(site, tmp_path), [], Cast._read
+    machine.ledger.twins.create(sibling := f"{machine.id}-sibling", model=machine.id)
+    for each in (machine.id, sibling):
+        machine.ledger.twins.relate(each, "cooler", cooler.id)
+    machine.rules(f"when {HEAT} && related(cooler).{HEAT} then send stop within 1m")
+    monkeypatch.setattr(Cast, "_read", lambda cast, it: read.append(it) or original(cast, it))
+    assert not submit_lines(machine, op.record(machine.id, {"heat": [(ago(0), 60.0)]})).exit_code
+    machine.ledger.twins.record(machine.id, {"unread": log(1)})
+    assert read == []
+    machine.record(log(60))
+    assert read == [machine.id, cooler.id]

@@ -2,7 +2,7 @@
 
 import asyncio
 import io
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Iterable, Sequence
 from contextlib import nullcontext
 from typing import Final
@@ -10,10 +10,11 @@ from typing import Final
 from twinledger.cli.transactions.lines import errors_in_line, groups_of
 from twinledger.client import Code, Ledger, LedgerError, Operation
 from twinledger.client.content.private_paths import TWINS_MAX, overlap
-from twinledger.client.ledger import history_guard_of, session_of
-from twinledger.client.rehearsing.history_guard import has_history, stop
+from twinledger.client.ledger import WINDOW, history_guard_of, session_of
+from twinledger.client.rehearsing.history_guard import old_series, stop
 from twinledger.client.rehearsing.rehearsal import Rehearsal
 from twinledger.client.sending.consent import OLD_US, current_consent
+from twinledger.client.sending.disclosure import SERIES, Disclosure, PlainValues, TwinPath
 from twinledger.client.sending.guards import check_operations
 from twinledger.ledger import names
 from twinledger.ledger.limits import Limits
@@ -24,6 +25,7 @@ from twinledger.v1.operation_pb2 import UpdateTwin
 
 _GROUP: Final = 32
 """How many twins are looked up at once."""
+_SERIES_AT_ONCE: Final = 1_000
 _LINKS_MAX: Final = 200_000
 """How many of a file's relationships are remembered."""
 
@@ -38,6 +40,8 @@ class Screening:
         self._is_dry_run = is_dry_run
         self._rehearsal: Rehearsal | None = None
         self._is_begun = self._is_whole_file = False
+        self._unrehearsed = deque[Sequence[Operation]](maxlen=2 * WINDOW)
+        """The last lines before the first old sample. The ledger may not have them yet."""
         self._ledger = ledger
         self._private: dict[str, list[str]] = {}
 
@@ -68,7 +72,8 @@ class Screening:
         """
         with errors_in_line(line_number) if line_number else nullcontext():
             check_operations(transaction, self._ledger.now_us)
-            await self._rehearse(transaction)
+            if not self._is_whole_file:
+                await self._rehearse_line(transaction)
         await self.look_up([transaction])
         for update in () if current_consent().public else _updates(transaction):
             for path in map(path_of, update.changes):
@@ -77,17 +82,29 @@ class Screening:
                     detail = f"{excerpt(path)} of {update.twin_id}; {line} was not sent"
                     raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
 
-    async def _rehearse(self, transaction: Sequence[Operation]) -> None:
+    def _has_history(self, transaction: Sequence[Operation]) -> bool:
+        old_before_us = self._ledger.now_us - OLD_US
+        return any(old_series(each, old_before_us) for each in transaction)
+
+    async def _rehearse_line(self, transaction: Sequence[Operation]) -> None:
         """Takes a line through the rules. Standard input may end after any line, unlike a file."""
-        if not self._is_begun:
+        has_history = self._has_history(transaction)
+        self._unrehearsed.append(transaction)
+        if has_history and not self._is_begun:
             self._is_begun, self._rehearsal = True, await history_guard_of(self._ledger).begin()
         if self._rehearsal is not None:
-            await self._rehearsal.take(transaction)
-            old_before_us = self._ledger.now_us - OLD_US
-            if not self._is_whole_file and any(
-                has_history(it, old_before_us) for it in transaction
-            ):
+            while self._unrehearsed:
+                await self._rehearsal.take(self._unrehearsed.popleft())
+            if has_history:
                 stop(self._rehearsal.firings(), dry_run=self._is_dry_run)
+
+    async def _rehearse_file(self, file: io.BufferedIOBase) -> None:
+        if rehearsal := await history_guard_of(self._ledger).begin():
+            async for group in groups_of(file, _GROUP):
+                for line in group:
+                    with errors_in_line(line.number):
+                        await rehearsal.take(line.operations)
+            stop(rehearsal.firings(), dry_run=self._is_dry_run)
 
     async def check_file(self, file: io.BufferedIOBase) -> None:
         """Checks every line of a file, and goes back to where it began.
@@ -97,6 +114,11 @@ class Screening:
         """
         start, limits = file.tell(), session_of(self._ledger).limits
         links, self._is_whole_file = _Links(limits), True
+        disclosure, series, has_history = (
+            Disclosure(session_of(self._ledger)),
+            set[TwinPath](),
+            False,
+        )
         try:
             async for group in groups_of(file, _GROUP):
                 await self.look_up(line.operations for line in group)
@@ -105,9 +127,16 @@ class Screening:
                         _check_form(line.operations, limits)
                         links.add(line.operations)
                     await self.check(line.operations, line.number)
-            if self._rehearsal is not None:
-                firings, self._rehearsal = self._rehearsal.firings(), None
-                stop(firings, dry_run=self._is_dry_run)
+                    paths = PlainValues(line.operations).paths
+                    series.update(each for each in paths if each[1].startswith(SERIES))
+                    has_history = has_history or self._has_history(line.operations)
+                if len(series) >= _SERIES_AT_ONCE:
+                    await disclosure.check_series(series, None)
+                    series.clear()
+            await disclosure.check_series(series, None)
+            if has_history:
+                file.seek(start)
+                await self._rehearse_file(file)
         except LedgerError as error:
             error.detail = f"{error.detail.rstrip('.')}. Nothing was sent".removeprefix(". ")
             raise

@@ -119,6 +119,12 @@ class PrivatePaths:
         if len(self._by_twin) > TWINS_MAX:
             del self._by_twin[next(iter(self._by_twin))]
 
+    def note_public(self, twin_id: str, changes: Iterable[Change]) -> None:
+        """Forgets the paths that some changes have made public."""
+        paths = [path_of(each) for each in changes if not each.delete]
+        known = self._by_twin.get(twin_id, ())
+        self.note(twin_id, (), [it for it in known if any(overlap(it, each) for each in paths)])
+
     def check(self, twin_id: str, changes: Iterable[Change]) -> None:
         """Raises PROPERTY_IS_PRIVATE for a change on, above or below a private property."""
         for private in self._by_twin.get(twin_id, ()):

@@ -20,6 +20,7 @@ from twinledger.twins.models.family import family
 from twinledger.twins.rules.definitions import ActionKind, Definition
 from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.model_pb2 import Model
+from twinledger.v1.twin_service_pb2 import TwinMove
 
 Resolve = Callable[[str], Awaitable[ResolvedModel | None]]
 """Returns a registered model; None for a free label."""
@@ -52,8 +53,6 @@ class Cast:
         self._twins: dict[str, StandIn] = {}
         self._unbound: set[str] = set()
         """The twins whose values no rule reads. They have no lasting stand-in."""
-        self._relationships: dict[str, list[tuple[str, str]]] = {}
-        """The name and target of each twin's relationships, until they are followed."""
         self._steps_left: dict[str, int] = {}
         """How far the relationships of each twin have been followed."""
         self._read_along = {name for it in cache.rules for name in read_along(self._definition(it))}
@@ -76,14 +75,10 @@ class Cast:
         if is_new and twin_id not in self._twins:
             if twin := self._keep(await self._new(twin_id, new_model or "", self._member)):
                 self._steps_left[twin_id] = _STEPS_MAX  # nothing is related to it yet
+        elif new_model and not is_new:
+            twin = await self._migrated(twin_id, new_model)
         else:
             twin = await self._existing(twin_id, is_written=True)
-            if new_model and not is_new:
-                migrated = await self._new(twin_id, new_model, self._member)
-                twin = twin or self._keep(migrated)
-                if twin is not None:
-                    twin.model = new_model
-                    twin.rebind(migrated.bindings)
         if twin is not None:
             await self._link(twin, _STEPS_MAX)
         return twin
@@ -93,12 +88,39 @@ class Cast:
         if source := await self._existing(source_id, is_written=True):
             await self._link(source, _STEPS_MAX)
             await self._link_targets(source, [(name, target_id)], _STEPS_MAX)
+            source.relationships[name, target_id] = None
             source.note_runs()
 
+    async def unrelate(self, source_id: str, name: str, target_id: str) -> None:
+        """Notes a relationship that the write removes."""
+        if source := await self._existing(source_id, is_written=True):
+            source.relationships.pop((name, target_id), None)
+            source.targets[name] = [each for each in source.targets[name] if each.id != target_id]
+
+    async def _migrated(self, twin_id: str, model: str) -> StandIn | None:
+        """Returns the stand-in of a twin under the rules of another model."""
+        was_passed_over = twin_id in self._unbound
+        twin, stored = await self._existing(twin_id, is_written=True), await self._read(twin_id)
+        rules = await self._accepted(twin_id, model, stored.owner if stored else self._member)
+        if stored is not None:  # some rules follow their twin
+            rules += await self._cache.binding(stored, [TwinMove(model=model)])
+        if twin is None:
+            twin = StandIn(twin_id, model, (), self._scene)
+            if stored is not None:
+                twin.begin(stored)
+            twin.is_partial |= was_passed_over  # what the write has done to it so far is not kept
+        twin.model = model
+        await self._bind(twin, {each.id: each for each in rules}.values(), _STEPS_MAX)
+        self._steps_left.pop(twin_id, None)  # its new rules may use other relationships
+        return self._keep(twin)
+
     async def _new(self, twin_id: str, model: str, owner: str, steps: int = _STEPS_MAX) -> StandIn:
-        accepted = (each for each in self._cache.rules if owner in each.accepted_by)
-        rules = [each for each in accepted if await self._is_for(each, twin_id, model)]
+        rules = await self._accepted(twin_id, model, owner)
         return await self._stand_in(twin_id, model, rules, steps)
+
+    async def _accepted(self, twin_id: str, model: str, owner: str) -> list[RuleVersion]:
+        accepted = (each for each in self._cache.rules if owner in each.accepted_by)
+        return [each for each in accepted if await self._is_for(each, twin_id, model)]
 
     async def _is_for(self, rule: RuleVersion, twin_id: str, model: str) -> bool:
         if not (rule.definition.second.subtypes and model in self._parents):
@@ -112,8 +134,7 @@ class Cast:
         """Returns the stand-in of a twin; None if no rule reads its values."""
         if twin_id in self._twins or twin_id in self._unbound:
             return self._twins.get(twin_id)
-        known = self._known.get(twin_id)
-        twin = known if isinstance(known, Twin) else await self._cache.twin(twin_id)
+        twin = await self._read(twin_id)
         rules: Sequence[RuleVersion]
         if twin is not None:
             rules = await self._cache.binding(twin)
@@ -124,9 +145,11 @@ class Cast:
         stand_in = await self._stand_in(twin_id, twin.model if twin else "", rules, _STEPS_MAX)
         stand_in.begin(twin)
         stand_in.is_linked = False
-        if twin is not None and stand_in.bindings:
-            self._relationships[twin_id] = [(it.name, it.target_id) for it in twin.relationships]
         return self._keep(stand_in)
+
+    async def _read(self, twin_id: str) -> Twin | None:
+        known = self._known.get(twin_id)
+        return known if isinstance(known, Twin) else await self._cache.twin(twin_id)
 
     def _keep(self, twin: StandIn) -> StandIn | None:
         if not (twin.bindings or self._read_along):  # an import may have millions
@@ -138,17 +161,21 @@ class Cast:
     async def _stand_in(
         self, twin_id: str, model: str, rules: Iterable[RuleVersion], steps: int
     ) -> StandIn:
+        twin = StandIn(twin_id, model, (), self._scene)
+        await self._bind(twin, rules, steps)
+        return twin
+
+    async def _bind(self, twin: StandIn, rules: Iterable[RuleVersion], steps: int) -> None:
         # The ledger runs a model's rules before the twin's own.
         ordered = sorted(rules, key=lambda each: (bool(each.definition.twin_id), each.name))
         bindings = [Binding(it.id, self._definition(it)) for it in ordered if it.kind != "require"]
-        twin = StandIn(twin_id, model, bindings, self._scene)
+        twin.rebind(bindings)
         for each in bindings if steps else ():
             for action in (it for it in each.definition.actions if it.kind is ActionKind.CREATE):
                 child = await self._new("", action.name, each.rule_id.partition("/")[0], steps - 1)
                 if child.bindings:
                     child.targets[action.relationship].append(twin)
                     twin.offspring[action.name] = child
-        return twin
 
     async def _hidden(self, rules: Iterable[RuleVersion]) -> StandIn:
         twin = await self._stand_in("", "", rules, 0)
@@ -166,14 +193,13 @@ class Cast:
             return
         self._steps_left[twin.id], twin.is_linked = steps, True
         if earlier is None:
-            await self._link_targets(twin, self._relationships.pop(twin.id, ()), steps)
+            await self._link_targets(twin, twin.relationships, steps)
             for name in self._used(twin) if twin.is_partial else ():
                 if not twin.targets[name]:
                     twin.targets[name].append(await self._hidden(self._possible()))
             twin.note_runs()
-        else:
-            for target in [each for listed in twin.targets.values() for each in listed]:
-                await self._link_known(target, steps - 1)
+        for target in [each for name in self._set_along(twin) for each in twin.targets[name]]:
+            await self._link_known(target, steps - 1)
         if steps > 1 and self._read_along:  # a source needs a step to reach its targets
             await self._link_sources(twin, steps)
 
@@ -184,12 +210,18 @@ class Cast:
     def _used(self, twin: StandIn) -> set[str]:
         return {name for each in twin.bindings for name in each.definition.relationships}
 
+    def _set_along(self, twin: StandIn) -> list[str]:
+        """Returns the relationships whose targets it may change. No rule of the others matters."""
+        actions = (action for each in twin.bindings for action in each.definition.actions)
+        return [it.relationship for it in actions if it.kind is ActionKind.SET and it.relationship]
+
     async def _link_targets(
         self, twin: StandIn, relationships: Iterable[tuple[str, str]], steps: int
     ) -> None:
-        used = self._used(twin)
+        used, set_along = self._used(twin), self._set_along(twin)
         for name, target_id in (each for each in relationships if each[0] in used):
-            if (count := len(twin.targets[name])) > _TARGETS_MAX:
+            count = len(twin.targets[name])
+            if count > _TARGETS_MAX or any(each.id == target_id for each in twin.targets[name]):
                 continue
             if count == _TARGETS_MAX:
                 target = await self._hidden(self._possible())
@@ -197,7 +229,8 @@ class Cast:
                 target = await self._existing(target_id) or StandIn(target_id, "", (), self._scene)
             twin.targets[name].append(target)
             target.sources.append(twin)
-            await self._link_known(target, steps - 1)
+            if name in set_along:
+                await self._link_known(target, steps - 1)
 
     async def _link_sources(self, twin: StandIn, steps: int) -> None:
         writer = await twin_rules.for_writer(self._session, twin.id)

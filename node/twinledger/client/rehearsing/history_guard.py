@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import chain
 from typing import Final
 
 from twinledger.client.connection.attempts import Deadline
@@ -15,10 +16,11 @@ from twinledger.client.records.twins import TwinSummary
 from twinledger.client.rehearsing import tally
 from twinledger.client.rehearsing.casting import Cast, Resolve
 from twinledger.client.rehearsing.rehearsal import Rehearsal
-from twinledger.client.rehearsing.stand_in import Scene
+from twinledger.client.rehearsing.stand_in import SERIES, Scene, is_read
 from twinledger.client.rule_warnings.cache import RuleCache
 from twinledger.client.sending.consent import OLD_US, current_consent
 from twinledger.ledger.errors import LedgerError
+from twinledger.twins.rules.expressions import RELATED, own_paths, related_path
 from twinledger.twins.rules.well_formed import read_definition
 
 _RULES_AGE_SECONDS: Final = 1.0
@@ -36,6 +38,8 @@ class HistoryGuard:
         self._resolve = resolve
         self._commanding: tuple[Sequence[RuleRecord], bool] = (), False
         """The rules that were examined last, and whether one of them commands."""
+        self._read: set[str] = set()
+        """The paths that they read, of any twin."""
 
     async def check(
         self,
@@ -80,7 +84,10 @@ class HistoryGuard:
         await self._cache.refresh(age_seconds)
         rules = self._cache.rules
         if self._commanding[0] is not rules:
-            definitions = (read_definition(each.definition) for each in rules)
+            definitions = [read_definition(each.definition) for each in rules]
+            paths = {path for each in definitions for path in each.paths}
+            related = (related_path(each)[1] for each in paths if each.startswith(RELATED))
+            self._read = {*own_paths(paths), *related}
             self._commanding = rules, any(map(tally.is_commanding, definitions))
         return self._commanding[1] or self._cache.has_unlisted
 
@@ -88,13 +95,16 @@ class HistoryGuard:
         self, transactions: Sequence[Sequence[Operation]], old_before_us: int, seconds: float | None
     ) -> Sequence[RuleFirings]:
         """Rehearses, and waits for the ledger as long as a transaction of the call would."""
-        is_old = any(has_history(it, old_before_us) for each in transactions for it in each)
-        if not is_old or current_consent().allow_commands:
+        operations = chain.from_iterable(transactions)
+        old = {SERIES + name for each in operations for name in old_series(each, old_before_us)}
+        if not old or current_consent().allow_commands:
             return ()
         deadline = Deadline(self._session.seconds(seconds))
         while True:
             try:
                 if not await self.may_command(_RULES_AGE_SECONDS):
+                    return ()
+                if not (self._cache.has_unlisted or any(is_read(it, self._read) for it in old)):
                     return ()
                 return await _through(self._begin(old_before_us, {}), transactions)
             except LedgerError as error:
@@ -116,13 +126,13 @@ def stop(firings: Sequence[RuleFirings], *, dry_run: bool) -> None:
         warn([f"This needs --allow-commands, because of its old samples: {error.detail}."])
 
 
-def has_history(operation: Operation, old_before_us: int) -> bool:
-    """Returns whether an operation is a correction, or has an old sample."""
+def old_series(operation: Operation, old_before_us: int) -> list[str]:
+    """Returns the series that an operation corrects, or gives an old sample."""
     kind = operation.WhichOneof("kind")
     if kind == "record":
         batches = operation.record.batches
-        return any(each.times_us and each.times_us[0] < old_before_us for each in batches)
-    return kind == "correct_samples"
+        return [it.series for it in batches if it.times_us and it.times_us[0] < old_before_us]
+    return [operation.correct_samples.series] if kind == "correct_samples" else []
 
 
 async def _through(

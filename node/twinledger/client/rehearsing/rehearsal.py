@@ -13,7 +13,14 @@ from twinledger.client.records.rules import RuleFirings
 from twinledger.client.records.twins import sample_changes
 from twinledger.client.rehearsing import tally, turns
 from twinledger.client.rehearsing.casting import Cast
-from twinledger.client.rehearsing.stand_in import HIDDEN, SERIES, Leaf, Scene, StandIn
+from twinledger.client.rehearsing.stand_in import (
+    HIDDEN,
+    SERIES,
+    Leaf,
+    Scene,
+    StandIn,
+    pass_deadlines,
+)
 from twinledger.client.wire import from_message
 from twinledger.client.writing.enums import enum_values
 from twinledger.client.writing.writer import ResolvedModel
@@ -42,12 +49,13 @@ class Rehearsal:
 
     async def take(self, operations: Iterable[Operation]) -> None:
         """Takes the next transaction."""
-        by_twin, relates = defaultdict[str, list[Operation]](list), []
+        by_twin, links = defaultdict[str, list[Operation]](list), []
         for each in operations:
             if (kind := each.WhichOneof("kind")) in _KINDS:
                 by_twin[getattr(each, kind).twin_id].append(each)
-            elif kind == "relate":
-                relates.append(each.relate)
+            elif kind in ("relate", "unrelate"):
+                note = self._cast.relate if kind == "relate" else self._cast.unrelate
+                links.append((note, getattr(each, kind)))
             elif kind == "register_model":
                 self._cast.add_model(each.register_model.model)
         twins = []
@@ -55,8 +63,8 @@ class Rehearsal:
             models = (each.migrate_twin.model or each.create_twin.model for each in reversed(own))
             model, is_new = next(filter(None, models), None), own[0].HasField("create_twin")
             twins.append((await self._cast.written(twin_id, model, is_new=is_new), own))
-        for link in relates:
-            await self._cast.relate(link.source_id, link.name, link.target_id)
+        for note, link in links:
+            await note(link.source_id, link.name, link.target_id)
         for twin, own in twins:
             if twin is not None:
                 await self._write(twin, own)
@@ -68,6 +76,7 @@ class Rehearsal:
         for twin in twins:
             self._scene.written = twin.id
             twin.finish()
+        pass_deadlines(self._scene)
         for twin in twins:
             targets = (each for listed in twin.targets.values() for each in listed)
             for each in (twin, *twin.sources, *targets):

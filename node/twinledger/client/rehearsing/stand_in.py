@@ -2,7 +2,7 @@
 
 It errs towards a firing: it takes every rule to have its rights, and no dead time to be running. It
 does not know what a rule remembers either. So a run that old samples begin and leave open counts
-too, since the next samples, or time alone, would make it fire.
+too, since the next samples, or time alone, would make it fire. So does a deadline that they set.
 """
 
 from collections import defaultdict
@@ -27,6 +27,8 @@ HIDDEN: Final = object()
 UNREADABLE: Final = "it is hidden from this client"
 _CHAIN_MAX: Final = 16
 """How many triggers in a row are followed. Rules can trigger each other for ever."""
+_WAITS_US: Final = (0, *(1_000_000 << each for each in range(32)))
+"""The times from now at which a condition that reads `now` is tried: up to 68 years."""
 
 
 class Leaf(NamedTuple):
@@ -76,6 +78,15 @@ class Binding:
     run_values: list[object] | None = None
 
 
+class Deadline(NamedTuple):
+    """A `when` that time alone will fire, because of an old change to the twin `written`."""
+
+    twin: "StandIn"
+    binding: Binding
+    cause_us: int
+    written: str
+
+
 @dataclass(slots=True)
 class Scene:
     """What the twins of one rehearsal share.
@@ -85,6 +96,7 @@ class Scene:
         written: The twin that the write is changing.
         fired: The rules that have fired, by their identity.
         chain: The number of triggers that have led to the present one.
+        deadlines: Those that have not fired, by the identity of their rule.
     """
 
     now_us: int
@@ -93,6 +105,12 @@ class Scene:
     written: str = ""
     fired: dict[int, Binding] = field(default_factory=dict)
     chain: int = 0
+    deadlines: dict[int, Deadline] = field(default_factory=dict)
+
+    def cause_us(self, firing: Firing) -> int:
+        """Returns the time of a firing's cause. That of a superseded, corrected sample is old."""
+        is_superseded = firing.is_late and firing.is_corrected
+        return min(firing.time_us, self.old_before_us - 1) if is_superseded else firing.time_us
 
 
 Effect = tuple["StandIn", Leaves]
@@ -103,6 +121,7 @@ class StandIn:
 
     Attributes:
         model: Its model; empty if that is hidden.
+        relationships: The name and target of each, in their order.
         targets: The twins to which its rules read or act, by relationship.
         sources: The twins whose rules read this one.
         offspring: For each model of which its rules create twins, one that stands for all those.
@@ -118,6 +137,7 @@ class StandIn:
         self.scene: Scene = scene
         self.bindings: Sequence[Binding] = ()
         self.leaves: Leaves = {}
+        self.relationships: dict[tuple[str, str], None] = {}
         self.targets: defaultdict[str, list[StandIn]] = defaultdict(list)
         self.sources: list[StandIn] = []
         self.offspring: dict[str, StandIn] = {}
@@ -125,6 +145,8 @@ class StandIn:
         self.is_partial: bool = False
         self.is_hidden: bool = False
         self.is_linked: bool = True
+        self._stored: Leaves = {}
+        """Its values before the write."""
         self._confirmed_us: dict[str, int] = {}
         """For each derived property, the time of the newest cause that has left it as it is."""
         self.rebind(bindings)
@@ -142,7 +164,8 @@ class StandIn:
         if twin is not None:
             leaves = {f"{it.section}/{it.path}": Leaf(it.value, NO_TIME) for it in twin.properties}
             series = {SERIES + it.name: Leaf(it.value, it.latest_us) for it in twin.series}
-            self.leaves = leaves | series
+            self.leaves = self._stored = leaves | series
+            self.relationships = {(it.name, it.target_id): None for it in twin.relationships}
 
     def note_runs(self) -> None:
         """Notes the runs that fire without the write. Its targets must have their values."""
@@ -171,20 +194,46 @@ class StandIn:
             cause_us = min(self.changed_us(each.definition.expression.paths, before), default=None)
             if cause_us is not None and (is_effect or is_silent(each.definition)):
                 self._trigger(each, cause_us)
+            if cause_us is not None:
+                self._note_deadline(Deadline(self, each, cause_us, self.scene.written), before)
         for source in self.sources if times_us else ():
             for each in source.whens():
                 paths = (it for it in each.definition.expression.paths if it.startswith(RELATED))
                 if causes_us := self.changed_us([related_path(it)[1] for it in paths], before):
                     source._trigger(each, min(causes_us))  # noqa: SLF001 - its own class
+                    deadline = Deadline(source, each, min(causes_us), self.scene.written)
+                    self._note_deadline(deadline, before)
+
+    def _note_deadline(self, deadline: Deadline, before: Leaves) -> None:
+        """Notes it if an old change of this twin sets it, renews it, or brings it forward."""
+        twin, binding, scene = deadline.twin, deadline.binding, self.scene
+        rule = binding.definition
+        if deadline.cause_us < scene.old_before_us and rule.second and rule.expression.reads_now:
+            after, self.leaves = self.leaves, before
+            earlier_us = twin.wait_us(binding)
+            self.leaves = after
+            if (wait_us := twin.wait_us(binding)) and (not earlier_us or wait_us < earlier_us):
+                scene.deadlines[id(binding)] = deadline
+
+    def wait_us(self, binding: Binding) -> int | None:
+        """Returns about how soon time alone may make a condition true; None if it never does."""
+        condition, read = binding.definition.expression, self._resting(self.leaves)
+        truths = ((each, self._value(condition, read, each)) for each in _WAITS_US)
+        return next((each for each, truth in truths if truth is True or truth is HIDDEN), None)
+
+    def pass_deadline(self, binding: Binding, cause_us: int) -> None:
+        """Fires a rule that still waits for its time."""
+        if self.wait_us(binding):
+            apply(self.act(binding, Firing(cause_us, is_certain=False), self._resting(self.leaves)))
 
     def act(self, binding: Binding, firing: Firing, read: Read) -> list[Effect]:
         """Counts the firing of a `when` and returns its effects, unless it would fail."""
         rule, effects = binding.definition, list[Effect]()
         if (values := self._values(rule, read)) is None:
             return []
-        left = iter(values)
+        left, cause_us = iter(values), self.scene.cause_us(firing)
         for action in rule.actions:
-            leaves = {path: Leaf(next(left), firing.time_us) for path, _ in action.assignments}
+            leaves = {path: Leaf(next(left), cause_us) for path, _ in action.assignments}
             if action.value is not None:
                 next(left)
             if action.kind is ActionKind.CREATE:
@@ -200,7 +249,7 @@ class StandIn:
     def count(self, binding: Binding, firing: Firing, values: list[object]) -> None:
         """Counts a firing whose actions compute these values."""
         scene = self.scene
-        is_old = firing.time_us < scene.old_before_us or (firing.is_late and firing.is_corrected)
+        is_old = scene.cause_us(firing) < scene.old_before_us
         scene.fired[id(binding)] = binding
         binding.count += firing.is_certain and not self.is_hidden
         binding.old_causes += [scene.written] * is_old
@@ -267,11 +316,11 @@ class StandIn:
     def _resting(self, leaves: Leaves) -> Read:
         return at_rest(self.reader(leaves), self.scene.budget)
 
-    def _value(self, node: Node, read: Read) -> object:
+    def _value(self, node: Node, read: Read, wait_us: int = 0) -> object:
         """Returns an expression's value, `HIDDEN`, or `MISSING` if it fails."""
         try:
             with suppress_codes(Code.RULE_TOO_COSTLY):
-                return self.scene.budget.evaluate(node, read, self.scene.now_us)
+                return self.scene.budget.evaluate(node, read, self.scene.now_us + wait_us)
         except EvaluationError as error:
             return HIDDEN if error.reason == UNREADABLE else MISSING
         return MISSING
@@ -282,14 +331,14 @@ class StandIn:
         return None if any(each is MISSING for each in values) else values
 
     def _known_us(self, binding: Binding) -> int:
-        """Returns how recent a rule's expression is: as the oldest of the values that it reads."""
+        """Returns how recent a rule's expression is: as the oldest new value that it reads."""
         return min(self._times_us(binding.definition.expression.paths), default=self.scene.now_us)
 
     def _times_us(self, paths: Sequence[str]) -> Iterator[int]:
-        """Yields the time of each series, and of each changed property, at some paths."""
+        """Yields the time of each value at some paths that the write has changed."""
         own = own_paths(paths)
         for key, leaf in self.leaves.items():
-            if leaf.time_us != NO_TIME and is_read(key, own):
+            if leaf is not self._stored.get(key) and is_read(key, own):
                 yield max(leaf.time_us, self._confirmed_us.get(key, NO_TIME))
         for name, rest in (related_path(each) for each in paths if each.startswith(RELATED)):
             for target in self.targets[name]:
@@ -329,6 +378,15 @@ def apply(effects: Iterable[Effect]) -> None:
             for each in twin.bindings:
                 each.watch = Watch()
         twin.follow(twin.change(leaves))
+
+
+def pass_deadlines(scene: Scene) -> None:
+    """Fires the rules whose deadlines old samples have set, and those that follow from them."""
+    for _ in range(_CHAIN_MAX):
+        deadlines, scene.deadlines = scene.deadlines, {}
+        for each in deadlines.values():
+            scene.written = each.written
+            each.twin.pass_deadline(each.binding, each.cause_us)
 
 
 def changed(before: Leaves, after: Leaves) -> list[str]:

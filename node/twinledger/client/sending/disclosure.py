@@ -11,8 +11,9 @@ does not answer is the recipient's word taken.
 """
 
 import asyncio
+import logging
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from typing import Final, TypeAlias
 
@@ -67,6 +68,8 @@ _OTHER_SECONDS: Final = LATE_SECONDS * 2
 _SPARED_SECONDS: Final = 15.0
 """How long the own member's node is not asked after it failed to answer."""
 _NULL: Final = value_pb2.Value(null_value=True)
+
+_logger = logging.getLogger(__name__)
 _SECTIONS: Final = {
     "reported": operation_pb2.SECTION_UNSPECIFIED,
     "desired": operation_pb2.SECTION_DESIRED,
@@ -199,6 +202,25 @@ class Disclosure:
         if own := self._own_node():
             return own
         raise KeptOut.of(refusal, bytes(32))
+
+    async def check_series(self, series: Collection[TwinPath], seconds: float | None) -> None:
+        """Raises PROPERTY_IS_PRIVATE before a long write if nodes would refuse one of its series.
+
+        It does nothing if no node answers, since each transaction is screened in any case.
+        """
+        if not series or current_consent().public:
+            return
+        seconds = self._session.seconds(seconds) / 3
+        try:
+            private = await self._session.read(lambda it, s: self._private(it, series, s), seconds)
+        except LedgerError as error:
+            _logger.info("cannot tell whether a series has a private name: %s", error.summary)
+            return
+        for twin_id, path in series:
+            if (twin_id, path) in private:
+                subject = f"{excerpt(path)} of {excerpt(twin_id)}"
+                detail = f"{subject} has the name of a private property. {HOW_TO_PUBLISH}"
+                raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
 
     def failure(self, error: LedgerError, transaction_id: bytes, node: RemoteNode) -> LedgerError:
         """Returns a node's error for a transaction, as `KeptOut` if it is such a refusal."""

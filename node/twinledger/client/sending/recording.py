@@ -27,6 +27,7 @@ from twinledger.client.samples import (
     cut_into_batches,
 )
 from twinledger.client.sending.asking import refuse_if_asking
+from twinledger.client.sending.disclosure import SERIES
 from twinledger.client.sending.dividing import Divider, Part, Series, by_series, by_time
 from twinledger.client.sending.guards import check_positions
 from twinledger.client.sending.packing import PACKED_BYTES_MAX, Cost, Room, total
@@ -158,7 +159,10 @@ class Recorder:
             self.enqueue_readings(twin_id, samples)
         else:
             self.enqueue({twin_id: samples})
+        first = {each.message.series for each in self._queue[0]} if self._queue else set()
+        later = [(twin_id, SERIES + it) for it in samples if samples[it] and it not in first]
         try:
+            await self._sender.disclosure.check_series(later, self._timeout_seconds)
             await self._sender.check_history(
                 [*map(operations_of, self._queue)], self._timeout_seconds
             )
