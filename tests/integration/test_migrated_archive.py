@@ -146,11 +146,8 @@ def test_a_part_has_the_models_that_it_had_and_needs_the_right_to_migrate(
     assert recorded(target.client("utility"), "renamed") == RENAMED
 
 
-@pytest.mark.parametrize("phases", [3, 5])
-def test_an_interrupted_import_goes_on_from_the_model_that_it_reached(
-    exports: Path, target: TestLedger, monkeypatch: pytest.MonkeyPatch, phases: int
-):
-    ledger, send, left = target.client("utility"), Delivery.send, iter(range(phases))
+def interrupt(ledger: Any, archive: Path, monkeypatch: pytest.MonkeyPatch, phases: int) -> None:
+    send, left = Delivery.send, iter(range(phases))
 
     async def interrupted(*arguments: Any, **options: Any) -> None:
         if next(left, None) is None:
@@ -160,7 +157,15 @@ def test_an_interrupted_import_goes_on_from_the_model_that_it_reached(
     with monkeypatch.context() as patched:
         patched.setattr(Delivery, "send", interrupted)
         with pytest.raises(LedgerError):
-            ledger.imports.load(exports / "all.zip")
+            ledger.imports.load(archive)
+
+
+@pytest.mark.parametrize("phases", [3, 5])
+def test_an_interrupted_import_goes_on_from_the_model_that_it_reached(
+    exports: Path, target: TestLedger, monkeypatch: pytest.MonkeyPatch, phases: int
+):
+    ledger = target.client("utility")
+    interrupt(ledger, exports / "all.zip", monkeypatch, phases)
     ledger.imports.load(exports / "all.zip")
     assert (recorded(ledger, "renamed"), recorded(ledger, "converted")) == (RENAMED, CONVERTED)
     assert ledger.twins.get("renamed").reported == {"size": 2.0}
@@ -296,3 +301,99 @@ def test_a_copy_that_is_two_models_behind_is_told_the_next_one(exports: Path, ta
     ledger.models.add(MODELS)
     ledger.twins.create("converted", model=V1, set={"size": 2.0})
     assert f"needs {V2}" in repr(ledger.imports.plan(exports / "all.zip").refusals)
+
+
+def with_rules(target: TestLedger, models: list[Any], *rules: tuple[str, str]) -> Any:
+    ledger = target.client("utility")
+    ledger.models.add(models)
+    for number, (model, text) in enumerate(rules):
+        ledger.rules.add(f'rule r{number} for model "{model}" {text}', accept=True)
+    return ledger
+
+
+@pytest.mark.parametrize("is_interrupted", [False, True])
+def test_a_twin_arrives_whole_although_rules_set_and_require_its_properties(
+    exports: Path, target: TestLedger, monkeypatch: pytest.MonkeyPatch, is_interrupted: bool
+):
+    rules = (V1, "when pressure > 1 then set size = 1.0"), (V2, "require size > 1")
+    ledger = with_rules(target, MODELS, *rules)
+    if is_interrupted:
+        interrupt(ledger, exports / "renamed.zip", monkeypatch, 3)
+        assert ledger.twins.get("renamed").reported == {"size": 1.0}
+    ledger.imports.load(exports / "renamed.zip")
+    assert recorded(ledger, "renamed") == RENAMED
+    assert ledger.twins.get("renamed").reported == {"size": 2.0}
+
+
+@pytest.mark.parametrize(
+    ("index", "condition"), [(0, "size > 0"), (0, "!has(mode) || mode > 1"), (1, "size > 2")]
+)
+def test_a_rule_that_would_stop_a_twin_half_way_is_named_before_anything_is_sent(
+    exports: Path, target: TestLedger, index: int, condition: str
+):
+    ledger = with_rules(target, [MODELS[index]], ((V1, V2)[index], f"require {condition}"))
+    with pytest.raises(LedgerError, match=r"IMPORT_REFUSED.*rule disable.*utility/r0@1"):
+        ledger.imports.load(exports / "renamed.zip")
+    ledger.rules.disable("utility/r0")
+    assert ledger.imports.load(exports / "renamed.zip").recorded.samples == len(RENAMED)
+
+
+@pytest.mark.parametrize("label", ["", "Machine"])
+def test_a_copy_without_a_model_gets_its_samples_before_it_is_migrated(
+    exports: Path, target: TestLedger, label: str
+):
+    ledger = target.client("utility")
+    ledger.twins.create("labelled", model=label, set={"size": 2.0})
+    ledger.imports.load(exports / "all.zip", skip_refused=True)
+    assert recorded(ledger, "labelled") == [("noise", 0, 7, label)]
+
+
+PLAIN = interface(
+    content("Telemetry", "pressure", schema="double"),
+    content("Telemetry", "mode", schema="long"),
+    prop("size"),
+    prop("wear"),
+    model_id=V1,
+)
+
+
+@pytest.fixture(scope="module")
+def widened(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """An archive whose present model would take all samples, but with another type or a unit."""
+    file = tmp_path_factory.mktemp("widened") / "all.zip"
+    with TestLedger(["utility"]) as source:
+        ledger = source.client("utility")
+        ledger.models.add([PLAIN, pump(V2, "double", pressure="bar", outlet="bar")])
+        ledger.submit(
+            op.create_twin("plain", model=V1),
+            op.record("plain", {"pressure": [(T0, 400.0)], "mode": [(T0, 7)]}),
+            op.create_twin("free"),
+            op.record("free", {"outlet": [(T0, 300)]}),
+        )
+        ledger.submit(migrate("plain", V2), migrate("free", V2), certified=True)
+        ledger.export(file, samples=True)
+    return file
+
+
+def test_a_sample_gains_no_unit_and_keeps_its_type(widened: Path, target: TestLedger):
+    ledger = target.client("utility")
+    ledger.imports.load(widened)
+    samples = [("mode", 0, 7, V1), ("pressure", 0, 400.0, V1), ("outlet", 0, 300, "")]
+    assert repr(recorded(ledger, "plain") + recorded(ledger, "free")) == repr(samples)
+    again = ledger.imports.plan(widened)
+    assert (again.new.total, again.warnings) == (0, ())
+
+
+def test_who_may_not_migrate_is_warned_that_samples_gain_a_unit(widened: Path, target: TestLedger):
+    target.admit("utility/operator", Role.OPERATOR)
+    target.client("utility").models.add([PLAIN, pump(V2, "double", pressure="bar", outlet="bar")])
+    ledger = target.client("utility/operator")
+    plan = ledger.imports.plan(widened)
+    assert "get the type and unit of the present model" in plan.warnings[0]
+    assert ledger.imports.run(plan).recorded.samples == 3
+
+
+def test_what_a_rule_has_set_stays_if_the_next_model_takes_it(widened: Path, target: TestLedger):
+    ledger = with_rules(target, [PLAIN], (V1, "derive size = 1.0"), (V1, "derive wear = 2.0"))
+    ledger.imports.load(widened)
+    assert ledger.twins.get("plain").reported == {"size": 1.0}

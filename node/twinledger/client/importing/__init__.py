@@ -8,5 +8,6 @@ Read in this order: ``imports`` (the calls), ``plan`` (what they return), ``impo
 ``staging`` and ``spool`` (the data that was read), ``planning`` with ``lookups`` (what the ledger
 has), ``comparison`` and its three parts for twins, relationships and samples, and then
 ``sample_writes`` and ``delivery`` with its ``journal``. ``findings`` and ``refused_file`` report
-what is left out. ``routes`` and ``routing`` replay the migrations of exported twins.
+what is left out. ``routes``, ``routing`` and ``route_steps`` replay the migrations of exported
+twins.
 """

@@ -23,6 +23,7 @@ from twinledger.client.importing.journal import Journal
 from twinledger.client.importing.lateness import LATE, without_late
 from twinledger.client.importing.lookups import for_each
 from twinledger.client.importing.plan import ImportCounts, ImportResult
+from twinledger.client.importing.route_steps import completed
 from twinledger.client.importing.routes import PRESENT
 from twinledger.client.importing.sample_writes import (
     PER_BLOCK,
@@ -151,7 +152,10 @@ class Delivery:
     async def send_stages(self, comparison: Comparison) -> None:
         """Leads twins to their present models, with the samples of each earlier one."""
         for stage, writes in comparison.stages:
-            await self.send(transactions_of(writes, comparison.limits))
+            migrated = {each.message().migrate_twin.twin_id for each in writes}
+            twins = await self._read(it for it in migrated if it and it not in self._causes)
+            steps = (completed(it, twins.get(it.twins[0]), comparison) for it in writes)
+            await self.send(transactions_of(steps, comparison.limits))
             if stage != PRESENT:
                 packer = self._packer._replace(stage=stage)
                 await self.send(packer.transactions(in_turns=True), by_twin=True)
@@ -272,14 +276,18 @@ class Delivery:
                 await self._deliver(transaction)
         return bool(parts)
 
-    async def _timely(self, writes: _Transaction) -> _Transaction:
-        """Leaves out all values that have become late, after one read of each updated twin."""
+    async def _read(self, twin_ids: Iterable[str]) -> dict[str, Twin]:
         reads, twins = PlainReads(self._session), dict[str, Twin]()
 
         async def read(twin_id: str) -> None:
             twins[twin_id] = await reads.twin(twin_id, self._timeout_seconds)
 
-        await for_each({each.twins[0] for each in writes if each.kind == "properties"}, read)
+        await for_each(twin_ids, read)
+        return twins
+
+    async def _timely(self, writes: _Transaction) -> _Transaction:
+        """Leaves out all values that have become late, after one read of each updated twin."""
+        twins = await self._read({each.twins[0] for each in writes if each.kind == "properties"})
         rest: list[Write | SampleWrite] = []
         for write in writes:
             if isinstance(write, SampleWrite) or not write.message().update_twin.unless_late:

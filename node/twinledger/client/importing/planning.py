@@ -30,6 +30,8 @@ from twinledger.client.importing.plan import (
 )
 from twinledger.client.importing.refused_file import write_refusals
 from twinledger.client.importing.relationship_comparison import RelationshipComparison
+from twinledger.client.importing.route_steps import on_its_own
+from twinledger.client.importing.routes import PRESENT
 from twinledger.client.importing.routing import Router
 from twinledger.client.importing.sample_comparison import SampleComparison
 from twinledger.client.importing.sample_writes import SamplePacker, SampleWrite
@@ -65,6 +67,10 @@ _TURN: Final = 100
 _LABELS_MAX: Final = 1_000
 _SHORT_NAME: Final = re.compile(r"[A-Za-z][A-Za-z0-9_:;.]*")
 _UNTYPED: Final = "a free label cannot be added later, so import a register of their types first"
+_RULE_ON_ROUTE: Final = (
+    "a rule rejects a migrated twin, which has no properties until it has its present model; turn"
+    " the rule off with `twinledger rule disable`, import, and accept it again"
+)
 _OTHER_MODEL: Final = "the model is registered with other content, and models never change"
 
 
@@ -144,6 +150,7 @@ class Planner:
             height = await self._session.linearize(self._seconds)
             models, comparison = await self._compare(progress)
             await self._try_out(comparison)
+            await self._try_routes(comparison, [it for each in models for it in each])
             await self._try_corrections(comparison)
         request, staging = self._request, self._staging
         return ImportPlan(
@@ -299,12 +306,16 @@ class Planner:
         return model_ids
 
     async def _is_denied(self, transaction: Sequence[operations.Operation]) -> bool:
+        rejection = await self._rejection(transaction)
+        return rejection is not None and rejection.code is Code.ACCESS_DENIED
+
+    async def _rejection(self, transaction: Sequence[operations.Operation]) -> Rejected | None:
         async with best_effort(self._session, self._seconds):  # not every writer may simulate
             try:
                 await self._sender.simulate_once(transaction, self._seconds)
             except Rejected as rejection:
-                return rejection.code is Code.ACCESS_DENIED
-        return False
+                return rejection
+        return None
 
     async def _try_out(self, comparison: Comparison) -> None:
         """Simulates the first writes of each kind, for what only a node knows: rights and rules."""
@@ -333,6 +344,26 @@ class Planner:
             [each for stretch in firsts.values() for each in stretch],
         ):
             comparison.warnings += doubts(operations_of(writes), self._session.time.now_us)
+
+    async def _try_routes(self, comparison: Comparison, models: Sequence[Write]) -> None:
+        """Simulates every step of the routes, and the first samples of each stage."""
+        for stage, writes in comparison.stages:
+            steps = {each.twins: on_its_own(each, comparison) for each in writes}
+            trials: list[Sequence[Write | SampleWrite]]
+            trials = [*transactions_of(steps.values(), comparison.limits)]
+            packer = SamplePacker(self._staging, comparison.limits, stage)
+            if stage != PRESENT and (samples := next(packer.transactions(in_turns=False), None)):
+                needed = steps.keys() & {each.twins for each in samples}
+                trials.append([*(steps[each] for each in sorted(needed)), *samples])
+            for trial in trials:
+                rejection = await self._rejection(operations_of(trial))
+                if rejection and rejection.code is Code.MODEL_NOT_FOUND:
+                    rejection = await self._rejection(operations_of([*models, *trial]))
+                if rejection and rejection.code in (Code.RULE_VIOLATED, Code.ACCESS_DENIED):
+                    is_rule = rejection.code is Code.RULE_VIOLATED
+                    cause = _RULE_ON_ROUTE if is_rule else cause_of(rejection)
+                    comparison.refuse(Position(trial[0].position.file), cause, rejection.detail)
+                    break
 
     async def _try_corrections(self, comparison: Comparison) -> None:
         """Simulates corrections without their recounts, which are checked after all else."""

@@ -13,13 +13,15 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Any, Final
 
 from twinledger.client.importing.comparison import Comparison, Write
+from twinledger.client.importing.fitting import KnownModel
 from twinledger.client.importing.lookups import whole
+from twinledger.client.importing.route_steps import completed, is_from_rule
 from twinledger.client.importing.routes import PRESENT, Route
 from twinledger.client.importing.spool import Hour
 from twinledger.client.importing.staging import StagedSeries, in_order_of_time
 from twinledger.client.operations import Operation
 from twinledger.client.reading.best_effort import some
-from twinledger.client.sending.packing import Cost
+from twinledger.client.sending.packing import Cost, Room
 from twinledger.exchange.archive.earlier_models import units_of
 from twinledger.exchange.records import EarlierModels, TwinEntry
 from twinledger.ledger.errors import LedgerError
@@ -41,6 +43,10 @@ _LATER: Final = "it was recorded under a later model than the twin has here"
 _TRIED_MAX: Final = 50
 _UNKNOWN: Final = (
     f"No model of the import takes some samples of {{}}. They get no unit; {_ADD_DTDL}."
+)
+_CONVERTED: Final = (
+    "Samples of {} from before a migration get the type and unit of the present model. To keep"
+    " theirs, import as an admin into a ledger that lacks the twin and allows its earlier model."
 )
 _UNSURE: Final = (
     "The versions of the model give {} different units, and the file does not say when each"
@@ -148,54 +154,57 @@ class Router:
         models = {PRESENT: route.model, **dict(enumerate(route.models))}
         known = {stage: it for stage, each in models.items() if (it := self._library.get(each))}
         units = {stage: units_of(model.parts.get(path)) for stage, model in known.items()}
-        part = known[PRESENT].parts.get(path)
-        is_kept = part is not None and part.kind == "telemetry"
-        differing = {it for it, own in units.items() if is_kept and own and own != units[PRESENT]}
+        parts = {stage: model.parts.get(path) for stage, model in known.items()}
+        types = {
+            stage: it.type_text for stage, it in parts.items() if it and it.kind == "telemetry"
+        }
+        differing = {it for it in types if PRESENT in types and units[it] != units[PRESENT]}
+        unlike = differing | {it for it in types if types[it] != types.get(PRESENT)}
+        labels = {it for it, model in models.items() if not model.startswith(CHECKED_PREFIX)}
         older = {it for it in known if _version(models[it]) <= _version(route.model)}
 
         def takes(stage: int, value: Any) -> bool:
-            model = known[stage]
-            try:
-                value_type = model.compiled.series_type(path)
-                if entry.is_from_table and stage == PRESENT:
-                    model.fitted(value_type, path, value, True)
-                else:
-                    value_type.conform(value)
-            except LedgerError:
-                return False
-            return True
+            return _takes(known[stage], path, value, entry.is_from_table and stage == PRESENT)
 
         is_unsure = bool(differing) and not record.is_exact if record else bool(differing & older)
         if is_unsure:
             self._doubts[_UNSURE][str(series)] = None
         for value, had in zip(hour.values, _recorded_stages(record, hour), strict=True):
-            if had not in differing and takes(PRESENT, value):
-                yield PRESENT
-            elif had in known and takes(had, value):
-                yield had
-            elif takes(PRESENT, value):  # a correction under the present model
-                yield PRESENT
+            fits = takes(PRESENT, value)
+            if had in labels:
+                stage = 0
+            elif had in known and (had in unlike or not fits) and takes(had, value):
+                stage = had
+            elif fits:  # this includes a correction under the present model
+                stage = PRESENT
             else:
                 fitting = [it for it in known if takes(it, value)]
                 fitting = [it for it in fitting if it in older] or fitting
                 is_clear = len({units[it] for it in fitting}) == 1
-                was_modelled = had is None or models.get(had, "").startswith(CHECKED_PREFIX)
-                if was_modelled and not is_clear:
+                if not is_clear:
                     self._doubts[_UNSURE if fitting else _UNKNOWN][str(series)] = None
-                yield fitting[-1] if is_clear and was_modelled else 0
+                stage = fitting[-1] if is_clear else 0
+            if not fits or (stage in differing and units[stage]):
+                route.bound.add((path, stage))
+            yield stage
 
     def _admit(self, twin_id: str, route: Route, stages: set[int]) -> None:
         """Keeps a route, unless the twin exists with a model that is not on it."""
         comparison = self._comparison
         if twin := whole(comparison.existing.get(twin_id)):
-            # An interrupted import leaves a twin with nothing but samples.
-            is_bare = not (twin.properties or twin.relationships or twin.contents)
+            if not twin.model.startswith(CHECKED_PREFIX):  # any label takes the same samples
+                route.models = [twin.model, *route.models[1:]]
+            # An interrupted import leaves a twin with samples, and what rules have made of them.
+            is_behind = twin.model != route.model
+            is_bare = all(is_behind and is_from_rule(each) for each in twin.properties)
+            is_bare &= not (twin.relationships or twin.contents)
             is_bare &= not (twin.partial or twin.retired)
             is_on_way = is_bare and twin.model in {route.models[each] for each in stages}
-            if twin.model != route.model and not is_on_way:
-                if twin.model and twin.model in route.models:
+            if is_behind and not is_on_way:
+                if twin.model in route.models:
                     self._hold(twin_id, twin.model, route, stages)
                 return
+            route.is_resumed = is_behind
             comparison.models[twin_id], had = route.model, self._lineage(twin.model)
             for stage in stages:
                 model = route.models[stage]
@@ -215,7 +224,7 @@ class Router:
         self._comparison.staging.routes[twin_id] = route
 
     def plan_writes(self) -> None:
-        """Fills `Comparison.stages`, and turns the creations of these twins into updates."""
+        """Fills `Comparison.stages`, which take the place of these twins' creations."""
         comparison, staging = self._comparison, self._comparison.staging
         creations = {each.twins[0]: each for each in comparison.creations}
         writes, updates, routed = defaultdict[int, list[Write]](list), list[Write](), list[str]()
@@ -238,12 +247,9 @@ class Router:
                 if following != model or stage == PRESENT:  # the last one counts the twin
                     of_stage.append(self._write(operation, "twins", twin_id, route))
                 model = following
-            if twin is None:
-                operation = Operation()
-                operation.update_twin.twin_id = twin_id
-                changes = creations.pop(twin_id).message().create_twin.changes
-                operation.update_twin.changes.extend(changes)
-                updates += [self._write(operation, "properties", twin_id, route)] if changes else []
+            if creation := creations.pop(twin_id, None):
+                writes[PRESENT][-1], *rest = self._arrival(creation, route)
+                updates += rest
             else:
                 comparison.present["twins"] -= 1
                 comparison.new["twins"] += 1
@@ -256,10 +262,41 @@ class Router:
             comparison.changes[:0] = updates
             note = "migrated after the samples of their earlier models"
             comparison.notes.append(f"{note}: {some(routed)}")
+        if comparison.converted:
+            comparison.warnings.append(_CONVERTED.format(some(comparison.converted)))
+
+    def _arrival(self, creation: Write, route: Route) -> list[Write]:
+        """Returns the last migration. It has the properties, which a rule may require at once.
+
+        If that makes it too large for a transaction, an update with them follows.
+        """
+        new, migration, update = creation.message().create_twin, Operation(), Operation()
+        migration.migrate_twin.twin_id = update.update_twin.twin_id = new.twin_id
+        migration.migrate_twin.model = route.model
+        bare = self._write(migration, "twins", new.twin_id, route)
+        migration.migrate_twin.changes.extend(new.changes)
+        full = self._write(migration, "twins", new.twin_id, route)
+        cost = completed(full, None, self._comparison).cost
+        if Room.of(self._comparison.limits).share(cost) <= 1:
+            return [full]
+        update.update_twin.changes.extend(new.changes)
+        return [bare, self._write(update, "properties", new.twin_id, route)]
 
     def _write(self, operation: Operation, kind: str, twin_id: str, route: Route) -> Write:
         cost = Cost.of(operation, self._comparison.limits)
         return Write(operation.SerializeToString(), cost, kind, 0, (twin_id,), route.position)
+
+
+def _takes(model: KnownModel, path: str, value: Any, may_convert: bool) -> bool:
+    try:
+        value_type = model.compiled.series_type(path)
+        if may_convert:
+            model.fitted(value_type, path, value, True)
+        else:
+            value_type.conform(value)
+    except LedgerError:
+        return False
+    return True
 
 
 def _version(model_id: str) -> list[int]:

@@ -61,8 +61,10 @@ class TwinComparison:
         comparison, position = self._comparison, entries[0].position
         if twin_id in comparison.refused_twins:  # another of its rows is
             return
+        twin = whole(comparison.existing.get(twin_id))
+        route = comparison.staging.routes.get(twin_id)
         try:
-            if twin := whole(comparison.existing.get(twin_id)):
+            if twin and not (route and route.is_resumed):
                 self._update(twin, entries)
             else:
                 self._create(twin_id, entries)
@@ -125,7 +127,9 @@ class TwinComparison:
         model = self._model_ids.get(label, label)
         route = comparison.staging.routes.get(twin.id)
         if route and route.awaited:
-            raise _RefusedError(_EARLIER_MODEL, f"it has {twin.model}, and needs {route.awaited}")
+            raise _RefusedError(
+                _EARLIER_MODEL, f"it has {twin.model or 'none'}, and needs {route.awaited}"
+            )
         if label and twin.model not in (label, model) and not route:
             if twin.model or model.startswith(CHECKED_PREFIX):
                 cause = "the twin exists with another model or none; migrate it first"
