@@ -21,6 +21,12 @@ T0 = START_US // DAY_US * DAY_US - 100 * DAY_US
 HOURS = 600
 PLUG = [round(0.002 * (hour % 24 + 1) + 2.998 * (hour % 24 >= 18), 3) for hour in range(240)]
 LATE_RUN = [round(0.002 * (hour % 24 + 1) + 2.998 * (hour % 24 == 23), 3) for hour in range(72)]
+
+
+def total(misread: dict[int, float]) -> list[float]:
+    return [misread.get(hour, 8200 + hour) for hour in range(60)]
+
+
 CASES: dict[str, tuple[list[float], float, str]] = {
     "jitter": ([8215.5, 8215.7, 8215.6, 8215.9], 0.4, "stepped back slightly once"),
     "young": ([0.5, 0.7, 0.6, 0.9], 0.4, "stepped back"),
@@ -41,7 +47,14 @@ CASES: dict[str, tuple[list[float], float, str]] = {
     "yield": ([114, 101, 96, 92, 112], 309, "fell 3 times"),
     "sunday": ([1000, 970, 990, 960, 0, 980, 975, 1010], 3940, "fell 4 times"),
     "resting": ([5.1, 5.1, 5.0, 5.1, 5.1], 0, "stepped back"),
+    "drizzle": ([0.1, 0.2, 0.1, 0.2, 0.3], 0.4, "fell once"),
     "shaky": ([10, 12, 11.5, 14, 13.5, 16], 6, "stepped back"),
+    "misread": (total({20: 7217, 21: 7100, 28: 8226.9}), 59, "far off"),
+    "dips": (total({20: 5000, 21: 5001, 26: 5006, 27: 5007}), 59, "far off"),
+    "peaks": (total({20: 65_535, 21: 70_000}), 59, "far off"),
+    "high": (total({20: 8400, 23: 8403, 28: 8226.9}), 59, "far off"),
+    "twice": ([4, 9, 3, 8, 7, 12, 2, 9, 3.5, 10], 44, "fell 4 times"),
+    "fills": ([0, 249, 498, 746, 995] * 3, 2985, "fell 2 times"),
     "rain": ([0, 5, 5, 5, 0, 0, 5, 5.2, 5.4, 5.6, 5.8], 10.8, "fell once"),
     "batches": ([0, 500, 500] * 4, 2000, "fell 3 times"),
     "spikes": ([8215, 8315, 65535, 65535, 8615, 8715], 500, "far off"),
@@ -153,6 +166,12 @@ def test_a_stated_kind_decides(view: View, name: str, kind: CounterKind, expecte
     result = ranking.rank(view, name, by=ranking.Statistic.INCREASE, counter_kind=kind)
     assert result.twins[0].increase == expected
     assert not any("counter_kind" in each for each in result.warnings)
+
+
+def test_no_fall_is_a_reset_of_a_counter_that_never_resets_and_keeps_falling(view: View):
+    kind = CounterKind.NEVER_RESETS
+    result = ranking.rank(view, "yield", by=ranking.Statistic.INCREASE, counter_kind=kind)
+    assert not any("counts as a reset" in each for each in result.warnings)
 
 
 @pytest.mark.parametrize("spread", [5, 10, 30])

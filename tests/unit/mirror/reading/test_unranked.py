@@ -127,3 +127,19 @@ def test_a_twin_whose_series_was_renamed_within_the_period_is_named(request, dat
             )
         (warning,) = rank(mirrored, by=ranking.Statistic.SUM).warnings
         assert warning.endswith("another series instead of kwh: today.")
+
+
+def test_a_migration_that_only_adds_the_ranked_series_is_no_renaming(tmp_path):
+    flow = telemetry("flow", "double")
+    with Mirrored(tmp_path / "mirror.sqlite") as mirrored:
+        mirrored.run(
+            op.register_model(model(OLD, flow)),
+            op.register_model(model(NEW, flow, telemetry("kwh", "double"))),
+        )
+        mirrored.run(
+            op.create_twin("pump", model=OLD),
+            op.record("pump", {"flow": [(T0, 1.0)]}),
+            op.Operation(migrate_twin=MigrateTwin(twin_id="pump", model=NEW)),
+            op.record("pump", {"kwh": [(T0 + HOUR_US, 2.0)]}),
+        )
+        assert rank(mirrored, by=ranking.Statistic.SUM).warnings == ()

@@ -33,6 +33,8 @@ _ROUNDING: Final = 1e-12
 """The share by which a counter may seem to fall because its unit was converted."""
 _DIGITS: Final = 4
 """A counter that was reset does not hit a count of so many digits again by chance."""
+_RESTARTS: Final = 3
+"""So many near falls to different low counts show a counter that is often reset."""
 _BRISK: Final = 3
 _FAST: Final = 10
 _LEAP: Final = 100
@@ -126,32 +128,43 @@ class Counter:
                 yield index
 
     def _spikes(self) -> Iterator[tuple[int, float]]:
-        """Yields equal readings far above a count from which the counter goes on."""
+        """Yields readings far above a count from which the counter goes on."""
         levels = self.levels
         for end in self._falls():
-            high, earlier = levels[end - 1], range(end - 1, max(end - 1 - _NEAR, 0), -1)
-            first = next((index for index in earlier if levels[index - 1] != high), 0)
-            if first and 0 < levels[first - 1] <= levels[end]:
+            earlier = range(end - 1, max(end - 1 - _NEAR, 0), -1)
+            first = next((index for index in earlier if levels[index - 1] <= levels[end]), 0)
+            if first and levels[first - 1] > 0:
                 near = [*levels[max(first - 2, 0) : first], *levels[end : end + 2]]
-                spread = max(max(near) - min(near), _JITTER * min(near))
-                if high - max(near) > _FAST * spread:
+                high, spread, least = (
+                    {*levels[first:end]},
+                    max(near) - min(near),
+                    _JITTER * min(near),
+                )
+                # Readings that differ may be a cycle of a counter that starts over.
+                is_total = self._kind is CounterKind.NEVER_RESETS or 0 < spread <= least
+                margin = max(_FAST * spread, least if is_total else _FAST * least)
+                if (len(high) == 1 or is_total) and min(high) - max(near) > margin:
                     yield from ((index, levels[first - 1]) for index in range(first, end))
 
     def _dips(self) -> Iterator[tuple[int, float]]:
-        """Yields equal readings far below a count from which the counter goes on."""
+        """Yields readings far below a count from which the counter goes on."""
         levels = self.levels
         for first in self._falls():
             old, low = levels[first - 1], levels[first]
-            later = range(first + 1, min(first + _FAR + 1, len(levels)))
-            end = next((index for index in later if levels[index] != low), first)
-            if old - low > _JITTER * old and levels[end] >= old and self._goes_on(first, end):
-                yield from ((index, old) for index in range(first, end))
+            if old - low > _JITTER * old:
+                later = range(first + 1, min(first + _FAR + 1, len(levels)))
+                end = next((index for index in later if levels[index] > (old + low) / 2), first)
+                if levels[end] >= old and self._goes_on(first, end):
+                    yield from ((index, old) for index in range(first, end))
 
     def _goes_on(self, first: int, end: int) -> bool:
         """Returns whether the count after a dip is the old one, and no new one of a like size."""
         if self._kind is CounterKind.NEVER_RESETS:
             return True
         old, low, new = self.levels[first - 1], self.levels[first], self.levels[end]
+        lows = {*self.levels[first:end]}
+        if len(lows) > 1 and not 0 < _LEAP * self._usual(first) < min(lows):
+            return False  # it may be counting from 0
         if self._keeps_resetting(first, (old + low) / 2):
             return False
         is_only_dip = self._stays_above((old + low) / 2, range(first, end))
@@ -173,6 +186,11 @@ class Counter:
         near = self.levels[max(index - 1 - _NEAR, 0) : index + 1 + _NEAR]
         if min(near) >= (1 - _JITTER) * max(near):
             return False
+        if 2 * sum(abs(new - old) > _JITTER * old for old, new in pairwise(near)) < len(near):
+            return False  # a steady total with a few bad readings
+        restarts = {new for old, new in pairwise(near) if new < old / 2}
+        if len(restarts) >= _RESTARTS and not _is_jitter(*self.levels[index - 1 : index + 1]):
+            return True
         steps = [(old, new) for old, new in pairwise(near) if old > floor and new > floor]
         falls = [(old, new) for old, new in steps if new < old and not _is_jitter(old, new)]
         risen = sum(new - old for old, new in steps if new > old)
@@ -221,8 +239,9 @@ class Counter:
         if new < 0:
             return replacement
         usual = self._usual(index)
+        is_long = min(self.levels[max(index - _NEAR, 0) : index]) > 0  # and so is no batch
         for full in (10 ** max(math.ceil(math.log10(old)), 3), 2**16, 2**24, 2**32):
-            if 0 < full - old <= _JITTER * full and full - old + new <= 2 * usual:
+            if is_long and 0 < full - old <= _JITTER * full and full - old + new <= 2 * usual:
                 return Step(Event.ROLL_OVER, Decimal(full))
         if self._kind is CounterKind.NEVER_RESETS or (
             0 < _FAST * usual < new and self._stays_above(new / 2, range(index, index))
@@ -244,7 +263,9 @@ class Counter:
     def _explain_rise(self, index: int) -> Step | None:
         old, new, paces = self.levels[index - 1], self.levels[index], self._paces(index)
         if new <= 2 * old:
-            return Step(Event.LEAP) if paces and new - old > _LEAP * max(paces) else None
+            is_rebound = max(self.levels[max(index - _FAR, 0) : index]) > (old + new) / 2
+            pace = (median_high if is_rebound else max)(paces or [math.inf])
+            return Step(Event.LEAP) if new - old > _LEAP * pace else None
         usual = median_high(paces or [0.0])
         if new - old <= _FAST * (usual or old) or (old, new) == (0, 1):
             return None
