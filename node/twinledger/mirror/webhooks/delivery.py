@@ -17,7 +17,7 @@ import asyncio
 import logging
 import random
 import time
-from collections.abc import Awaitable, Callable, Container, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import Executor
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -33,10 +33,10 @@ from twinledger.mirror.reading import chain
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.webhooks.book import Book
 from twinledger.mirror.webhooks.cursors import SetAside
-from twinledger.mirror.webhooks.events import Batch, Delivery, Message, batch_of
+from twinledger.mirror.webhooks.events import KINDS, Batch, Delivery, Message, batch_of
 from twinledger.mirror.webhooks.lost_rights import Loss
 from twinledger.mirror.webhooks.receiver import Failure, Receiver
-from twinledger.mirror.webhooks.settings import Hook
+from twinledger.mirror.webhooks.settings import Hook, Kind
 from twinledger.mirror.webhooks.spans import Position, Span
 
 Answer = TypeVar("Answer")
@@ -95,16 +95,18 @@ class _Doubt:
         offers: How many offers were due.
         in_turn: The position up to which later events were offered one by one. It starts over at
             the end, because the receiver may have been mended.
-        leapt: The position up to which leaps have looked.
-        last_offers: The number of the last offer of each type.
+        leapt: The same for the leaps to each kind of event.
+        last_leaps: The number of the last leap to each kind.
+        types: The types that were offered.
         accepted: The later event that was accepted.
     """
 
     refusals: int = 0
     offers: int = 0
     in_turn: Position | None = None
-    leapt: Position | None = None
-    last_offers: dict[str, int] = field(default_factory=dict)
+    leapt: dict[Kind, Position] = field(default_factory=dict)
+    last_leaps: dict[Kind, int] = field(default_factory=dict)
+    types: set[str] = field(default_factory=set)
     accepted: Delivery | None = None
 
 
@@ -271,45 +273,56 @@ class Courier:
         is_impatient = self._mirror.clock_s() < self._impatient_until_s
         if not failure.is_refusal or (doubt.refusals < REFUSALS_MIN and not is_impatient):
             return pause_s
-        later = await self._next_offer(delivery.position)
+        later = await self._next_offer(delivery)
         refusal = await self._offer(later) if later else failure
         if refusal is None:
             return 0
-        return min(pause_s, OFFER_S_MAX) if refusal.is_refusal else self._note_failure(refusal)
+        return self._note_failure(refusal) if refusal.retry_after_s else min(pause_s, OFFER_S_MAX)
 
-    async def _next_offer(self, held: Position) -> Delivery | None:
-        """Returns the next event in turn, or a new one of the type that was offered longest ago."""
+    async def _next_offer(self, held: Delivery) -> Delivery | None:
+        """Returns the next event in turn, or the target of a leap."""
         doubt = self._doubt
         doubt.offers += 1
-        later = None
-        if doubt.offers > _OFFERS_IN_TURN and doubt.offers % 2:
-            events, doubt.leapt = await self._events_after(doubt.leapt or held, doubt.last_offers)
-            offer_of = doubt.last_offers.get
-            # The first event of a new type passes none of its like, and so needs no repeat.
-            events = [it for it in events if not offer_of(it.subject["type"])] or events[::-1]
-            later = min(events, key=lambda it: offer_of(it.subject["type"], 0), default=None)
+        is_leap = doubt.offers > _OFFERS_IN_TURN and doubt.offers % 2
+        later = await self._leap(held) if is_leap else None
         if later is None:
-            events, end = await self._events_after(doubt.in_turn or held, ())
+            events, end = await self._events_after(doubt.in_turn or held.position, self.hook)
             later = events[0] if events else None
-            is_over = later is None and end.whole_height >= (self._mirror.progress().height or 0)
-            doubt.in_turn = later.position if later else None if is_over else end
+            doubt.in_turn = later.position if later else None if self._is_end(end) else end
         if later is not None:
-            doubt.last_offers[later.subject["type"]] = doubt.offers
+            doubt.types.add(later.subject["type"])
         return later
 
-    async def _events_after(
-        self, position: Position, tried: Container[str]
-    ) -> tuple[list[Delivery], Position]:
-        """Looks for a type that was not tried, for a batch's time.
+    async def _leap(self, held: Delivery) -> Delivery | None:
+        """Returns an event of the kind that has waited longest for a leap."""
+        doubt, entry, own = self._doubt, self.hook.entry, KINDS.get(held.kind)
+        for kind in sorted(entry.events, key=lambda it: (doubt.last_leaps.get(it, 0), it is own)):
+            hook = replace(self.hook, entry=entry.model_copy(update={"events": (kind,)}))
+            events, end = await self._events_after(doubt.leapt.get(kind, held.position), hook)
+            if not events and kind in doubt.last_leaps and self._is_end(end):
+                events, end = await self._events_after(held.position, hook)
+            doubt.leapt[kind] = end
+            if events:
+                # A first event passes none of its like, and so needs no repeat.
+                new = (each for each in events if each.subject["type"] not in doubt.types)
+                is_backlog = kind is own or len(events) > _OFFERS_IN_TURN
+                later = next(new, events[-1] if is_backlog else events[0])
+                doubt.leapt[kind], doubt.last_leaps[kind] = later.position, doubt.offers
+                return later
+        return None
 
-        Returns the last batch of events that it has seen, and how far it has looked.
-        """
-        started_s, events = self._mirror.clock_s(), list[Delivery]()
+    def _is_end(self, position: Position) -> bool:
+        return position.whole_height >= (self._mirror.progress().height or 0)
+
+    async def _events_after(
+        self, position: Position, hook: Hook
+    ) -> tuple[list[Delivery], Position]:
+        """Looks for events, for a batch's time. Returns them, and how far it has looked."""
+        started_s = self._mirror.clock_s()
         while True:
-            batch = await self._read(replace(self._book.span(None), position=position))
-            events, position = [it for it in batch.deliveries if not it.loss] or events, batch.end
-            is_late = self._mirror.clock_s() - started_s > BATCH_AGE_S_MAX
-            if batch.complete or is_late or any(it.subject["type"] not in tried for it in events):
+            batch = await self._read(replace(self._book.span(None), position=position), hook=hook)
+            events, position = [it for it in batch.deliveries if not it.loss], batch.end
+            if events or batch.complete or self._mirror.clock_s() - started_s > BATCH_AGE_S_MAX:
                 return events, position
 
     async def _offer(self, later: Delivery) -> Failure | None:
@@ -364,9 +377,11 @@ class Courier:
             book.change(number, position=batch.end)
         return None
 
-    async def _read(self, span: Span, limit: int | None = None) -> Batch:
+    async def _read(self, span: Span, limit: int | None = None, hook: Hook | None = None) -> Batch:
         caught_up, limit = self._mirror.progress().lag == 0, limit or BATCH_EVENTS_MAX
-        query = partial(batch_of, hook=self.hook, span=span, limit=limit, caught_up=caught_up)
+        query = partial(
+            batch_of, hook=hook or self.hook, span=span, limit=limit, caught_up=caught_up
+        )
         return await self._ask(query)
 
     def _while_fresh(self, batch: Batch) -> Iterator[Delivery]:

@@ -63,7 +63,7 @@ _PROPOSAL_TYPES: Final = {
     EventKind.PROPOSAL_REJECTED: "proposal.rejected",
     EventKind.PROPOSAL_WITHDRAWN: "proposal.withdrawn",
 }
-_KINDS: Final = {
+KINDS: Final = {
     "twins": Kind.UPDATES,
     "alarm": Kind.ALARMS,
     "approval": Kind.APPROVALS,
@@ -430,7 +430,7 @@ def _delivery(view: View, hook: Hook, event: _Event) -> Delivery | None:
 
 def _is_asked_for(hook: Hook, event: _Event, data: Any) -> bool:
     """Returns whether the present settings select all of an event."""
-    kind = _KINDS.get(_kind(event.type))
+    kind = KINDS.get(_kind(event.type))
     if kind is not None and kind not in hook.entry.events:
         return False
     if kind is Kind.APPROVALS:

@@ -74,7 +74,7 @@ def test_a_receiver_that_refuses_everything_gets_it_all_in_order_once_it_is_mend
     refusing(scene, number)
     scene.create(*names)
     assert 0 < scene.insist(courier, rounds=10) <= delivery.OFFER_S_MAX
-    assert scene.twins().count(names[-1]) == 1
+    assert names[-1] in scene.twins()
     assert f"answered {number}" in courier.report.problem
     mend(scene)
     assert scene.deliver(courier) is None
@@ -127,6 +127,30 @@ def test_a_restart_after_an_early_event_ends_on_no_stale_value(scene, taken, is_
     mend(scene)
     assert scene.deliver(scene.courier(events=["updates"])) is None
     assert levels(scene) == [7, 2, 3, 4, 5, 6, 7]
+
+
+def test_an_offer_that_was_refused_keeps_its_id(scene):
+    courier = backlog(scene)
+    scene.receiver.replies += [status(400)] * 4
+    assert scene.insist(courier) is None
+    assert len(scene.receiver.first_copies()) == 6
+
+
+def test_an_early_event_is_stored_in_a_format_that_release_1_1_0_refuses(scene):
+    courier = backlog(scene)
+    scene.receiver.replies += [*[status(400)] * 3, status(504)]
+    scene.insist(courier, rounds=3)
+    assert cursors.load(scene.folder / "webhooks" / "erp.json").format == 2
+
+
+def test_an_early_update_comes_again_although_an_alarm_came_early_too(scene):
+    courier = scene.courier()
+    scene.create("pump")
+    scene.run(op.raise_event("pump", "leak"))
+    scene.receiver.replies += [status(each) for each in (400, 400, 400, 504, 400, 204)]
+    assert scene.insist(courier) is None
+    early, again = scene.receiver.posted[3], scene.receiver.posted[-1]
+    assert (again.event, again.id == early.id) == (early.event, False)
 
 
 def test_a_kill_during_an_offer_ends_on_no_stale_value(scene):
@@ -194,6 +218,22 @@ def test_an_alarm_gets_past_a_long_backlog_of_refused_updates_in_a_few_rounds(sc
     scene.create(*(f"valve-{each}" for each in range(20)))
     scene.run(op.raise_event("pump", "leak"))
     assert (scene.insist(courier), accepted(scene)) == (None, ["leak"])
+
+
+@pytest.mark.parametrize("hindrance", ["refused alarms", "many of them", "an outage", "a 503"])
+def test_an_alarm_gets_past_a_backlog_also_if_the_first_leap_fails(scene, hindrance):
+    scene.create("pump")
+    courier = scene.courier()
+    scene.create(*(f"valve-{each}" for each in range(20)))
+    names = {"refused alarms": ["bad", "fire", "bad"], "many of them": ["bad"] * 9 + ["fire"]}
+    scene.run(*(op.raise_event("pump", each) for each in names.get(hindrance, ["fire"])))
+    statuses = {"an outage": [400, 400], "a 503": [503]}.get(hindrance, [])
+    scene.receiver.decide = lambda it: (
+        400 if it.event["data"].get("name") != "fire" else statuses.pop() if statuses else 204
+    )
+    pauses_s = [scene.deliver(courier) or 0 for _ in range(15)]
+    assert accepted(scene) == ["fire"]
+    assert max(pauses_s) <= delivery.OFFER_S_MAX
 
 
 def test_alarms_behind_a_long_backlog_come_once_and_in_order(scene):
