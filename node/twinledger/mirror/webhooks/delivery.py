@@ -97,6 +97,7 @@ class _Doubt:
             the end, because the receiver may have been mended.
         leapt: The same for the leaps to each kind of event.
         last_leaps: The number of the last leap to each kind.
+        started_over: The kinds whose leaps have reached the end. They then skip no event.
         types: The types that were offered.
         accepted: The later event that was accepted.
     """
@@ -106,6 +107,7 @@ class _Doubt:
     in_turn: Position | None = None
     leapt: dict[Kind, Position] = field(default_factory=dict)
     last_leaps: dict[Kind, int] = field(default_factory=dict)
+    started_over: set[Kind] = field(default_factory=set)
     types: set[str] = field(default_factory=set)
     accepted: Delivery | None = None
 
@@ -301,11 +303,13 @@ class Courier:
             events, end = await self._events_after(doubt.leapt.get(kind, held.position), hook)
             if not events and kind in doubt.last_leaps and self._is_end(end):
                 events, end = await self._events_after(held.position, hook)
+                doubt.started_over.add(kind)
             doubt.leapt[kind] = end
             if events:
                 # A first event passes none of its like, and so needs no repeat.
                 new = (each for each in events if each.subject["type"] not in doubt.types)
-                is_backlog = kind is own or len(events) > _OFFERS_IN_TURN
+                is_long = len(events) > _OFFERS_IN_TURN and kind not in doubt.started_over
+                is_backlog = kind is own or is_long
                 later = next(new, events[-1] if is_backlog else events[0])
                 doubt.leapt[kind], doubt.last_leaps[kind] = later.position, doubt.offers
                 return later

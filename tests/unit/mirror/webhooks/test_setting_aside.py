@@ -469,3 +469,15 @@ def test_a_position_file_of_release_1_1_0_opens_and_keeps_its_format_without_tro
     scene.deliver(courier := scene.courier())
     scene.stop(courier)
     assert (scene.twins(), json.loads(file.read_text())["format"]) == (["new"], 1)
+
+
+def test_an_alarm_between_refused_alarms_waits_for_no_backlog(scene):
+    scene.create("pump")
+    courier = scene.courier()
+    scene.create(*(f"valve-{each}" for each in range(40)))
+    for name in ("odd", "odd", "fire", "odd", "odd", "odd", "odd"):
+        scene.run(op.raise_event("pump", name))
+    scene.receiver.decide = lambda it: 204 if it.event["data"].get("name") == "fire" else 400
+    for _ in range(35):
+        scene.runner.run(courier.step())
+    assert scene.receiver.accepted
