@@ -182,6 +182,9 @@ def test_a_decline_keeps_its_reason_and_a_reader_is_told_why_it_has_no_buttons(
         visit(page, f"{mirror.url}/approvals/{asked.events[0].subject}")
         press(page, "Approve…")
         expect(dialog(page)).to_contain_text(f"{MARKUP}“{MARKUP}”")
+        # A dialog holds the focus only once it has opened.
+        expect(page.locator(".q-dialog [class*=enter-active]")).to_have_count(0)
+        expect(page.locator(".q-dialog:focus-within")).to_have_count(1)
         for _ in range(8):
             page.keyboard.press("Tab")
             assert page.evaluate("!!document.activeElement.closest('.q-dialog')")

@@ -169,8 +169,10 @@ def differences(old: Any, new: Any, newest: int, path: str = "") -> Iterator[str
 
     It may have further fields, other words in an error, and a greater height: a start adds a block.
     A sentence of a summary may be followed by further ones. A cursor in a history may lie earlier,
-    so that a stream from it drops nothing of its transaction.
+    so that a stream from it drops nothing of its transaction. A ranking may have further warnings.
     """
+    if "/ranking/" in path and path.endswith(".warnings"):
+        new = [each for each in new if each in old]
     if isinstance(old, dict) and isinstance(new, dict):
         for key in old.keys() - {"message", "next_step"}:
             before, after = old[key], new.get(key, "(absent)")
