@@ -285,14 +285,22 @@ def test_a_rule_of_the_earlier_model_hides_none_of_the_later_one(exports: Path, 
         ledger.imports.load(exports / "renamed.zip")
 
 
-def test_a_part_has_the_earlier_model_if_only_a_type_changed(target: TestLedger, tmp_path: Path):
-    ledger = target.client("utility")
-    ledger.models.add(MODELS)
-    ledger.twins.create("retyped", model=V1)
-    ledger.twins.record("retyped", {"mode": [(T0, 1)]})
-    ledger.submit(migrate("retyped", V2), certified=True)
-    ledger.export(tmp_path / "part.zip", samples=True, prefix="retyped")
-    with zipfile.ZipFile(tmp_path / "part.zip") as archive:
+@pytest.fixture(scope="module")
+def retyped(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """An archive of a twin whose only sample has the type of its earlier model."""
+    file = tmp_path_factory.mktemp("retyped") / "part.zip"
+    with TestLedger(["utility"]) as source:
+        ledger = source.client("utility")
+        ledger.models.add(MODELS)
+        ledger.twins.create("retyped", model=V1)
+        ledger.twins.record("retyped", {"mode": [(T0, 1)]})
+        ledger.submit(migrate("retyped", V2), certified=True)
+        ledger.export(file, samples=True, prefix="retyped")
+    return file
+
+
+def test_a_part_has_the_earlier_model_if_only_a_type_changed(retyped: Path):
+    with zipfile.ZipFile(retyped) as archive:
         assert json.loads(archive.read("earlier_models.jsonl"))["models"] == [V1, V2]
 
 
@@ -353,44 +361,53 @@ PLAIN = interface(
     content("Telemetry", "mode", schema="long"),
     prop("size"),
     prop("wear"),
+    content("Telemetry", "noise", schema="long"),
     model_id=V1,
 )
 
 
 @pytest.fixture(scope="module")
 def widened(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """An archive whose present model would take all samples, but with another type or a unit."""
+    """An archive whose present model lacks `noise`, and gives the other series a type or a unit."""
     file = tmp_path_factory.mktemp("widened") / "all.zip"
     with TestLedger(["utility"]) as source:
         ledger = source.client("utility")
         ledger.models.add([PLAIN, pump(V2, "double", pressure="bar", outlet="bar")])
         ledger.submit(
             op.create_twin("plain", model=V1),
-            op.record("plain", {"pressure": [(T0, 400.0)], "mode": [(T0, 7)]}),
-            op.create_twin("free"),
-            op.record("free", {"outlet": [(T0, 300)]}),
+            op.record("plain", {"pressure": [(T0, 400.0)], "noise": [(T0, 7)]}),
+            op.create_twin("wide", model=V1),
+            op.record("wide", {"pressure": [(T0, 400.0)]}),
         )
-        ledger.submit(migrate("plain", V2), migrate("free", V2), certified=True)
+        ledger.submit(migrate("plain", V2), migrate("wide", V2), certified=True)
         ledger.export(file, samples=True)
+        ledger.export(file.with_name("wide.zip"), samples=True, prefix="wide")
     return file
 
 
-def test_a_sample_gains_no_unit_and_keeps_its_type(widened: Path, target: TestLedger):
-    ledger = target.client("utility")
-    ledger.imports.load(widened)
-    samples = [("mode", 0, 7, V1), ("pressure", 0, 400.0, V1), ("outlet", 0, 300, "")]
-    assert repr(recorded(ledger, "plain") + recorded(ledger, "free")) == repr(samples)
-    again = ledger.imports.plan(widened)
-    assert (again.new.total, again.warnings) == (0, ())
+@pytest.mark.parametrize("earlier", [(), ((V1, "when mode > 9 then raise high"),)])
+@pytest.mark.parametrize(
+    "rule",
+    [
+        "derive desired.size = has(mode) ? 0.0 : 1.0",
+        "when has(mode) for 1m then set desired.size = 0",
+    ],
+)
+def test_old_samples_command_nothing_through_the_next_model(retyped, target, earlier, rule):
+    ledger = with_rules(target, MODELS, *earlier, (V2, rule))
+    with refused(Code.OLD_SAMPLES_WOULD_COMMAND):
+        ledger.imports.load(retyped)
 
 
-def test_who_may_not_migrate_is_warned_that_samples_gain_a_unit(widened: Path, target: TestLedger):
-    target.admit("utility/operator", Role.OPERATOR)
-    target.client("utility").models.add([PLAIN, pump(V2, "double", pressure="bar", outlet="bar")])
-    ledger = target.client("utility/operator")
-    plan = ledger.imports.plan(widened)
-    assert "get the type and unit of the present model" in plan.warnings[0]
-    assert ledger.imports.run(plan).recorded.samples == 3
+def test_samples_that_the_present_model_takes_pass_through_no_earlier_one(widened, target):
+    ledger = with_rules(target, [PLAIN], (V1, "require size > 0"))
+    ledger.imports.load(widened.with_name("wide.zip"))
+    assert recorded(ledger, "wide") == [("pressure", 0, 400.0, V2)]
+
+
+def test_a_requirement_that_earlier_samples_meet_refuses_nothing(exports: Path, target: TestLedger):
+    ledger = with_rules(target, MODELS, (V2, "require has(mode)"))
+    assert ledger.imports.load(exports / "renamed.zip").recorded.samples == len(RENAMED)
 
 
 def test_what_a_rule_has_set_stays_if_the_next_model_takes_it(widened: Path, target: TestLedger):

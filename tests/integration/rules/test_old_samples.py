@@ -526,3 +526,9 @@ def test_only_twins_that_old_samples_can_reach_are_read(machine, site, tmp_path,
     assert read == []
     machine.record(log(60))
     assert read == [machine.id, cooler.id]
+
+
+def test_a_deadline_that_a_recent_sample_sets_anew_stops_nothing(machine):
+    machine.rules('when now - telemetry.seen > duration("1h") then send stop within 1m')
+    samples = {"seen": [(ago(30), ago(30)), (ago(0), ago(0))]}
+    assert machine.ledger.twins.record(machine.id, samples, one_by_one=True)

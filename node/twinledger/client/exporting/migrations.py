@@ -1,9 +1,8 @@
 """Finds the models under which a twin's samples were recorded, where an import must know them.
 
 That takes the twin's whole history, so it is read only for a series that the twin's model lacks,
-or that a model which the twin may have had declares otherwise, or if the twin began without a
-model. Proofs make that slow. So a node's word is enough for how a twin began and, where no unit is
-at stake, that it was never migrated.
+or that a model which the twin may have had declares otherwise. Proofs make that slow. So where no
+unit is at stake, a node's word is enough that a twin was never migrated.
 """
 
 import asyncio
@@ -67,16 +66,12 @@ class Migrations:
     async def _records(self, entry: SpooledTwin) -> list[EarlierModels]:
         """If a twin's history is pruned or withheld, all models in question count as needed."""
         model = entry.twin.model
-        if model not in self._models or not entry.series:
+        if model not in self._models:
             return []
         own = self._series_of(model)
         names = {
             it.name for it in entry.series if it.name not in own or self._rivals_of(model, it.name)
         }
-        with suppress_codes(Code.PRUNED):
-            for first in (await self._page(entry, 0, 1)).updates:
-                if not first.withheld and first.operation.create_twin.model not in self._models:
-                    names = {it.name for it in entry.series}
         if not names:
             return []
         has_same_units = names <= own.keys() and all(
@@ -95,22 +90,19 @@ class Migrations:
         self.needed.update(*(self._rivals_of(model, name) for name in names))
         return []
 
-    async def _page(self, entry: SpooledTwin, after: int, size: int) -> GetHistoryResponse:
-        request = GetHistoryRequest(twin_id=entry.twin.id, after_version=after, page_size=size)
+    async def _may_be_migrated(self, entry: SpooledTwin) -> bool:
+        request = GetHistoryRequest(twin_id=entry.twin.id)
 
         async def attempt(node: RemoteNode, seconds: float) -> GetHistoryResponse:
             response: GetHistoryResponse = await node.twins.GetHistory(request, timeout=seconds)
             return response
 
-        return await self._session.read(attempt)
-
-    async def _may_be_migrated(self, entry: SpooledTwin) -> bool:
-        after = 0
-        while after < entry.version:
-            page = (await self._page(entry, after, min(PAGE_SIZE, entry.version - after))).updates
+        while request.after_version < entry.version:
+            request.page_size = min(PAGE_SIZE, entry.version - request.after_version)
+            page = (await self._session.read(attempt)).updates
             if not page or any(it.withheld or it.operation.HasField("migrate_twin") for it in page):
                 return True
-            after += len(page)
+            request.after_version += len(page)
         return False
 
     async def _timeline(self, entry: SpooledTwin, names: set[str]) -> ModelTimeline | None:

@@ -62,7 +62,6 @@ class Comparison:
         compared_at_us: The ledger's time before the twins were read.
         denial: Why the importer's member may not register the new models, if so.
         retirements: Those that come last, since a retired twin takes nothing more.
-        converted: The series with new samples that get the present model instead of their own.
     """
 
     def __init__(
@@ -84,7 +83,6 @@ class Comparison:
         }
         self.creations: list[Write] = []
         self.stages: list[tuple[int, list[Write]]] = []
-        self.converted: set[str] = set()
         self.changes: list[Write] = []
         self.replacements: list[Write] = []
         self.protocol: int = 1

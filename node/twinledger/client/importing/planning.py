@@ -361,6 +361,11 @@ class Planner:
                     rejection = await self._rejection(operations_of([*models, *trial]))
                 if rejection and rejection.code in (Code.RULE_VIOLATED, Code.ACCESS_DENIED):
                     is_rule = rejection.code is Code.RULE_VIOLATED
+                    if is_rule and stage == PRESENT and "telemetry/" in rejection.detail:
+                        # The trial lacks the samples that the twin will have by then.
+                        doubt = f"A rule may reject a migrated twin: {rejection.detail}."
+                        comparison.warnings.append(doubt)
+                        continue
                     cause = _RULE_ON_ROUTE if is_rule else cause_of(rejection)
                     comparison.refuse(Position(trial[0].position.file), cause, rejection.detail)
                     break

@@ -29,8 +29,6 @@ class Route:
         awaited: For a twin that is in use with an earlier model, the next one that it needs. It is
             not migrated, and gets only the samples of the model that it has.
         is_resumed: Whether an import has left the twin with an earlier model. It counts as new.
-        bound: Each series and stage with a sample that the present model would refuse, or read in
-            another unit than it has. The present model takes the others if their stage is closed.
     """
 
     position: Position
@@ -40,7 +38,6 @@ class Route:
     used: set[int] = field(default_factory=set)
     awaited: str = ""
     is_resumed: bool = False
-    bound: set[tuple[str, int]] = field(default_factory=set)
     _hours: dict[str, dict[int, int | dict[tuple[int, int], int]]] = field(default_factory=dict)
     """For each series and hour, the stage of all its samples, or of each file and line."""
 
@@ -56,12 +53,7 @@ class Route:
         return series in self._hours
 
     def stages(self, series: str, hour: Hour) -> list[int]:
-        """Returns the stages in which some samples of one hour are to be recorded."""
-        moved = {each for each in self.closed if (series, each) not in self.bound}
-        return [PRESENT if each in moved else each for each in self.assigned(series, hour)]
-
-    def assigned(self, series: str, hour: Hour) -> list[int]:
-        """Returns the stages that they would have if none were closed."""
+        """Returns the stages of some samples of one hour."""
         known = self._hours.get(series, {}).get(hour.times_us[0] // HOUR_US, PRESENT)
         if isinstance(known, int):
             return [known] * len(hour.lines)

@@ -13,7 +13,6 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Any, Final
 
 from twinledger.client.importing.comparison import Comparison, Write
-from twinledger.client.importing.fitting import KnownModel
 from twinledger.client.importing.lookups import whole
 from twinledger.client.importing.route_steps import completed, is_from_rule
 from twinledger.client.importing.routes import PRESENT, Route
@@ -43,10 +42,6 @@ _LATER: Final = "it was recorded under a later model than the twin has here"
 _TRIED_MAX: Final = 50
 _UNKNOWN: Final = (
     f"No model of the import takes some samples of {{}}. They get no unit; {_ADD_DTDL}."
-)
-_CONVERTED: Final = (
-    "Samples of {} from before a migration get the type and unit of the present model. To keep"
-    " theirs, import as an admin into a ledger that lacks the twin and allows its earlier model."
 )
 _UNSURE: Final = (
     "The versions of the model give {} different units, and the file does not say when each"
@@ -154,39 +149,41 @@ class Router:
         models = {PRESENT: route.model, **dict(enumerate(route.models))}
         known = {stage: it for stage, each in models.items() if (it := self._library.get(each))}
         units = {stage: units_of(model.parts.get(path)) for stage, model in known.items()}
-        parts = {stage: model.parts.get(path) for stage, model in known.items()}
-        types = {
-            stage: it.type_text for stage, it in parts.items() if it and it.kind == "telemetry"
-        }
-        differing = {it for it in types if PRESENT in types and units[it] != units[PRESENT]}
-        unlike = differing | {it for it in types if types[it] != types.get(PRESENT)}
-        labels = {it for it, model in models.items() if not model.startswith(CHECKED_PREFIX)}
+        part = known[PRESENT].parts.get(path)
+        is_kept = part is not None and part.kind == "telemetry"
+        differing = {it for it, own in units.items() if is_kept and own and own != units[PRESENT]}
         older = {it for it in known if _version(models[it]) <= _version(route.model)}
 
         def takes(stage: int, value: Any) -> bool:
-            return _takes(known[stage], path, value, entry.is_from_table and stage == PRESENT)
+            model = known[stage]
+            try:
+                value_type = model.compiled.series_type(path)
+                if entry.is_from_table and stage == PRESENT:
+                    model.fitted(value_type, path, value, True)
+                else:
+                    value_type.conform(value)
+            except LedgerError:
+                return False
+            return True
 
         is_unsure = bool(differing) and not record.is_exact if record else bool(differing & older)
         if is_unsure:
             self._doubts[_UNSURE][str(series)] = None
         for value, had in zip(hour.values, _recorded_stages(record, hour), strict=True):
-            fits = takes(PRESENT, value)
-            if had in labels:
-                stage = 0
-            elif had in known and (had in unlike or not fits) and takes(had, value):
-                stage = had
-            elif fits:  # this includes a correction under the present model
-                stage = PRESENT
+            if had not in differing and takes(PRESENT, value):
+                yield PRESENT
+            elif had in known and takes(had, value):
+                yield had
+            elif takes(PRESENT, value):  # a correction under the present model
+                yield PRESENT
             else:
                 fitting = [it for it in known if takes(it, value)]
                 fitting = [it for it in fitting if it in older] or fitting
                 is_clear = len({units[it] for it in fitting}) == 1
-                if not is_clear:
+                was_modelled = had is None or models.get(had, "").startswith(CHECKED_PREFIX)
+                if was_modelled and not is_clear:
                     self._doubts[_UNSURE if fitting else _UNKNOWN][str(series)] = None
-                stage = fitting[-1] if is_clear else 0
-            if not fits or (stage in differing and units[stage]):
-                route.bound.add((path, stage))
-            yield stage
+                yield fitting[-1] if is_clear and was_modelled else 0
 
     def _admit(self, twin_id: str, route: Route, stages: set[int]) -> None:
         """Keeps a route, unless the twin exists with a model that is not on it."""
@@ -262,8 +259,6 @@ class Router:
             comparison.changes[:0] = updates
             note = "migrated after the samples of their earlier models"
             comparison.notes.append(f"{note}: {some(routed)}")
-        if comparison.converted:
-            comparison.warnings.append(_CONVERTED.format(some(comparison.converted)))
 
     def _arrival(self, creation: Write, route: Route) -> list[Write]:
         """Returns the last migration. It has the properties, which a rule may require at once.
@@ -285,18 +280,6 @@ class Router:
     def _write(self, operation: Operation, kind: str, twin_id: str, route: Route) -> Write:
         cost = Cost.of(operation, self._comparison.limits)
         return Write(operation.SerializeToString(), cost, kind, 0, (twin_id,), route.position)
-
-
-def _takes(model: KnownModel, path: str, value: Any, may_convert: bool) -> bool:
-    try:
-        value_type = model.compiled.series_type(path)
-        if may_convert:
-            model.fitted(value_type, path, value, True)
-        else:
-            value_type.conform(value)
-    except LedgerError:
-        return False
-    return True
 
 
 def _version(model_id: str) -> list[int]:

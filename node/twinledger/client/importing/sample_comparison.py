@@ -138,8 +138,6 @@ class SampleComparison:
         if (route := self._comparison.staging.routes.get(series.twin_id)) is None:
             return hour
         stages = route.stages(series.path, hour)
-        if not route.awaited and stages != route.assigned(series.path, hour):
-            self._comparison.converted.add(str(series))
         for stage in sorted(route.closed.keys() & stages):
             position, count = self._position(hour, stages.index(stage)), stages.count(stage)
             self._comparison.refuse(position, route.closed[stage], str(series), count=count)

@@ -11,7 +11,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.reading import twin_requests, twin_rules
 from twinledger.client.records.rules import RuleVersion
 from twinledger.client.records.twins import Twin, TwinSummary
-from twinledger.client.rehearsing.stand_in import Binding, Scene, StandIn
+from twinledger.client.rehearsing.stand_in import Binding, Leaves, Scene, StandIn
 from twinledger.client.rule_warnings.cache import RuleCache, read_along
 from twinledger.client.writing.writer import ResolvedModel
 from twinledger.queries.trace import MAX_TWINS, Direction
@@ -53,6 +53,8 @@ class Cast:
         self._twins: dict[str, StandIn] = {}
         self._unbound: set[str] = set()
         """The twins whose values no rule reads. They have no lasting stand-in."""
+        self._passed_samples: dict[str, Leaves] = {}
+        """The latest samples that the write gives those, which a migration may show to a rule."""
         self._steps_left: dict[str, int] = {}
         """How far the relationships of each twin have been followed."""
         self._read_along = {name for it in cache.rules for name in read_along(self._definition(it))}
@@ -83,6 +85,11 @@ class Cast:
             await self._link(twin, _STEPS_MAX)
         return twin
 
+    def pass_over(self, twin_id: str, samples: Leaves) -> None:
+        """Notes the last samples of a transaction for a twin that no rule sees yet."""
+        if samples:
+            self._passed_samples[twin_id] = _newest(self._passed_samples.get(twin_id, {}), samples)
+
     async def relate(self, source_id: str, name: str, target_id: str) -> None:
         """Notes a relationship that the write adds."""
         if source := await self._existing(source_id, is_written=True):
@@ -108,7 +115,9 @@ class Cast:
             twin = StandIn(twin_id, model, (), self._scene)
             if stored is not None:
                 twin.begin(stored)
-            twin.is_partial |= was_passed_over  # what the write has done to it so far is not kept
+            twin.is_partial |= was_passed_over  # of the write so far, only samples are kept
+            twin.exists |= was_passed_over
+            twin.leaves = _newest(twin.leaves, self._passed_samples.get(twin_id, {}))
         twin.model = model
         await self._bind(twin, {each.id: each for each in rules}.values(), _STEPS_MAX)
         self._steps_left.pop(twin_id, None)  # its new rules may use other relationships
@@ -255,3 +264,7 @@ class Cast:
         if rule.id not in self._definitions:
             self._definitions[rule.id] = read_definition(rule.definition)
         return self._definitions[rule.id]
+
+
+def _newest(old: Leaves, new: Leaves) -> Leaves:
+    return {**old, **{key: it for key, it in new.items() if it.time_us >= old.get(key, it).time_us}}

@@ -69,6 +69,9 @@ class Rehearsal:
             if twin is not None:
                 await self._write(twin, own)
                 self._unfinished[twin.id] = twin
+            else:
+                for each in own:
+                    self._cast.pass_over(each.record.twin_id, _last_samples(each))
 
     def firings(self) -> tuple[RuleFirings, ...]:
         """Returns what each rule would do if the write ended here."""
@@ -91,6 +94,8 @@ class Rehearsal:
             return leaves.get(key) or twin.leaves.get(key, _NO_SAMPLE)
 
         for each in operations:
+            if each.HasField("migrate_twin"):  # its new rules meet what the write has left
+                leaves = {**twin.old_leaves(), **leaves}
             carriers = each.create_twin, each.update_twin, each.migrate_twin
             for change in (it for carrier in carriers for it in carrier.changes):
                 key, value = path_of(change), MISSING if change.delete else HIDDEN
@@ -148,6 +153,15 @@ class Rehearsal:
                     return Leaf(MISSING, end_us)
                 span_us *= _WIDENING
         return Leaf(HIDDEN, 0)
+
+
+def _last_samples(operation: Operation) -> dict[str, Leaf]:
+    return {
+        SERIES + it.series: Leaf(value, time_us)
+        for it in operation.record.batches
+        for time_us in it.times_us[-1:]
+        for value in it.doubles[-1:] or it.ints[-1:] or map(from_message, it.values[-1:])
+    }
 
 
 def _stored(model: ResolvedModel | None, key: str, values: list[Any], previous: Leaf) -> list[Any]:

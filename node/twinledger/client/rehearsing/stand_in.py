@@ -172,8 +172,15 @@ class StandIn:
         now_us = self.scene.now_us
         for each in self.whens():
             second = each.definition.second
+            if self._known_us(each) < self.scene.old_before_us:  # the write has begun it
+                continue
             if second and second.is_timed and self.exists and self.holds(each, self.leaves):
                 each.watch.run = Run(now_us, now_us, now_us)
+
+    def old_leaves(self) -> Leaves:
+        """Returns copies of the values that the write's old samples have set, to be set again."""
+        written = ((key, self.leaves[key]) for key in changed(self._stored, self.leaves))
+        return {key: Leaf(*it) for key, it in written if it.time_us < self.scene.old_before_us}
 
     def change(self, changes: Leaves) -> Leaves:
         """Sets values and derives others from them. Returns the values before."""
@@ -223,7 +230,7 @@ class StandIn:
 
     def pass_deadline(self, binding: Binding, cause_us: int) -> None:
         """Fires a rule that still waits for its time."""
-        if self.wait_us(binding):
+        if self._known_us(binding) < self.scene.old_before_us and self.wait_us(binding):
             apply(self.act(binding, Firing(cause_us, is_certain=False), self._resting(self.leaves)))
 
     def act(self, binding: Binding, firing: Firing, read: Read) -> list[Effect]:
