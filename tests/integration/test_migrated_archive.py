@@ -340,7 +340,7 @@ def test_a_rule_that_would_stop_a_twin_half_way_is_named_before_anything_is_sent
     exports: Path, target: TestLedger, index: int, condition: str
 ):
     ledger = with_rules(target, [MODELS[index]], ((V1, V2)[index], f"require {condition}"))
-    with pytest.raises(LedgerError, match=r"IMPORT_REFUSED.*rule disable.*utility/r0@1"):
+    with pytest.raises(LedgerError, match=r"IMPORT_REFUSED.*disable the rule.*utility/r0@1"):
         ledger.imports.load(exports / "renamed.zip")
     ledger.rules.disable("utility/r0")
     assert ledger.imports.load(exports / "renamed.zip").recorded.samples == len(RENAMED)

@@ -68,8 +68,8 @@ _LABELS_MAX: Final = 1_000
 _SHORT_NAME: Final = re.compile(r"[A-Za-z][A-Za-z0-9_:;.]*")
 _UNTYPED: Final = "a free label cannot be added later, so import a register of their types first"
 _RULE_ON_ROUTE: Final = (
-    "a rule rejects a migrated twin, which has no properties until it has its present model; turn"
-    " the rule off with `twinledger rule disable`, import, and accept it again"
+    "a rule rejects a migrated twin, which has no properties until it has its present model;"
+    " disable the rule (docs/rules.md), import, and accept it again"
 )
 _OTHER_MODEL: Final = "the model is registered with other content, and models never change"
 

@@ -333,7 +333,7 @@ def test_the_page_and_the_log_say_which_mapping_nearly_fits(browser, caplog):
     refusal = browser.refusal(browser.sign_on(email="Boss@utility.example", groups=["guests"]))
     for text in (refusal, caplog.text):
         assert "nearly fits mapping 1" in text
-        assert "is not exactly 'boss@utility.example'. Put a mapping" in text
+        assert "is not exactly 'boss@utility.example'. Correct the mapping" in text
         assert "groups as a list" in text
 
 
