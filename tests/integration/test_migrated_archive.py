@@ -407,6 +407,7 @@ def test_samples_that_the_present_model_takes_pass_through_no_earlier_one(widene
 
 def test_a_requirement_that_earlier_samples_meet_refuses_nothing(exports: Path, target: TestLedger):
     ledger = with_rules(target, MODELS, (V2, "require has(mode)"))
+    assert ledger.imports.plan(exports / "renamed.zip").warnings == ()
     assert ledger.imports.load(exports / "renamed.zip").recorded.samples == len(RENAMED)
 
 
@@ -414,3 +415,16 @@ def test_what_a_rule_has_set_stays_if_the_next_model_takes_it(widened: Path, tar
     ledger = with_rules(target, [PLAIN], (V1, "derive size = 1.0"), (V1, "derive wear = 2.0"))
     ledger.imports.load(widened)
     assert ledger.twins.get("plain").reported == {"size": 1.0}
+
+
+def test_a_requirement_that_earlier_samples_break_is_named_before_anything_is_sent(retyped, target):
+    ledger = with_rules(target, MODELS, (V2, "require !has(mode)"))
+    with refused(Code.IMPORT_REFUSED, "utility/r0@1"):
+        ledger.imports.load(retyped)
+
+
+def test_a_value_that_a_migration_may_delete_hides_no_command(retyped, target):
+    later = "when has(mode) && !has(reported.size) for 1m then set desired.size = 0"
+    ledger = with_rules(target, MODELS, (V1, "when mode > 0 then set size = 1.0"), (V2, later))
+    with refused(Code.OLD_SAMPLES_WOULD_COMMAND, "may fire"):
+        ledger.imports.load(retyped)

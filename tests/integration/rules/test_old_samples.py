@@ -24,6 +24,7 @@ from twinledger.client import operations as op
 from twinledger.client.rehearsing.casting import Cast
 from twinledger.client.rule_warnings.cache import RuleCache
 from twinledger.ledger.json_form import to_json
+from twinledger.rule_text.parser import parse_rule
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 
@@ -532,3 +533,30 @@ def test_a_deadline_that_a_recent_sample_sets_anew_stops_nothing(machine):
     machine.rules('when now - telemetry.seen > duration("1h") then send stop within 1m')
     samples = {"seen": [(ago(30), ago(30)), (ago(0), ago(0))]}
     assert machine.ledger.twins.record(machine.id, samples, one_by_one=True)
+
+
+def test_a_rule_that_the_write_itself_accepts_is_seen(tmp_path):
+    with testing.TestLedger(["plant"]) as site:
+        machine = Machine(site, tmp_path)
+        add = op.add_rule(parse_rule(f'rule hot for model "{machine.id}" {STOP}'))
+        accept = op.accept_rule("plant/hot", 1)
+        cool, hot = (op.record(machine.id, {"heat": log(*it)}) for it in ([60], [60, 95]))
+        machine.refuses(lambda: machine.ledger.submit(add, accept, hot))
+        machine.ledger.submit(add)
+        new = op.create_twin("new", model=machine.id), accept, op.record("new", {"heat": log(95)})
+        assert REFUSED in submit_lines(machine, *new).stderr
+        text = "".join(f"{json.dumps(to_json(each))}\n" for each in (cool, accept, hot))
+        assert REFUSED in run("tx", "submit", "-", *machine.access, text=text).stderr
+        machine.ledger.rules.disable("plant/hot")
+        assert submit_lines(machine, hot, accept).exit_code == 0
+        machine.ledger.linearize()
+        assert machine.state == (0, True)
+
+
+def test_the_rule_of_a_buyer_is_seen_in_the_write_that_transfers_the_twin(tmp_path):
+    with testing.TestLedger(["plant", "buyer"]) as site:
+        machine = Machine(site, tmp_path)
+        site.client("buyer").rules.add(f'rule hot for model "{machine.id}" {STOP}', accept=True)
+        sale = op.record(machine.id, {"heat": log(60, 95)}), op.transfer_twin(machine.id, "buyer")
+        authors = [site.identity(f"{each}/admin") for each in ("plant", "buyer")]
+        machine.refuses(lambda: machine.ledger.submit(*sale, authors=authors))

@@ -11,7 +11,7 @@ from twinledger.cli.transactions.lines import errors_in_line, groups_of
 from twinledger.client import Code, Ledger, LedgerError, Operation
 from twinledger.client.content.private_paths import TWINS_MAX, overlap
 from twinledger.client.ledger import WINDOW, history_guard_of, session_of
-from twinledger.client.rehearsing.history_guard import old_series, stop
+from twinledger.client.rehearsing.history_guard import has_acceptance, old_series, stop
 from twinledger.client.rehearsing.rehearsal import Rehearsal
 from twinledger.client.sending.consent import OLD_US, current_consent
 from twinledger.client.sending.disclosure import SERIES, Disclosure, PlainValues, TwinPath
@@ -39,7 +39,7 @@ class Screening:
     def __init__(self, ledger: Ledger, *, is_dry_run: bool = False) -> None:
         self._is_dry_run = is_dry_run
         self._rehearsal: Rehearsal | None = None
-        self._is_begun = self._is_whole_file = False
+        self._is_begun = self._is_whole_file = self._accepts_rules = False
         self._unrehearsed = deque[Sequence[Operation]](maxlen=2 * WINDOW)
         """The last lines before the first old sample. The ledger may not have them yet."""
         self._ledger = ledger
@@ -72,6 +72,8 @@ class Screening:
         """
         with errors_in_line(line_number) if line_number else nullcontext():
             check_operations(transaction, self._ledger.now_us)
+            if has_acceptance(transaction):  # it may be the first rule that commands
+                self._accepts_rules, self._is_begun = True, self._rehearsal is not None
             if not self._is_whole_file:
                 await self._rehearse_line(transaction)
         await self.look_up([transaction])
@@ -91,7 +93,10 @@ class Screening:
         has_history = self._has_history(transaction)
         self._unrehearsed.append(transaction)
         if has_history and not self._is_begun:
-            self._is_begun, self._rehearsal = True, await history_guard_of(self._ledger).begin()
+            self._is_begun, self._rehearsal = (
+                True,
+                await history_guard_of(self._ledger).begin(accepts_rules=self._accepts_rules),
+            )
         if self._rehearsal is not None:
             while self._unrehearsed:
                 await self._rehearsal.take(self._unrehearsed.popleft())
@@ -99,7 +104,9 @@ class Screening:
                 stop(self._rehearsal.firings(), dry_run=self._is_dry_run)
 
     async def _rehearse_file(self, file: io.BufferedIOBase) -> None:
-        if rehearsal := await history_guard_of(self._ledger).begin():
+        if rehearsal := await history_guard_of(self._ledger).begin(
+            accepts_rules=self._accepts_rules
+        ):
             async for group in groups_of(file, _GROUP):
                 for line in group:
                     with errors_in_line(line.number):

@@ -30,8 +30,7 @@ from twinledger.client.importing.plan import (
 )
 from twinledger.client.importing.refused_file import write_refusals
 from twinledger.client.importing.relationship_comparison import RelationshipComparison
-from twinledger.client.importing.route_steps import on_its_own
-from twinledger.client.importing.routes import PRESENT
+from twinledger.client.importing.route_steps import trials
 from twinledger.client.importing.routing import Router
 from twinledger.client.importing.sample_comparison import SampleComparison
 from twinledger.client.importing.sample_writes import SamplePacker, SampleWrite
@@ -347,28 +346,15 @@ class Planner:
 
     async def _try_routes(self, comparison: Comparison, models: Sequence[Write]) -> None:
         """Simulates every step of the routes, and the first samples of each stage."""
-        for stage, writes in comparison.stages:
-            steps = {each.twins: on_its_own(each, comparison) for each in writes}
-            trials: list[Sequence[Write | SampleWrite]]
-            trials = [*transactions_of(steps.values(), comparison.limits)]
-            packer = SamplePacker(self._staging, comparison.limits, stage)
-            if stage != PRESENT and (samples := next(packer.transactions(in_turns=False), None)):
-                needed = steps.keys() & {each.twins for each in samples}
-                trials.append([*(steps[each] for each in sorted(needed)), *samples])
-            for trial in trials:
-                rejection = await self._rejection(operations_of(trial))
-                if rejection and rejection.code is Code.MODEL_NOT_FOUND:
-                    rejection = await self._rejection(operations_of([*models, *trial]))
-                if rejection and rejection.code in (Code.RULE_VIOLATED, Code.ACCESS_DENIED):
-                    is_rule = rejection.code is Code.RULE_VIOLATED
-                    if is_rule and stage == PRESENT and "telemetry/" in rejection.detail:
-                        # The trial lacks the samples that the twin will have by then.
-                        doubt = f"A rule may reject a migrated twin: {rejection.detail}."
-                        comparison.warnings.append(doubt)
-                        continue
-                    cause = _RULE_ON_ROUTE if is_rule else cause_of(rejection)
-                    comparison.refuse(Position(trial[0].position.file), cause, rejection.detail)
-                    break
+        for trial in trials(comparison):
+            rejection = await self._rejection(operations_of(trial))
+            if rejection and rejection.code is Code.MODEL_NOT_FOUND:
+                rejection = await self._rejection(operations_of([*models, *trial]))
+            if rejection and rejection.code in (Code.RULE_VIOLATED, Code.ACCESS_DENIED):
+                is_rule = rejection.code is Code.RULE_VIOLATED
+                cause = _RULE_ON_ROUTE if is_rule else cause_of(rejection)
+                comparison.refuse(Position(trial[0].position.file), cause, rejection.detail)
+                return
 
     async def _try_corrections(self, comparison: Comparison) -> None:
         """Simulates corrections without their recounts, which are checked after all else."""

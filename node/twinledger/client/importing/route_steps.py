@@ -4,13 +4,19 @@ Rules may set properties while the twin takes the samples of an earlier model, s
 known just before the migration is sent.
 """
 
+from collections import defaultdict
+from collections.abc import Iterator
 from contextlib import suppress
+from itertools import chain
 
 from twinledger.client.importing.comparison import Comparison, Write
 from twinledger.client.importing.lookups import ModelLibrary, whole
+from twinledger.client.importing.routes import PRESENT
+from twinledger.client.importing.sample_writes import PER_BLOCK, SamplePacker, SampleWrite
 from twinledger.client.operations import Operation, delete_property
 from twinledger.client.records.twins import Twin
-from twinledger.client.sending.packing import Cost
+from twinledger.client.samples import batch_message, checked_samples
+from twinledger.client.sending.packing import Cost, Room, total
 from twinledger.client.wire import from_message
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import LedgerError
@@ -51,15 +57,49 @@ def completed(step: Write, twin: Twin | None, comparison: Comparison) -> Write:
     return step._replace(operation=operation.SerializeToString(), cost=cost)
 
 
-def on_its_own(step: Write, comparison: Comparison) -> Write:
-    """Returns a write that leaves a twin as a step would, without the steps before it."""
-    twin, migration = whole(comparison.existing.get(step.twins[0])), step.message().migrate_twin
-    if twin or not migration.twin_id:
-        return completed(step, twin, comparison)
-    creation = Operation()
-    creation.create_twin.twin_id, creation.create_twin.model = migration.twin_id, migration.model
-    creation.create_twin.changes.extend(migration.changes)
-    return step._replace(operation=creation.SerializeToString())
+def trials(comparison: Comparison) -> Iterator[list[Write | SampleWrite]]:
+    """Yields transactions to simulate: every step of the routes, and each stage's first samples.
+
+    A step comes with its twin's earlier steps and latest samples, since rules may read those.
+    """
+    paths, limits = defaultdict[str, list[Write]](list), comparison.limits
+    latest = dict[tuple[str, str], tuple[int, Write]]()
+    for stage, steps in comparison.stages:
+        for step in steps:
+            twin = whole(comparison.existing.get(step.twins[0]))
+            paths[step.twins[0]].append(completed(step, twin, comparison))
+        own = [paths[each.twins[0]] for each in steps]
+        room, longest = Room.of(limits, per_block=PER_BLOCK), max(map(len, own), default=1)
+        items = ((each[0].twins[0], total(it.cost for it in each), each) for each in own)
+        for group in room._replace(operations=room.operations // longest).pack(items):
+            yield [*chain(*group)]
+        if stage == PRESENT:
+            return
+        packer = SamplePacker(comparison.staging, limits, stage)
+        if samples := next(packer.transactions(in_turns=False), None):
+            twin_ids = sorted({each.twins[0] for each in samples})
+            yield [*(it for each in twin_ids for it in paths[each]), *samples]
+        last = {
+            (it.twins[0], it.batch.series): _last_sample(it, comparison)
+            for it in chain.from_iterable(packer.stretches())
+        }
+        for key, (time_us, write) in last.items():
+            if key in latest and latest[key][0] <= time_us:
+                paths[key[0]].remove(latest.pop(key)[1])
+            if key not in latest:
+                latest[key] = time_us, write
+                paths[key[0]].append(write)
+
+
+def _last_sample(batch: SampleWrite, comparison: Comparison) -> tuple[int, Write]:
+    """Returns its time, and a write of it. All get one time, so that a rule sees them together."""
+    sample = checked_samples([comparison.compared_at_us], batch.samples.values[-1:])
+    operation = Operation()
+    operation.record.twin_id = batch.twins[0]
+    operation.record.batches.append(batch_message(batch.batch.series, sample))
+    cost = Cost.of(operation, comparison.limits)
+    write = Write(operation.SerializeToString(), cost, "samples", 1, batch.twins, batch.position)
+    return batch.samples.times_us[-1], write
 
 
 def _fits(held: Property, old_id: str, new_id: str, library: ModelLibrary) -> bool:

@@ -5,6 +5,7 @@ stand-in takes its place, with every rule that it may have.
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Final
 
 from twinledger.client.connection.session import Session
@@ -20,6 +21,7 @@ from twinledger.twins.models.family import family
 from twinledger.twins.rules.definitions import ActionKind, Definition
 from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.model_pb2 import Model
+from twinledger.v1.rule_pb2 import AcceptRule, AddRule, RuleDefinition
 from twinledger.v1.twin_service_pb2 import TwinMove
 
 Resolve = Callable[[str], Awaitable[ResolvedModel | None]]
@@ -29,6 +31,13 @@ _TARGETS_MAX: Final = 1_000
 """The most twins of one relationship that are read."""
 _STEPS_MAX: Final = 3
 """How many relationships lie between a written twin and the last whose rules are followed."""
+
+
+@dataclass(frozen=True, slots=True)
+class _AddedRule(RuleVersion):
+    name: str
+    version: int
+    definition: RuleDefinition
 
 
 class Cast:
@@ -51,10 +60,14 @@ class Cast:
         self._parents: dict[str, Sequence[str]] = {}
         self._compiled: dict[str, ResolvedModel] = {}
         self._twins: dict[str, StandIn] = {}
-        self._unbound: set[str] = set()
-        """The twins whose values no rule reads. They have no lasting stand-in."""
+        self._seen: dict[str, tuple[str, str]] = {}
+        """Each twin's model and owner, empty if hidden. Only those that rules read are kept too."""
+        self._bare_targets: dict[str, StandIn] = {}
+        """Stand-ins without values for the others, where a rule acts on them."""
+        self._offered: list[RuleVersion] = [*cache.offered]
+        self._newly_accepted: list[RuleVersion] = []
         self._passed_samples: dict[str, Leaves] = {}
-        """The latest samples that the write gives those, which a migration may show to a rule."""
+        """The latest samples that the write gives the others, which may yet get a rule."""
         self._steps_left: dict[str, int] = {}
         """How far the relationships of each twin have been followed."""
         self._read_along = {name for it in cache.rules for name in read_along(self._definition(it))}
@@ -62,6 +75,21 @@ class Cast:
     def add_model(self, model: Model) -> None:
         """Notes a model that the write registers."""
         self._new_models[model.id], self._parents[model.id] = model, model.extends[:]
+
+    def add_rule(self, added: AddRule) -> None:
+        """Notes a rule that the write adds."""
+        name = f"{self._member}/{added.definition.name}"
+        self._offered.append(_AddedRule(name, added.version, added.definition))
+
+    async def accept_rule(self, acceptance: AcceptRule) -> None:
+        """Binds the own member's twins by a rule that the write accepts."""
+        wanted = acceptance.rule, acceptance.version
+        if rule := next((it for it in self._offered if (it.name, it.version) == wanted), None):
+            self._newly_accepted.append(rule)
+            self._read_along |= (along := read_along(self._definition(rule)))
+            for twin_id, (model, owner) in [*self._seen.items()]:
+                if along or not owner or await self._is_for(rule, twin_id, model):
+                    await self.rebind(twin_id)
 
     async def model(self, model_id: str) -> ResolvedModel | None:
         """Returns a model. One that the write registers has no names of enums."""
@@ -75,10 +103,11 @@ class Cast:
     async def written(self, twin_id: str, new_model: str | None, *, is_new: bool) -> StandIn | None:
         """Returns a twin that the write changes, creates or migrates; None if no rule sees it."""
         if is_new and twin_id not in self._twins:
+            self._seen[twin_id] = new_model or "", self._member
             if twin := self._keep(await self._new(twin_id, new_model or "", self._member)):
                 self._steps_left[twin_id] = _STEPS_MAX  # nothing is related to it yet
         elif new_model and not is_new:
-            twin = await self._migrated(twin_id, new_model)
+            twin = await self.rebind(twin_id, model=new_model)
         else:
             twin = await self._existing(twin_id, is_written=True)
         if twin is not None:
@@ -104,31 +133,38 @@ class Cast:
             source.relationships.pop((name, target_id), None)
             source.targets[name] = [each for each in source.targets[name] if each.id != target_id]
 
-    async def _migrated(self, twin_id: str, model: str) -> StandIn | None:
-        """Returns the stand-in of a twin under the rules of another model."""
-        was_passed_over = twin_id in self._unbound
+    async def rebind(self, twin_id: str, *, model: str = "", owner: str = "") -> StandIn | None:
+        """Gives a twin its rules after an acceptance, a migration or a transfer."""
+        was_passed_over = twin_id in self._seen
         twin, stored = await self._existing(twin_id, is_written=True), await self._read(twin_id)
-        rules = await self._accepted(twin_id, model, stored.owner if stored else self._member)
+        old_model, old_owner = self._seen[twin_id]
+        model, owner = self._seen[twin_id] = model or old_model, owner or old_owner
+        rules = await self._accepted(twin_id, model, owner or self._member)
         if stored is not None:  # some rules follow their twin
-            rules += await self._cache.binding(stored, [TwinMove(model=model)])
+            rules += await self._cache.binding(stored, [TwinMove(owner=owner, model=model)])
+        elif not (model or old_owner):
+            rules += self._possible(twin_id)
         if twin is None:
-            twin = StandIn(twin_id, model, (), self._scene)
-            if stored is not None:
+            twin = self._bare_targets.get(twin_id) or StandIn(twin_id, model, (), self._scene)
+            if stored is not None or not old_owner:
                 twin.begin(stored)
             twin.is_partial |= was_passed_over  # of the write so far, only samples are kept
             twin.exists |= was_passed_over
             twin.leaves = _newest(twin.leaves, self._passed_samples.get(twin_id, {}))
         twin.model = model
-        await self._bind(twin, {each.id: each for each in rules}.values(), _STEPS_MAX)
+        await self._bind(twin, rules, _STEPS_MAX)
         self._steps_left.pop(twin_id, None)  # its new rules may use other relationships
-        return self._keep(twin)
+        if kept := self._keep(twin):
+            await self._link(kept, _STEPS_MAX)
+        return kept
 
     async def _new(self, twin_id: str, model: str, owner: str, steps: int = _STEPS_MAX) -> StandIn:
         rules = await self._accepted(twin_id, model, owner)
         return await self._stand_in(twin_id, model, rules, steps)
 
     async def _accepted(self, twin_id: str, model: str, owner: str) -> list[RuleVersion]:
-        accepted = (each for each in self._cache.rules if owner in each.accepted_by)
+        earlier = (each for each in self._cache.rules if owner in each.accepted_by)
+        accepted = [*earlier, *(self._newly_accepted if owner == self._member else ())]
         return [each for each in accepted if await self._is_for(each, twin_id, model)]
 
     async def _is_for(self, rule: RuleVersion, twin_id: str, model: str) -> bool:
@@ -141,9 +177,10 @@ class Cast:
 
     async def _existing(self, twin_id: str, *, is_written: bool = False) -> StandIn | None:
         """Returns the stand-in of a twin; None if no rule reads its values."""
-        if twin_id in self._twins or twin_id in self._unbound:
+        if twin_id in self._seen:
             return self._twins.get(twin_id)
         twin = await self._read(twin_id)
+        self._seen[twin_id] = (twin.model, twin.owner) if twin else ("", "")
         rules: Sequence[RuleVersion]
         if twin is not None:
             rules = await self._cache.binding(twin)
@@ -151,6 +188,11 @@ class Cast:
             rules = (await twin_rules.for_writer(self._session, twin_id)).binding
         else:
             rules = self._possible(twin_id)
+        for each in self._newly_accepted:
+            if not twin or (
+                twin.owner == self._member and await self._is_for(each, twin_id, twin.model)
+            ):
+                rules = [*rules, each]
         stand_in = await self._stand_in(twin_id, twin.model if twin else "", rules, _STEPS_MAX)
         stand_in.begin(twin)
         stand_in.is_linked = False
@@ -162,7 +204,6 @@ class Cast:
 
     def _keep(self, twin: StandIn) -> StandIn | None:
         if not (twin.bindings or self._read_along):  # an import may have millions
-            self._unbound.add(twin.id)
             return None
         self._twins[twin.id] = twin
         return twin
@@ -175,8 +216,9 @@ class Cast:
         return twin
 
     async def _bind(self, twin: StandIn, rules: Iterable[RuleVersion], steps: int) -> None:
+        distinct = {each.id: each for each in rules}.values()
         # The ledger runs a model's rules before the twin's own.
-        ordered = sorted(rules, key=lambda each: (bool(each.definition.twin_id), each.name))
+        ordered = sorted(distinct, key=lambda each: (bool(each.definition.twin_id), each.name))
         bindings = [Binding(it.id, self._definition(it)) for it in ordered if it.kind != "require"]
         twin.rebind(bindings)
         for each in bindings if steps else ():
@@ -192,7 +234,7 @@ class Cast:
         return twin
 
     def _possible(self, twin_id: str = "") -> list[RuleVersion]:
-        rules = self._cache.rules
+        rules = [*self._cache.rules, *self._newly_accepted]
         return [each for each in rules if not twin_id or each.definition.twin_id in ("", twin_id)]
 
     async def _link(self, twin: StandIn, steps: int) -> None:
@@ -235,7 +277,9 @@ class Cast:
             if count == _TARGETS_MAX:
                 target = await self._hidden(self._possible())
             else:
-                target = await self._existing(target_id) or StandIn(target_id, "", (), self._scene)
+                target = await self._existing(target_id) or self._bare_targets.setdefault(
+                    target_id, StandIn(target_id, "", (), self._scene)
+                )
             twin.targets[name].append(target)
             target.sources.append(twin)
             if name in set_along:

@@ -68,9 +68,9 @@ class HistoryGuard:
             return ()
         return await _through(self._begin(self._session.time.now_us - OLD_US, known), transactions)
 
-    async def begin(self) -> Rehearsal | None:
+    async def begin(self, *, accepts_rules: bool) -> Rehearsal | None:
         """Begins the rehearsal of a write that comes in parts; None if nothing could stop it."""
-        if current_consent().allow_commands or not await self.may_command(0.0):
+        if current_consent().allow_commands or not (await self.may_command(0.0) or accepts_rules):
             return None
         return self._begin(self._session.time.now_us - OLD_US, {})
 
@@ -102,9 +102,11 @@ class HistoryGuard:
         deadline = Deadline(self._session.seconds(seconds))
         while True:
             try:
-                if not await self.may_command(_RULES_AGE_SECONDS):
-                    return ()
-                if not (self._cache.has_unlisted or any(is_read(it, self._read) for it in old)):
+                may_command = await self.may_command(_RULES_AGE_SECONDS)
+                is_seen = self._cache.has_unlisted or any(is_read(it, self._read) for it in old)
+                if any(map(has_acceptance, transactions)):
+                    await self._cache.refresh(0.0)
+                elif not (may_command and is_seen):
                     return ()
                 return await _through(self._begin(old_before_us, {}), transactions)
             except LedgerError as error:
@@ -124,6 +126,11 @@ def stop(firings: Sequence[RuleFirings], *, dry_run: bool) -> None:
         if not dry_run:
             raise error
         warn([f"This needs --allow-commands, because of its old samples: {error.detail}."])
+
+
+def has_acceptance(transaction: Iterable[Operation]) -> bool:
+    """Returns whether a transaction accepts a rule."""
+    return any(each.HasField("accept_rule") for each in transaction)
 
 
 def old_series(operation: Operation, old_before_us: int) -> list[str]:

@@ -47,8 +47,9 @@ class Rehearsal:
         self._session, self._reads, self._cast, self._scene = session, reads, cast, scene
         self._unfinished: dict[str, StandIn] = {}
 
-    async def take(self, operations: Iterable[Operation]) -> None:
+    async def take(self, operations: Sequence[Operation]) -> None:
         """Takes the next transaction."""
+        await self._note_definitions(operations)
         by_twin, links = defaultdict[str, list[Operation]](list), []
         for each in operations:
             if (kind := each.WhichOneof("kind")) in _KINDS:
@@ -56,22 +57,31 @@ class Rehearsal:
             elif kind in ("relate", "unrelate"):
                 note = self._cast.relate if kind == "relate" else self._cast.unrelate
                 links.append((note, getattr(each, kind)))
-            elif kind == "register_model":
-                self._cast.add_model(each.register_model.model)
-        twins = []
         for twin_id, own in by_twin.items():
             models = (each.migrate_twin.model or each.create_twin.model for each in reversed(own))
             model, is_new = next(filter(None, models), None), own[0].HasField("create_twin")
-            twins.append((await self._cast.written(twin_id, model, is_new=is_new), own))
+            await self._cast.written(twin_id, model, is_new=is_new)
+        for sale in (each.transfer_twin for each in operations if each.HasField("transfer_twin")):
+            await self._cast.rebind(sale.twin_id, owner=sale.new_owner)
         for note, link in links:
             await note(link.source_id, link.name, link.target_id)
-        for twin, own in twins:
-            if twin is not None:
+        for twin_id, own in by_twin.items():
+            if twin := await self._cast.written(twin_id, None, is_new=False):
                 await self._write(twin, own)
                 self._unfinished[twin.id] = twin
             else:
                 for each in own:
                     self._cast.pass_over(each.record.twin_id, _last_samples(each))
+
+    async def _note_definitions(self, operations: Iterable[Operation]) -> None:
+        for each in operations:
+            match each.WhichOneof("kind"):
+                case "register_model":
+                    self._cast.add_model(each.register_model.model)
+                case "add_rule":
+                    self._cast.add_rule(each.add_rule)
+                case "accept_rule":
+                    await self._cast.accept_rule(each.accept_rule)
 
     def firings(self) -> tuple[RuleFirings, ...]:
         """Returns what each rule would do if the write ended here."""

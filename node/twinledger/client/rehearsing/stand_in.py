@@ -178,9 +178,16 @@ class StandIn:
                 each.watch.run = Run(now_us, now_us, now_us)
 
     def old_leaves(self) -> Leaves:
-        """Returns copies of the values that the write's old samples have set, to be set again."""
+        """Returns what the write's old samples have set, as the rules after a migration find it.
+
+        A property is unknown then, since an import deletes one that the new model does not take.
+        """
         written = ((key, self.leaves[key]) for key in changed(self._stored, self.leaves))
-        return {key: Leaf(*it) for key, it in written if it.time_us < self.scene.old_before_us}
+        return {
+            key: Leaf(it.value if key.startswith(SERIES) else HIDDEN, it.time_us)
+            for key, it in written
+            if it.time_us < self.scene.old_before_us
+        }
 
     def change(self, changes: Leaves) -> Leaves:
         """Sets values and derives others from them. Returns the values before."""

@@ -81,7 +81,7 @@ class Selection:
 
 @dataclass(frozen=True, slots=True)
 class Debt:
-    """What events that are set aside consist of, whatever rights and settings become.
+    """The settings and height under which events were set aside, so that a resend omits none.
 
     Attributes:
         selection: The settings of that time.
