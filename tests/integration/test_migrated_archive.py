@@ -14,6 +14,7 @@ from twinledger.client import Code, LedgerError, Role
 from twinledger.client import operations as op
 from twinledger.client.exporting.migrations import Migrations
 from twinledger.client.importing.delivery import Delivery
+from twinledger.rule_text.parser import parse_rule
 from twinledger.testing import TestLedger
 from twinledger.v1.operation_pb2 import MigrateTwin
 
@@ -428,3 +429,40 @@ def test_a_value_that_a_migration_may_delete_hides_no_command(retyped, target):
     ledger = with_rules(target, MODELS, (V1, "when mode > 0 then set size = 1.0"), (V2, later))
     with refused(Code.OLD_SAMPLES_WOULD_COMMAND, "may fire"):
         ledger.imports.load(retyped)
+
+
+@pytest.mark.parametrize("is_resumed", [False, True])
+def test_a_deleted_value_without_an_old_cause_hides_no_command(widened, target, is_resumed):
+    later = "when telemetry.pressure > 1 && !has(reported.wear) then set desired.size = 0"
+    ledger = with_rules(target, [PLAIN], (V1, "derive wear = 2.0"))
+    if is_resumed:
+        ledger.twins.create("plain", model=V1)
+    ledger.submit(op.add_rule(parse_rule(f'rule late for twin "plain" {later}')))
+    ledger.submit(op.accept_rule("utility/late", 1))
+    with refused(Code.OLD_SAMPLES_WOULD_COMMAND):
+        ledger.imports.load(widened)
+
+
+def test_a_value_that_a_migrated_twin_lacks_is_not_taken_for_hidden(exports, target):
+    rule = "when pressureBar > desired.size then set desired.size = 0"
+    with_rules(target, MODELS, (V2, rule)).imports.load(exports / "renamed.zip")
+
+
+def test_a_requirement_is_tried_with_the_last_of_the_earlier_samples(exports, target):
+    rule = "require !has(pressure) || pressure != 410.0"
+    with refused(Code.IMPORT_REFUSED, "utility/r0@1"):
+        with_rules(target, MODELS, (V3, rule)).imports.load(exports / "all.zip")
+
+
+def test_all_steps_of_a_resumed_twin_are_tried_although_the_first_deletes(target, tmp_path):
+    models, file = [PLAIN, *MODELS[1:]], tmp_path / "all.zip"
+    with TestLedger(["utility"]) as source:
+        ledger = with_rules(source, models)
+        ledger.submit(op.create_twin("p", model=V1), op.record("p", {"noise": [(T0, 7)]}))
+        ledger.submit(migrate("p", V2), op.record("p", {"pressureBar": [(T0, 4.0)]}))
+        ledger.submit(migrate("p", V3), certified=True)
+        ledger.export(file, samples=True)
+    ledger = with_rules(target, models, (V1, "derive wear = 2.0"), (V3, "require size > 0"))
+    ledger.twins.create("p", model=V1)
+    with refused(Code.IMPORT_REFUSED, "utility/r1@1"):
+        ledger.imports.load(file)

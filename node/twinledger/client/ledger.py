@@ -205,7 +205,7 @@ class Ledger:
 
         wait = Wait.CERTIFIED if certified else Wait.COMMITTED
         with consenting(public, allow_commands):
-            await self._sender.check_history([operations], timeout_seconds)
+            await self._sender.check_history([operations], timeout_seconds, authors=authors)
             status = await self._sender.write(operations, attempt, timeout_seconds, authors=authors)
         return await self._sender.warn_after(receipt_of(status))
 

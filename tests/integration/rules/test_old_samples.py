@@ -560,3 +560,34 @@ def test_the_rule_of_a_buyer_is_seen_in_the_write_that_transfers_the_twin(tmp_pa
         sale = op.record(machine.id, {"heat": log(60, 95)}), op.transfer_twin(machine.id, "buyer")
         authors = [site.identity(f"{each}/admin") for each in ("plant", "buyer")]
         machine.refuses(lambda: machine.ledger.submit(*sale, authors=authors))
+
+
+@pytest.mark.parametrize("is_piped", [False, True])
+@pytest.mark.parametrize(
+    "rule", [f"when {HEAT} for 1m then send stop within 1m", f"derive desired.running = !({HEAT})"]
+)
+def test_a_rule_that_is_accepted_after_the_old_samples_is_seen(machine, rule, is_piped):
+    machine.ledger.rules.add(f'rule {machine.id} for model "{machine.id}" {rule}')
+    lines = (
+        op.record(machine.id, {"heat": log(60, 95)}),
+        op.record(machine.id, {"heat": [(at(1), 60.0)]}),
+        op.accept_rule(f"plant/{machine.id}", 1),
+        op.update_twin(machine.id, set={"note": 1}),
+    )
+    text = "".join(f"{json.dumps(to_json(each))}\n" for each in lines)
+    piped = "tx", "submit", "-", "--in-order", *machine.access
+    assert REFUSED in (run(*piped, text=text) if is_piped else submit_lines(machine, *lines)).stderr
+    assert machine.state == (0, True)
+
+
+def test_an_acceptance_binds_the_twins_of_its_first_author(tmp_path):
+    with testing.TestLedger(["plant", "buyer"]) as site:
+        machine, buyer = Machine(site, tmp_path), site.client("buyer")
+        machine.record([(at(-5), 60.0)])  # the client has just read the rules
+        buyer.rules.add(f'rule hot for model "{machine.id}" {STOP}')
+        write = op.accept_rule("buyer/hot", 1), op.record(machine.id, {"heat": log(60, 95)})
+        sale = op.transfer_twin(machine.id, "buyer")
+        authors = [site.identity(f"{each}/admin") for each in ("buyer", "plant")]
+        machine.refuses(lambda: machine.ledger.submit(*write, sale, authors=authors))
+        machine.ledger.submit(*write, authors=authors)
+        assert machine.state == (0, True)

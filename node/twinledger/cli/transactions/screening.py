@@ -25,6 +25,7 @@ from twinledger.v1.operation_pb2 import UpdateTwin
 
 _GROUP: Final = 32
 """How many twins are looked up at once."""
+_REBINDING: Final = ("accept_rule", "migrate_twin", "transfer_twin")
 _SERIES_AT_ONCE: Final = 1_000
 _LINKS_MAX: Final = 200_000
 """How many of a file's relationships are remembered."""
@@ -40,6 +41,7 @@ class Screening:
         self._is_dry_run = is_dry_run
         self._rehearsal: Rehearsal | None = None
         self._is_begun = self._is_whole_file = self._accepts_rules = False
+        self._had_history = self._has_new_rules = False
         self._unrehearsed = deque[Sequence[Operation]](maxlen=2 * WINDOW)
         """The last lines before the first old sample. The ledger may not have them yet."""
         self._ledger = ledger
@@ -91,8 +93,12 @@ class Screening:
     async def _rehearse_line(self, transaction: Sequence[Operation]) -> None:
         """Takes a line through the rules. Standard input may end after any line, unlike a file."""
         has_history = self._has_history(transaction)
+        self._had_history |= has_history
+        if self._had_history and any(it.WhichOneof("kind") in _REBINDING for it in transaction):
+            self._has_new_rules = True  # any line may now bring them to the old samples
+        is_checked = has_history or self._has_new_rules
         self._unrehearsed.append(transaction)
-        if has_history and not self._is_begun:
+        if is_checked and not self._is_begun:
             self._is_begun, self._rehearsal = (
                 True,
                 await history_guard_of(self._ledger).begin(accepts_rules=self._accepts_rules),
@@ -100,7 +106,7 @@ class Screening:
         if self._rehearsal is not None:
             while self._unrehearsed:
                 await self._rehearsal.take(self._unrehearsed.popleft())
-            if has_history:
+            if is_checked:
                 stop(self._rehearsal.firings(), dry_run=self._is_dry_run)
 
     async def _rehearse_file(self, file: io.BufferedIOBase) -> None:

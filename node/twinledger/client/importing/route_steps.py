@@ -7,6 +7,7 @@ known just before the migration is sent.
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import replace
 from itertools import chain
 
 from twinledger.client.importing.comparison import Comparison, Write
@@ -67,7 +68,8 @@ def trials(comparison: Comparison) -> Iterator[list[Write | SampleWrite]]:
     for stage, steps in comparison.stages:
         for step in steps:
             twin = whole(comparison.existing.get(step.twins[0]))
-            paths[step.twins[0]].append(completed(step, twin, comparison))
+            path = paths[step.twins[0]]
+            path.append(completed(step, twin and _left_by(path, twin), comparison))
         own = [paths[each.twins[0]] for each in steps]
         room, longest = Room.of(limits, per_block=PER_BLOCK), max(map(len, own), default=1)
         items = ((each[0].twins[0], total(it.cost for it in each), each) for each in own)
@@ -89,6 +91,13 @@ def trials(comparison: Comparison) -> Iterator[list[Write | SampleWrite]]:
             if key not in latest:
                 latest[key] = time_us, write
                 paths[key[0]].append(write)
+
+
+def _left_by(path: list[Write], twin: Twin) -> Twin:
+    """Returns a twin without the properties that some steps delete."""
+    gone = {path_of(it) for each in path for it in each.message().migrate_twin.changes if it.delete}
+    left = (it for it in twin.properties if f"{it.section}/{it.path}" not in gone)
+    return replace(twin, properties=tuple(left))
 
 
 def _last_sample(batch: SampleWrite, comparison: Comparison) -> tuple[int, Write]:

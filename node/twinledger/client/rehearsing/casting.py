@@ -54,7 +54,7 @@ class Cast:
         """`cache` must be fresh. `known` has twins that the caller has just read."""
         self._session, self._cache, self._resolve = session, cache, resolve
         self._scene, self._known = scene, known
-        self._member = session.identity.member if session.identity else ""
+        self._member = scene.member
         self._definitions: dict[str, Definition] = {}
         self._new_models: dict[str, Model] = {}
         self._parents: dict[str, Sequence[str]] = {}
@@ -68,6 +68,8 @@ class Cast:
         self._newly_accepted: list[RuleVersion] = []
         self._passed_samples: dict[str, Leaves] = {}
         """The latest samples that the write gives the others, which may yet get a rule."""
+        self._partial: set[str] = set()
+        """Those of them of which the write changes more."""
         self._steps_left: dict[str, int] = {}
         """How far the relationships of each twin have been followed."""
         self._read_along = {name for it in cache.rules for name in read_along(self._definition(it))}
@@ -114,8 +116,10 @@ class Cast:
             await self._link(twin, _STEPS_MAX)
         return twin
 
-    def pass_over(self, twin_id: str, samples: Leaves) -> None:
+    def pass_over(self, twin_id: str, samples: Leaves, *, is_partial: bool) -> None:
         """Notes the last samples of a transaction for a twin that no rule sees yet."""
+        if is_partial:
+            self._partial.add(twin_id)
         if samples:
             self._passed_samples[twin_id] = _newest(self._passed_samples.get(twin_id, {}), samples)
 
@@ -126,16 +130,20 @@ class Cast:
             await self._link_targets(source, [(name, target_id)], _STEPS_MAX)
             source.relationships[name, target_id] = None
             source.note_runs()
+        else:
+            self._partial.add(source_id)
 
     async def unrelate(self, source_id: str, name: str, target_id: str) -> None:
         """Notes a relationship that the write removes."""
         if source := await self._existing(source_id, is_written=True):
             source.relationships.pop((name, target_id), None)
             source.targets[name] = [each for each in source.targets[name] if each.id != target_id]
+        else:
+            self._partial.add(source_id)
 
     async def rebind(self, twin_id: str, *, model: str = "", owner: str = "") -> StandIn | None:
         """Gives a twin its rules after an acceptance, a migration or a transfer."""
-        was_passed_over = twin_id in self._seen
+        was_passed_over, is_migration = twin_id in self._seen, bool(model)
         twin, stored = await self._existing(twin_id, is_written=True), await self._read(twin_id)
         old_model, old_owner = self._seen[twin_id]
         model, owner = self._seen[twin_id] = model or old_model, owner or old_owner
@@ -148,7 +156,7 @@ class Cast:
             twin = self._bare_targets.get(twin_id) or StandIn(twin_id, model, (), self._scene)
             if stored is not None or not old_owner:
                 twin.begin(stored)
-            twin.is_partial |= was_passed_over  # of the write so far, only samples are kept
+            twin.is_partial |= twin_id in self._partial or twin_id in self._bare_targets
             twin.exists |= was_passed_over
             twin.leaves = _newest(twin.leaves, self._passed_samples.get(twin_id, {}))
         twin.model = model
@@ -156,6 +164,8 @@ class Cast:
         self._steps_left.pop(twin_id, None)  # its new rules may use other relationships
         if kept := self._keep(twin):
             await self._link(kept, _STEPS_MAX)
+            if not is_migration:  # which is a write, and so takes a turn
+                kept.meet_new_rules()
         return kept
 
     async def _new(self, twin_id: str, model: str, owner: str, steps: int = _STEPS_MAX) -> StandIn:

@@ -47,10 +47,11 @@ class HistoryGuard:
         seconds: float | None,
         *,
         dry_run: bool = False,
+        member: str = "",
     ) -> None:
         """Raises OLD_SAMPLES_WOULD_COMMAND unless the call allows it; a dry run only warns."""
         old_before_us = self._session.time.now_us - OLD_US
-        stop(await self._harm(transactions, old_before_us, seconds), dry_run=dry_run)
+        stop(await self._harm(transactions, old_before_us, seconds, member), dry_run=dry_run)
 
     async def refusals(
         self, transactions: Sequence[Sequence[Operation]], old_before_us: int, seconds: float | None
@@ -92,7 +93,11 @@ class HistoryGuard:
         return self._commanding[1] or self._cache.has_unlisted
 
     async def _harm(
-        self, transactions: Sequence[Sequence[Operation]], old_before_us: int, seconds: float | None
+        self,
+        transactions: Sequence[Sequence[Operation]],
+        old_before_us: int,
+        seconds: float | None,
+        member: str = "",
     ) -> Sequence[RuleFirings]:
         """Rehearses, and waits for the ledger as long as a transaction of the call would."""
         operations = chain.from_iterable(transactions)
@@ -108,14 +113,17 @@ class HistoryGuard:
                     await self._cache.refresh(0.0)
                 elif not (may_command and is_seen):
                     return ()
-                return await _through(self._begin(old_before_us, {}), transactions)
+                return await _through(self._begin(old_before_us, {}, member), transactions)
             except LedgerError as error:
                 if error.code not in RETRYABLE or deadline.remaining <= _PAUSE_SECONDS:
                     raise
             await asyncio.sleep(_PAUSE_SECONDS)
 
-    def _begin(self, old_before_us: int, known: Mapping[str, TwinSummary]) -> Rehearsal:
-        scene = Scene(self._session.time.now_us, old_before_us)
+    def _begin(
+        self, old_before_us: int, known: Mapping[str, TwinSummary], member: str = ""
+    ) -> Rehearsal:
+        own = self._session.identity.member if self._session.identity else ""
+        scene = Scene(self._session.time.now_us, old_before_us, member or own)
         cast = Cast(self._session, self._cache, self._resolve, scene, known)
         return Rehearsal(self._session, self._reads, cast, scene)
 

@@ -33,6 +33,7 @@ from twinledger.twins.change import Detail
 from twinledger.twins.operations.exposure import path_of
 from twinledger.twins.rules.evaluating import MISSING
 from twinledger.twins.rules.moments import NO_TIME
+from twinledger.v1.operation_pb2 import PropertyChange
 from twinledger.v1.telemetry_pb2 import CorrectSamples
 
 _WIDENING: Final = 16
@@ -71,7 +72,8 @@ class Rehearsal:
                 self._unfinished[twin.id] = twin
             else:
                 for each in own:
-                    self._cast.pass_over(each.record.twin_id, _last_samples(each))
+                    is_partial = each.HasField("correct_samples") or bool(_changes(each))
+                    self._cast.pass_over(twin_id, _last_samples(each), is_partial=is_partial)
 
     async def _note_definitions(self, operations: Iterable[Operation]) -> None:
         for each in operations:
@@ -105,9 +107,8 @@ class Rehearsal:
 
         for each in operations:
             if each.HasField("migrate_twin"):  # its new rules meet what the write has left
-                leaves = {**twin.old_leaves(), **leaves}
-            carriers = each.create_twin, each.update_twin, each.migrate_twin
-            for change in (it for carrier in carriers for it in carrier.changes):
+                leaves = {**twin.migrated(each.migrate_twin.properties), **leaves}
+            for change in _changes(each):
                 key, value = path_of(change), MISSING if change.delete else HIDDEN
                 if change.HasField("set"):
                     (value,) = _stored(model, key, [from_message(change.set)], latest(key))
@@ -163,6 +164,11 @@ class Rehearsal:
                     return Leaf(MISSING, end_us)
                 span_us *= _WIDENING
         return Leaf(HIDDEN, 0)
+
+
+def _changes(operation: Operation) -> list[PropertyChange]:
+    carriers = operation.create_twin, operation.update_twin, operation.migrate_twin
+    return [it for each in carriers for it in each.changes]
 
 
 def _last_samples(operation: Operation) -> dict[str, Leaf]:

@@ -93,6 +93,7 @@ class Scene:
 
     Attributes:
         old_before_us: A cause before this time is old.
+        member: That of the first author, which accepts the write's rules and owns its new twins.
         written: The twin that the write is changing.
         fired: The rules that have fired, by their identity.
         chain: The number of triggers that have led to the present one.
@@ -101,6 +102,7 @@ class Scene:
 
     now_us: int
     old_before_us: int
+    member: str
     budget: Budget = field(default_factory=lambda: Budget(INT_MAX))
     written: str = ""
     fired: dict[int, Binding] = field(default_factory=dict)
@@ -177,17 +179,26 @@ class StandIn:
             if second and second.is_timed and self.exists and self.holds(each, self.leaves):
                 each.watch.run = Run(now_us, now_us, now_us)
 
-    def old_leaves(self) -> Leaves:
-        """Returns what the write's old samples have set, as the rules after a migration find it.
+    def meet_new_rules(self) -> None:
+        """Triggers the rules that an acceptance or a transfer finds due because of old samples."""
+        self.scene.written, old = self.id, self._old_leaves()
+        self.follow({**self._stored, **{k: it for k, it in self.leaves.items() if k not in old}})
 
-        A property is unknown then, since an import deletes one that the new model does not take.
+    def migrated(self, listed: Sequence[str]) -> Leaves:
+        """Returns what the rules after a migration must look at anew.
+
+        A property that it does not list is unknown, since an import may keep or delete it.
         """
+        leaves = self._old_leaves()
+        for key, leaf in self.leaves.items():
+            if not (key.startswith(SERIES) or key in listed or leaf.value is MISSING):
+                leaves[key] = Leaf(HIDDEN, leaf.time_us if key in leaves else self.scene.now_us)
+        return leaves
+
+    def _old_leaves(self) -> dict[str, Leaf]:
+        """Returns copies of what the write's old samples have set, which count as changes."""
         written = ((key, self.leaves[key]) for key in changed(self._stored, self.leaves))
-        return {
-            key: Leaf(it.value if key.startswith(SERIES) else HIDDEN, it.time_us)
-            for key, it in written
-            if it.time_us < self.scene.old_before_us
-        }
+        return {key: Leaf(*it) for key, it in written if it.time_us < self.scene.old_before_us}
 
     def change(self, changes: Leaves) -> Leaves:
         """Sets values and derives others from them. Returns the values before."""
@@ -364,7 +375,7 @@ class StandIn:
         causes_us = self.changed_us(rule.expression.paths, before)
         stored = self.leaves.get(rule.path, Leaf(MISSING, NO_TIME)).value
         if value != stored or (value is HIDDEN and causes_us):
-            leaf = Leaf(value, min(causes_us, default=self.scene.now_us))
+            leaf = Leaf(value, min(causes_us or [self._known_us(binding)]))
             self.leaves = {**self.leaves, rule.path: leaf}
             self.count(binding, Firing(leaf.time_us, is_certain=value is not HIDDEN), [value])
         self._confirmed_us[rule.path] = self._known_us(binding)

@@ -129,6 +129,7 @@ class History(Protocol):
         /,
         *,
         dry_run: bool = False,
+        member: str = "",
     ) -> None:
         """Raises OLD_SAMPLES_WOULD_COMMAND unless the call allows it; a dry run only warns."""
 
@@ -238,10 +239,12 @@ class Sender:
         timeout_seconds: float | None,
         *,
         dry_run: bool = False,
+        authors: Sequence[Identity] = (),
     ) -> None:
         """Stops a call whose old samples would command a machine, before any of it is sent."""
         if self.history:
-            await self.history.check(transactions, timeout_seconds, dry_run=dry_run)
+            member = authors[0].member if authors else ""
+            await self.history.check(transactions, timeout_seconds, dry_run=dry_run, member=member)
 
     async def warn_before(
         self,
