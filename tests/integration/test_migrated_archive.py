@@ -14,6 +14,7 @@ from twinledger.client import Code, LedgerError, Role
 from twinledger.client import operations as op
 from twinledger.client.exporting.migrations import Migrations
 from twinledger.client.importing.delivery import Delivery
+from twinledger.ledger.canonical import Timestamp
 from twinledger.rule_text.parser import parse_rule
 from twinledger.testing import TestLedger
 from twinledger.v1.operation_pb2 import MigrateTwin
@@ -466,3 +467,18 @@ def test_all_steps_of_a_resumed_twin_are_tried_although_the_first_deletes(target
     ledger.twins.create("p", model=V1)
     with refused(Code.IMPORT_REFUSED, "utility/r1@1"):
         ledger.imports.load(file)
+
+
+def test_a_copy_never_swaps_samples_of_the_same_time(target, tmp_path):
+    with TestLedger(["utility"]) as source:
+        ledger = with_rules(source, MODELS)
+        ledger.submit(op.create_twin("p", model=V1), op.record("p", {"mode": [(T0, 1), (T0, 2)]}))
+        ledger.submit(migrate("p", V2))
+        ledger.twins.correct("p", "mode", Timestamp(T0), "on", old=1, reason="r")
+        ledger.export(file := tmp_path / "all.zip", samples=True)
+    ledger = target.client("utility")
+    with refused(Code.IMPORT_REFUSED, "of the same time"):
+        ledger.imports.load(file)
+    ledger.imports.load(file, skip_refused=True)
+    assert ledger.twins.samples("p", "mode").values == [2]
+    assert ledger.imports.plan(file).new.samples == 0

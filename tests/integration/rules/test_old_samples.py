@@ -591,3 +591,21 @@ def test_an_acceptance_binds_the_twins_of_its_first_author(tmp_path):
         machine.refuses(lambda: machine.ledger.submit(*write, sale, authors=authors))
         machine.ledger.submit(*write, authors=authors)
         assert machine.state == (0, True)
+
+
+def test_history_does_not_make_a_rule_of_silence_fire_again(tmp_path):
+    with testing.TestLedger(["plant"]) as site:
+        machine = Machine(site, tmp_path)
+        machine.rules("when silent(telemetry.heat) for 2h then send stop within 1d")
+        machine.record([(at(-5), 60.0)])  # the twin is too young for the rule to have fired
+        machine.ledger.twins.create("mute", model=machine.id)
+        site.admit("plant/logger", Role.DEVICE)
+        machine.ledger.access.revoke(machine.id, "identity:plant/logger", [Permission.READ])
+        site.advance(hours=3)
+        logger = site.client("plant/logger").twins
+        machine.refuses(lambda: logger.record(machine.id, {"heat": log(60)}))
+        machine.refuses(lambda: machine.ledger.twins.record("mute", {"heat": log(60)}))
+        machine.refuses(lambda: machine.record(log(60)))
+        backlog = [*log(60), (site.now - timedelta(hours=1), 60.0)]
+        assert machine.record(backlog, one_by_one=True)
+        assert machine.record([(at(-10), 60.0)])  # the silence is over

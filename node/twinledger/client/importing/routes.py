@@ -29,6 +29,8 @@ class Route:
         awaited: For a twin that is in use with an earlier model, the next one that it needs. It is
             not migrated, and gets only the samples of the model that it has.
         is_resumed: Whether an import has left the twin with an earlier model. It counts as new.
+        swapped: The series, file and line of each sample that would be recorded after a later one
+            of the same time, and so take its place as the latest.
     """
 
     position: Position
@@ -38,6 +40,7 @@ class Route:
     used: set[int] = field(default_factory=set)
     awaited: str = ""
     is_resumed: bool = False
+    swapped: set[tuple[str, int, int]] = field(default_factory=set)
     _hours: dict[str, dict[int, int | dict[tuple[int, int], int]]] = field(default_factory=dict)
     """For each series and hour, the stage of all its samples, or of each file and line."""
 
@@ -51,6 +54,16 @@ class Route:
     def has(self, series: str) -> bool:
         """Returns whether a series has samples of an earlier model."""
         return series in self._hours
+
+    def note_swaps(self, series: str, hour: Hour) -> None:
+        """Adds to `swapped` from all samples of an hour, which have their stages."""
+        first_stages: dict[int, int] = {}
+        for index, stage in reversed([*enumerate(self.stages(series, hour))]):
+            time_us, turn = hour.times_us[index], len(self.models) if stage == PRESENT else stage
+            if turn > first_stages.get(time_us, turn):
+                self.swapped.add((series, hour.files[index], hour.lines[index]))
+            else:
+                first_stages[time_us] = turn
 
     def stages(self, series: str, hour: Hour) -> list[int]:
         """Returns the stages of some samples of one hour."""

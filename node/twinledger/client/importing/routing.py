@@ -92,6 +92,7 @@ class Router:
             for each in series:
                 for hour in map(in_order_of_time, staging.spool.staged(each.number, str(each))):
                     route.assign(each.path, hour, [*self._stages(route, entry, each, hour)])
+                    route.note_swaps(each.path, hour)
                     await asyncio.sleep(0)  # Ctrl-C arrives through the event loop
             if stages := set(route.earlier()):
                 self._admit(twin_id, route, stages)

@@ -142,7 +142,16 @@ class SampleComparison:
             position, count = self._position(hour, stages.index(stage)), stages.count(stage)
             self._comparison.refuse(position, route.closed[stage], str(series), count=count)
         route.used |= {*stages} - {PRESENT, *route.closed}
-        return selected(hour, [index for index, it in enumerate(stages) if it not in route.closed])
+        kept = []
+        for index in (index for index, it in enumerate(stages) if it not in route.closed):
+            if (series.path, hour.files[index], hour.lines[index]) in route.swapped:
+                cause = (
+                    "it would pass a later sample of the same time, which needs an earlier model"
+                )
+                self._comparison.refuse(self._position(hour, index), cause, str(series))
+            else:
+                kept.append(index)
+        return selected(hour, kept)
 
     def _wanted(self, series: StagedSeries, hour: Hour) -> Hour:
         """Returns an hour's samples as they would be recorded: fitted, sorted and each once."""

@@ -5,6 +5,7 @@ stand-in takes its place, with every rule that it may have.
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import aclosing
 from dataclasses import dataclass
 from typing import Final
 
@@ -12,9 +13,10 @@ from twinledger.client.connection.session import Session
 from twinledger.client.reading import twin_requests, twin_rules
 from twinledger.client.records.rules import RuleVersion
 from twinledger.client.records.twins import Twin, TwinSummary
-from twinledger.client.rehearsing.stand_in import Binding, Leaves, Scene, StandIn
+from twinledger.client.rehearsing.stand_in import Binding, Leaves, Scene, StandIn, is_silent
 from twinledger.client.rule_warnings.cache import RuleCache, read_along
 from twinledger.client.writing.writer import ResolvedModel
+from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.queries.trace import MAX_TWINS, Direction
 from twinledger.twins.models import compile_model, read_model
 from twinledger.twins.models.family import family
@@ -153,7 +155,7 @@ class Cast:
         elif not (model or old_owner):
             rules += self._possible(twin_id)
         if twin is None:
-            twin = self._bare_targets.get(twin_id) or StandIn(twin_id, model, (), self._scene)
+            twin = self._bare_targets.get(twin_id) or StandIn(twin_id, model, self._scene)
             if stored is not None or not old_owner:
                 twin.begin(stored)
             twin.is_partial |= twin_id in self._partial or twin_id in self._bare_targets
@@ -206,7 +208,19 @@ class Cast:
         stand_in = await self._stand_in(twin_id, twin.model if twin else "", rules, _STEPS_MAX)
         stand_in.begin(twin)
         stand_in.is_linked = False
+        if twin and any(is_silent(each.definition) for each in stand_in.bindings):
+            stand_in.created_us = await self._created_us(twin_id)
         return self._keep(stand_in)
+
+    async def _created_us(self, twin_id: str) -> int:
+        """Returns when the silence of a series without samples began; 0 if that is not known."""
+        request = twin_requests.history(twin_id, 0)
+        request.page_size = 1
+        with suppress_codes(Code.PRUNED, Code.ACCESS_DENIED):
+            async with aclosing(self._cache.reads.history(request)) as updates:
+                async for first in updates:
+                    return first.origin.block_time_us
+        return 0
 
     async def _read(self, twin_id: str) -> Twin | None:
         known = self._known.get(twin_id)
@@ -221,7 +235,7 @@ class Cast:
     async def _stand_in(
         self, twin_id: str, model: str, rules: Iterable[RuleVersion], steps: int
     ) -> StandIn:
-        twin = StandIn(twin_id, model, (), self._scene)
+        twin = StandIn(twin_id, model, self._scene)
         await self._bind(twin, rules, steps)
         return twin
 
@@ -288,7 +302,7 @@ class Cast:
                 target = await self._hidden(self._possible())
             else:
                 target = await self._existing(target_id) or self._bare_targets.setdefault(
-                    target_id, StandIn(target_id, "", (), self._scene)
+                    target_id, StandIn(target_id, "", self._scene)
                 )
             twin.targets[name].append(target)
             target.sources.append(twin)

@@ -86,7 +86,7 @@ class HistoryGuard:
         rules = self._cache.rules
         if self._commanding[0] is not rules:
             definitions = [read_definition(each.definition) for each in rules]
-            paths = {path for each in definitions for path in each.paths}
+            paths = {path for each in definitions for path in (*each.paths, *each.watched_paths)}
             related = (related_path(each)[1] for each in paths if each.startswith(RELATED))
             self._read = {*own_paths(paths), *related}
             self._commanding = rules, any(map(tally.is_commanding, definitions))

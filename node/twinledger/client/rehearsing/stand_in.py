@@ -127,12 +127,14 @@ class StandIn:
         targets: The twins to which its rules read or act, by relationship.
         sources: The twins whose rules read this one.
         offspring: For each model of which its rules create twins, one that stands for all those.
+        created_us: When it was created; 0 if that is not known.
+        heard_us: The time of the newest sample that the write gives each series.
         is_partial: Whether it may have values and relationships that are not known.
         is_hidden: Whether none of them is known.
         is_linked: False if it lies too far from the write for its relationships to be followed.
     """
 
-    def __init__(self, twin_id: str, model: str, bindings: Sequence[Binding], scene: Scene) -> None:
+    def __init__(self, twin_id: str, model: str, scene: Scene) -> None:
         """It is a new twin until `begin`."""
         self.id: str = twin_id
         self.model: str = model
@@ -143,6 +145,7 @@ class StandIn:
         self.targets: defaultdict[str, list[StandIn]] = defaultdict(list)
         self.sources: list[StandIn] = []
         self.offspring: dict[str, StandIn] = {}
+        self.heard_us: dict[str, int] = {}
         self.exists: bool = False
         self.is_partial: bool = False
         self.is_hidden: bool = False
@@ -151,7 +154,10 @@ class StandIn:
         """Its values before the write."""
         self._confirmed_us: dict[str, int] = {}
         """For each derived property, the time of the newest cause that has left it as it is."""
-        self.rebind(bindings)
+        self._written_us: dict[str, int] = {}
+        """The block time at which each series was last written before the write."""
+        self.created_us: int = scene.now_us
+        self._tests_presence = False
 
     def rebind(self, bindings: Sequence[Binding]) -> None:
         """Sets its rules, as a migration does. A rule that stays keeps its memory."""
@@ -163,10 +169,12 @@ class StandIn:
         """Takes the values of an existing twin; None for one that is hidden."""
         self.exists, self.is_hidden = True, twin is None
         self.is_partial = twin is None or twin.partial
+        self.created_us = 0
         if twin is not None:
             leaves = {f"{it.section}/{it.path}": Leaf(it.value, NO_TIME) for it in twin.properties}
             series = {SERIES + it.name: Leaf(it.value, it.latest_us) for it in twin.series}
             self.leaves = self._stored = leaves | series
+            self._written_us = {SERIES + it.name: it.origin.block_time_us for it in twin.series}
             self.relationships = {(it.name, it.target_id): None for it in twin.relationships}
 
     def note_runs(self) -> None:
@@ -291,6 +299,24 @@ class StandIn:
             if run is not None and not run.acted_us:
                 run.acted_us = self.scene.now_us
                 apply(self.act(each, Firing(self._known_us(each)), read))
+            if (heard_us := self._rearming_us(each)) is not None:
+                apply(self.act(each, Firing(heard_us, is_late=True, is_certain=False), read))
+
+    def _rearming_us(self, binding: Binding) -> int | None:
+        """Returns the time of samples that end a reported silence, but are older than its duration.
+
+        The rule would then report the same silence again.
+        """
+        if (second := binding.definition.second) is None or not second.silent:
+            return None
+        heard, written = (
+            [time_us for key, time_us in each.items() if is_read(key, second.silent)]
+            for each in (self.heard_us, self._written_us)
+        )
+        before_us = self.scene.now_us - second.duration_us
+        if not heard or max(self.created_us, *heard, *written) >= before_us:
+            return None
+        return max(heard) if self.wait_us(binding) == 0 else None
 
     def excuse(self) -> None:
         """Takes back an old firing if the recent samples alone would do just the same."""
