@@ -1,7 +1,7 @@
 """The reference of REST, from the sections of the page that a mirror serves at /api/v1."""
 
-from twinledger.mirror.api.page import sections
-from twinledger.mirror.api.routes import document
+from twinledger.portal.api.page import sections
+from twinledger.portal.api.routes import document
 
 
 def reference() -> str:

@@ -29,7 +29,7 @@ from twinledger.ledger.deferred import import_deferred
 _HERE: Final = Path(__file__).parent
 _IMPORTED: Final = {
     "node": ("cli.nodes.group", "cli.nodes.run", "node.main"),
-    "mirror": ("cli.mirror.run", "mirror.running"),
+    "mirror": ("cli.mirror.run", "portal.running"),
 }
 """The modules of each command."""
 _READ_AT_IMPORT: Final = ("PYTHON", "GRPC_", "LD_", "LC_", "LANG", "TZ", "TWINLEDGER_INTERPRETED")

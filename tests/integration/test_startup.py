@@ -57,7 +57,7 @@ def test_the_sdk_loads_its_parts_only_when_they_are_used():
 
 @pytest.mark.parametrize(
     ("module", "function", "arguments"),
-    [("node.main", "_run", 2), ("mirror.running", "run", 5), ("connectors.mqtt.running", "run", 4)],
+    [("node.main", "_run", 2), ("portal.running", "run", 5), ("connectors.mqtt.running", "run", 4)],
 )
 def test_a_server_first_imports_all_that_is_deferred(module, function, arguments, monkeypatch):
     server = import_module(f"twinledger.{module}")

@@ -364,7 +364,7 @@ def test_the_page_is_accessible_fits_a_phone_and_prints_only_the_result(offline,
 
 # The script of a public page, on a page that the test makes up.
 
-SCRIPT = files("twinledger.mirror.public").joinpath("static/verify.js").read_bytes()
+SCRIPT = files("twinledger.portal.public").joinpath("static/verify.js").read_bytes()
 PAGE = """<!doctype html><meta charset="utf-8"><link rel="icon" href="data:,">
 <main data-twin="pump"><h1 data-field="id">pump</h1><b data-field="owner">utility</b>
 <i data-key="reported/soh">83.1235</i> <i data-key="reported/co2">4&#8239;107</i>
@@ -376,7 +376,7 @@ PAGE = """<!doctype html><meta charset="utf-8"><link rel="icon" href="data:,">
 <button id="verify-button" data-script="/verify.js" hidden>Verify</button>
 <div id="verify-result"></div></section>
 <code id="chain-id">{chain_id}</code>"""
-LOADER = files("twinledger.mirror.public").joinpath("static/loader.js").read_text("utf-8")
+LOADER = files("twinledger.portal.public").joinpath("static/loader.js").read_text("utf-8")
 KEYS = [b"relationship/has/seal", b"reported/co2", b"reported/recall", b"reported/soh"]
 
 

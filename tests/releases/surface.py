@@ -150,9 +150,9 @@ def _choices(schema: dict[str, Any], schemas: dict[str, Any]) -> Iterator[str]:
 
 
 def _routes() -> Entries:
-    from twinledger.mirror import tiles
-    from twinledger.mirror.aas import routes as aas
-    from twinledger.mirror.api.routes import document
+    from twinledger.portal import tiles
+    from twinledger.portal.aas import routes as aas
+    from twinledger.portal.api.routes import document
 
     others: list[Any] = [*aas.router.routes, *tiles.router.routes]
     for route in others:
@@ -171,7 +171,7 @@ def _routes() -> Entries:
 def _tables() -> Entries:
     from twinledger.mirror.database.connecting import Database
     from twinledger.mirror.database.writing import Writer
-    from twinledger.mirror.signing.idempotency import Store
+    from twinledger.portal.signing.idempotency import Store
 
     query = """SELECT t.name, c.name FROM sqlite_master t, pragma_table_info(t.name) c
         WHERE t.type IN ('table', 'view')"""
@@ -194,10 +194,10 @@ def _settings() -> Entries:
     import twinledger.client
     from twinledger.connectors.mqtt.settings import Settings
     from twinledger.exchange.tables.mapping import TableMapping
-    from twinledger.mirror.public.settings import PublicSettings
-    from twinledger.mirror.web.sso import configuration as sso
-    from twinledger.mirror.webhooks.settings import Entry
     from twinledger.node.configuration import Configuration
+    from twinledger.portal.public.settings import PublicSettings
+    from twinledger.portal.web.sso import configuration as sso
+    from twinledger.portal.webhooks.settings import Entry
 
     yield "settings mapping", [each.name for each in dataclasses.fields(TableMapping)]
     of_mirrors = {"public": PublicSettings, "sso": sso.Configuration, "webhook": Entry}

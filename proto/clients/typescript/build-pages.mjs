@@ -12,7 +12,7 @@ import { build } from "esbuild";
 
 const ROOT = "../../..";
 const VERIFIER = "node/twinledger/proofs/static/verifier.html";
-const PUBLIC_SCRIPT = "node/twinledger/mirror/public/static/verify.js";
+const PUBLIC_SCRIPT = "node/twinledger/portal/public/static/verify.js";
 const SOURCES = ["src/core", "src/page", "src/v1", "src/verify", "src/wording"];
 
 const read = (path) => readFileSync(path, "utf8");

@@ -24,7 +24,7 @@ from scripts.benchmark.systems import ledger
 from twinledger.client import operations
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.ledger.names import TwinId
-from twinledger.mirror.public import settings
+from twinledger.portal.public import settings
 
 from .parts import Figure, Setting
 from .writes import RunningMirror, admit_application, http_connection, running_mirror

@@ -23,7 +23,7 @@ from scripts.benchmark.load import VALUE_BYTES
 from scripts.benchmark.machine import cpu_seconds
 from scripts.benchmark.systems import ledger
 from twinledger.client import Identity, Role, operations
-from twinledger.mirror.web import logins
+from twinledger.portal.web import logins
 
 from .parts import Figure, Setting
 

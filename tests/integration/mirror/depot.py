@@ -22,8 +22,8 @@ from twinledger.consortium.governance.changes import ChangeRules
 from twinledger.devnet.layout import Layout
 from twinledger.ledger.canonical import INT_MAX, Timestamp
 from twinledger.ledger.roles import Role
-from twinledger.mirror.web import logins
-from twinledger.mirror.web.settings import LOGINS_FILE
+from twinledger.portal.web import logins
+from twinledger.portal.web.settings import LOGINS_FILE
 from twinledger.rule_text import parse_rule
 from twinledger.twins.access_rules import Permission
 

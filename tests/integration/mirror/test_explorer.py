@@ -33,7 +33,7 @@ from twinledger.client import connect_sync
 from twinledger.client import operations as op
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.limits import DAY_US
-from twinledger.mirror.explorer import words
+from twinledger.portal.explorer import words
 
 PAGES = {
     "/twins?q=hostile": "1 twin",

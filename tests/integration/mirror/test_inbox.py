@@ -35,7 +35,7 @@ from tests.support.mirror.browser import (  # noqa: F401 - fixtures
 from tests.support.mirror.signing import PASSWORD, SigningMirror
 from twinledger.client import operations as op
 from twinledger.devnet.control import Devnet
-from twinledger.mirror.web import logins
+from twinledger.portal.web import logins
 
 MARKUP = "<img src=x onerror=hit()>"
 RECORD_EVENTS = """() => {

@@ -26,7 +26,7 @@ from twinledger.client import connect_sync
 from twinledger.client import operations as op
 from twinledger.client.blocking.generated import SyncLedger
 from twinledger.mirror.following.status_file import read_running
-from twinledger.mirror.public import settings
+from twinledger.portal.public import settings
 from twinledger.proofs.verify import verify
 
 

@@ -22,8 +22,8 @@ from twinledger.client import Identity, Profile, Role
 from twinledger.client import operations as op
 from twinledger.devnet.creation import free_ports
 from twinledger.ledger.catalogue.steps import Step
-from twinledger.mirror.public import settings
-from twinledger.mirror.public.settings import PartRelationship, PublicSettings
+from twinledger.portal.public import settings
+from twinledger.portal.public.settings import PartRelationship, PublicSettings
 
 BATTERY, NEWER = "dtmi:utility:Battery;1", "dtmi:utility:Battery;2"
 ODD = "=A1 <b>&"

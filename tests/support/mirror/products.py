@@ -4,7 +4,7 @@ import json
 
 from twinledger.client import operations as op
 from twinledger.dtdl.parser import parse
-from twinledger.mirror.public.settings import (
+from twinledger.portal.public.settings import (
     DEFAULT_LISTEN,
     PartRelationship,
     Publication,

@@ -27,17 +27,17 @@ from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.roles import Role
-from twinledger.mirror.aas import routes as aas
-from twinledger.mirror.api import routes
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.following.follower import Follower
 from twinledger.mirror.following.link import Source
 from twinledger.mirror.reading.mirror import Mirror
-from twinledger.mirror.request_log import RequestLog
-from twinledger.mirror.signing.keys import Keys
-from twinledger.mirror.signing.signer import Signer
-from twinledger.mirror.web import guard, logins, server
-from twinledger.mirror.web.settings import Settings
+from twinledger.portal.aas import routes as aas
+from twinledger.portal.api import routes
+from twinledger.portal.request_log import RequestLog
+from twinledger.portal.signing.keys import Keys
+from twinledger.portal.signing.signer import Signer
+from twinledger.portal.web import guard, logins, server
+from twinledger.portal.web.settings import Settings
 from twinledger.proofs.verify import verify
 from twinledger.twins.access_rules import Effect, Permission
 

@@ -14,7 +14,7 @@ from nacl.pwhash import argon2id
 from tests.support.mirror.mirror_run import MirrorRun, submit
 from twinledger.client import Identity, Role, operations
 from twinledger.devnet.layout import Layout
-from twinledger.mirror.web import logins
+from twinledger.portal.web import logins
 
 PASSWORD = "correct horse battery"
 

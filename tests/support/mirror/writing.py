@@ -10,7 +10,7 @@ import requests
 
 from tests.support.mirror.rig import Rig
 from twinledger.ledger.roles import Role
-from twinledger.mirror.api import routes
+from twinledger.portal.api import routes
 
 _NUMBERS = count()
 

@@ -81,7 +81,7 @@ def test_only_the_devnet_needs_psutil() -> None:
     groups = [path[0] for path in ALL if len(path) == 1 and path != ("devnet",)]
     script = (
         "import sys; sys.modules['psutil'] = None; from twinledger.cli.root import root;"
-        "import twinledger.mirror.running, twinledger.connectors.mqtt;"
+        "import twinledger.portal.running, twinledger.connectors.mqtt;"
         f"[root([group, '--help'], standalone_mode=False) for group in {groups}]"
     )
     done = subprocess.run(

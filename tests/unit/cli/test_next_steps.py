@@ -24,7 +24,7 @@ NOT_ADVICE = {
     "ledger/catalogue/steps.py",
     "cli/verify_page.py",  # a page for paper; test_verify.py runs its command
     "maintenance/auditing/damage.py",  # says which command notices a damaged file
-    *(f"mirror/api/{name}.py" for name in ("description", "responses", "submitting")),  # OpenAPI
+    *(f"portal/api/{name}.py" for name in ("description", "responses", "submitting")),  # OpenAPI
 }
 WITH_COMMANDS = [code for code, entry in CATALOGUE.items() if "`twinledger " in entry.next_step]
 

@@ -46,11 +46,11 @@ from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.keys import SigningKey
 from twinledger.ledger.limits import Limits
-from twinledger.mirror.public import settings as public
 from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.filtering import filters
-from twinledger.mirror.web.sso import configuration as sso
-from twinledger.mirror.webhooks.settings import read_hooks
+from twinledger.portal.public import settings as public
+from twinledger.portal.web.sso import configuration as sso
+from twinledger.portal.webhooks.settings import read_hooks
 from twinledger.proofs.verify import verify
 from twinledger.rule_text import check_rule
 

@@ -31,7 +31,11 @@ def imported_by(file: Path) -> set[str]:
 @pytest.mark.slow
 def test_the_extra_names_exactly_the_libraries_that_the_mirror_imports() -> None:
     package = ROOT / "node" / "twinledger"
-    files = [*(package / "mirror").rglob("*.py"), package / "cli" / "publishing" / "labels.py"]
+    files = [
+        *(package / "mirror").rglob("*.py"),
+        *(package / "portal").rglob("*.py"),
+        package / "cli" / "publishing" / "labels.py",
+    ]
     libraries = set[str]().union(*map(imported_by, files)) - sys.stdlib_module_names
     assert libraries - OF_BASE_AND_CLIENT - {"click"} == {name.replace("-", "_") for name in MIRROR}
 

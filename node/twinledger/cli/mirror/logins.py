@@ -27,10 +27,10 @@ from twinledger.cli.shell.output import (
     warnings_json,
 )
 from twinledger.devnet.layout import key_path
-from twinledger.mirror.signing import keys
-from twinledger.mirror.web import logins
-from twinledger.mirror.web.logins import Login
-from twinledger.mirror.web.settings import LOGINS_FILE
+from twinledger.portal.signing import keys
+from twinledger.portal.web import logins
+from twinledger.portal.web.logins import Login
+from twinledger.portal.web.settings import LOGINS_FILE
 
 
 @click.group(cls=ExampledGroup, example="twinledger mirror login add ana utility/ana")

@@ -23,11 +23,11 @@ from twinledger.files.extras import production_refused
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.mirror.access_log import ACCESS_FILE
-from twinledger.mirror.signing.keys import DEFAULT_FOLDER, Keys
-from twinledger.mirror.web.public_url import PublicUrl
-from twinledger.mirror.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, SSO_RETURN_PATH, Settings
 from twinledger.node.logs import configure_logs
+from twinledger.portal.access_log import ACCESS_FILE
+from twinledger.portal.signing.keys import DEFAULT_FOLDER, Keys
+from twinledger.portal.web.public_url import PublicUrl
+from twinledger.portal.web.settings import DEFAULT_ADDRESS, LOGINS_FILE, SSO_RETURN_PATH, Settings
 
 
 @exampled_command(example="twinledger mirror run --profile auditor.toml", json=False)
@@ -139,7 +139,7 @@ def run(
         settings = replace(settings, require_login=True)
     if sign:  # imports keep notes, and a service or a container has no home to write to
         os.environ.setdefault("XDG_STATE_HOME", str(files.folder))
-    from twinledger.mirror import running  # slow to import
+    from twinledger.portal import running  # slow to import
 
     configure_logs(source.identity.name, "info")
     address = names.host_and_port(probes) if probes else None

@@ -16,8 +16,8 @@ from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.output import print_json, print_table, wants_json
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import DAY_US
-from twinledger.mirror.web import logins
-from twinledger.mirror.web.logins import Login
+from twinledger.portal.web import logins
+from twinledger.portal.web.logins import Login
 
 
 @click.group(cls=ExampledGroup, example="twinledger mirror token add erp utility/erp --sign")

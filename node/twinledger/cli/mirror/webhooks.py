@@ -16,9 +16,9 @@ from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.following.status_file import read_running
-from twinledger.mirror.webhooks import cursors, orders
-from twinledger.mirror.webhooks.cursors import CURSORS_FOLDER, SetAside, StoredCursor
-from twinledger.mirror.webhooks.orders import Action, Order
+from twinledger.portal.webhooks import cursors, orders
+from twinledger.portal.webhooks.cursors import CURSORS_FOLDER, SetAside, StoredCursor
+from twinledger.portal.webhooks.orders import Action, Order
 
 _COLUMNS: Final = ("webhook", "number", "blocks", "events", "type", "twin", "reason")
 

@@ -6,10 +6,10 @@ from typing import Final
 from twinledger.cli.shell import output
 from twinledger.ledger.escapes import path_name
 from twinledger.ledger.untrusted import legible_quote
-from twinledger.mirror.public.choosing import PublishedValue, Reach
-from twinledger.mirror.public.content import VALUES_OF_PART_MAX
-from twinledger.mirror.public.settings import PartRelationship, Publication, PublicSettings
-from twinledger.mirror.public.words import HEADLINE_VALUES
+from twinledger.portal.public.choosing import PublishedValue, Reach
+from twinledger.portal.public.content import VALUES_OF_PART_MAX
+from twinledger.portal.public.settings import PartRelationship, Publication, PublicSettings
+from twinledger.portal.public.words import HEADLINE_VALUES
 from twinledger.proofs.wording.phrases import plural
 
 _IN_EVERY_PROOF: Final = (

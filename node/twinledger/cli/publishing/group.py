@@ -27,11 +27,11 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_twin_id, path_name
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import excerpt
-from twinledger.mirror.public import addresses, choosing
-from twinledger.mirror.public.settings import PARTS_MAX, VALUES_MAX, PublicSettings
 from twinledger.mirror.reading.view import View
 from twinledger.mirror.typed_names import split_names
-from twinledger.mirror.web.tls import server_context
+from twinledger.portal.public import addresses, choosing
+from twinledger.portal.public.settings import PARTS_MAX, VALUES_MAX, PublicSettings
+from twinledger.portal.web.tls import server_context
 from twinledger.proofs.wording.phrases import plural
 from twinledger.twins.models.family import abbreviated_by
 

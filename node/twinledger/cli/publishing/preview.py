@@ -14,9 +14,9 @@ from twinledger.cli.shell.output import print_json, print_table, wants_json
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import value_to_json
 from twinledger.ledger.untrusted import printable
-from twinledger.mirror.public.content import PublicContent, PublicTwin, public_content
-from twinledger.mirror.public.words import MISSING, Words
 from twinledger.mirror.reading.view import View
+from twinledger.portal.public.content import PublicContent, PublicTwin, public_content
+from twinledger.portal.public.words import MISSING, Words
 
 
 @exampled_command(example="twinledger publish preview pack-7")

@@ -21,9 +21,9 @@ from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import twin_name
 from twinledger.ledger.untrusted import excerpt
-from twinledger.mirror.public import choosing
-from twinledger.mirror.public.settings import PublicSettings
 from twinledger.mirror.reading.view import View
+from twinledger.portal.public import choosing
+from twinledger.portal.public.settings import PublicSettings
 from twinledger.proofs.wording.phrases import plural
 
 _LABELS_MAX: Final = FORMATS[".csv"].labels_max

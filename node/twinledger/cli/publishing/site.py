@@ -16,9 +16,9 @@ from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.following.progress import OutputReport
 from twinledger.mirror.following.status_file import read_running
-from twinledger.mirror.public import addresses, settings
-from twinledger.mirror.public.settings import PublicSettings
 from twinledger.mirror.reading.view import View
+from twinledger.portal.public import addresses, settings
+from twinledger.portal.public.settings import PublicSettings
 from twinledger.twins.records import TwinRecord
 
 _POLL_SECONDS: Final = 0.1

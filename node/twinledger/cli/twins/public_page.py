@@ -16,7 +16,7 @@ from twinledger.ledger.escapes import twin_name
 from twinledger.ledger.names import TwinId
 
 if TYPE_CHECKING:
-    from twinledger.mirror.public.settings import PublicSettings
+    from twinledger.portal.public.settings import PublicSettings
 
 
 async def warn_if_page_ends(
@@ -42,7 +42,7 @@ def _settings(target: Target) -> "PublicSettings | None":
     folder = Path(os.environ.get(FOLDER_VARIABLE) or default)
     if not folder.is_dir():
         return None
-    from twinledger.mirror.public import settings  # needs the extra `mirror`
+    from twinledger.portal.public import settings  # needs the extra `mirror`
 
     stored = settings.read(folder / settings.FILE_NAME)
     return stored if stored and stored.chain_id == target.trusted.chain_id.hex() else None

@@ -1,4 +1,4 @@
-"""Turns shells into twins. It is the inverse of ``mirror/aas``.
+"""Turns shells into twins. It is the inverse of ``portal/aas``.
 
 A submodel and its collections become segments of paths, and everything else a whole value. What a
 mirror wrote states its own twin ids and paths, and gets them back.

@@ -2,5 +2,5 @@
 
 Read in this order: `proving` (which proof, within the principal's rights), `fetching` (from where),
 `comparing` (a proof against the tables), `response_verification` (a proof against the answer that a
-principal has). `verifier_page` serves the file with which a browser checks proofs itself.
+principal has).
 """

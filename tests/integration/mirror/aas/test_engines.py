@@ -9,7 +9,7 @@ from aas_test_engines.result import AasTestResult, Level
 
 from tests.integration.mirror.aas.plant import Plant
 from tests.support.cli.pages import DOCS
-from twinledger.mirror.aas.routes import PROFILES
+from twinledger.portal.aas.routes import PROFILES
 
 if sys.version_info >= (3, 14):
     pytest.skip("aas_test_engines.api cannot be imported on Python 3.14", allow_module_level=True)

@@ -18,7 +18,7 @@ from twinledger.client import ModelHash, Timestamp
 from twinledger.client import operations as op
 from twinledger.consortium.governance.changes import ChangeRules
 from twinledger.ledger.roles import Role
-from twinledger.mirror.api import routes
+from twinledger.portal.api import routes
 from twinledger.rule_text import parse_rule
 from twinledger.twins.access_rules import Permission
 

@@ -11,10 +11,10 @@ from tests.support.cli.user import until
 from tests.support.mirror.rig import Event, Rig, restricted
 from twinledger.client import Code, LedgerError
 from twinledger.client import operations as op
-from twinledger.mirror.api import events
 from twinledger.mirror.reading import history
 from twinledger.mirror.reading.concurrency_limiter import ConcurrencyLimiter
-from twinledger.mirror.web import guard
+from twinledger.portal.api import events
+from twinledger.portal.web import guard
 
 
 def updates(stream: Iterator[Event], count: int) -> list[Event]:

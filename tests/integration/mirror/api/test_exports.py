@@ -12,9 +12,9 @@ import pytest
 from tests.support.mirror.rig import DAY_US, Rig
 from twinledger.client import Code, LedgerError
 from twinledger.client import operations as op
-from twinledger.mirror.api import exporting
 from twinledger.mirror.reading import twins
-from twinledger.mirror.web import origins
+from twinledger.portal.api import exporting
+from twinledger.portal.web import origins
 
 READERS = {"csv": pd.read_csv, "parquet": pd.read_parquet}
 

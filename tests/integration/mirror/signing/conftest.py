@@ -13,8 +13,8 @@ from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Identity, Profile, Role, connect, operations
 from twinledger.devnet.upgrading import vote_for_newest
 from twinledger.mirror.reading.mirror import Mirror
-from twinledger.mirror.signing.keys import Keys
-from twinledger.mirror.signing.signer import Actor, Signer
+from twinledger.portal.signing.keys import Keys
+from twinledger.portal.signing.signer import Actor, Signer
 
 _NUMBERS = count()
 

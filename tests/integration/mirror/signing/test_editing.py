@@ -9,10 +9,10 @@ import pytest
 from twinledger.client import Code, LedgerError, Role, Timestamp, operations
 from twinledger.client.importing.plan import Choices, OnConflict
 from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.mirror.explorer.editing import rights
-from twinledger.mirror.signing import imports
-from twinledger.mirror.signing.actions import twins
-from twinledger.mirror.signing.imports import Imports, Source
+from twinledger.portal.explorer.editing import rights
+from twinledger.portal.signing import imports
+from twinledger.portal.signing.actions import twins
+from twinledger.portal.signing.imports import Imports, Source
 from twinledger.twins.access_rules import Permission
 
 USUAL = Choices(OnConflict.STOP, skip_refused=False, create_missing=False)

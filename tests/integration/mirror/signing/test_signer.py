@@ -14,12 +14,12 @@ from twinledger.client.sending.signing import sign_transaction
 from twinledger.client.sending.transactions import OutcomeUnknown
 from twinledger.credentials.external import pkcs11_token, ssh_agent
 from twinledger.credentials.external.pkcs11_uri import Pkcs11Uri
-from twinledger.mirror.access_log import AccessLog
 from twinledger.mirror.reading import chain
-from twinledger.mirror.signing import actions, idempotency
-from twinledger.mirror.signing.actions import agreements, twins
-from twinledger.mirror.signing.idempotency import Idempotency, Stored
-from twinledger.mirror.signing.signer import Actor
+from twinledger.portal.access_log import AccessLog
+from twinledger.portal.signing import actions, idempotency
+from twinledger.portal.signing.actions import agreements, twins
+from twinledger.portal.signing.idempotency import Idempotency, Stored
+from twinledger.portal.signing.signer import Actor
 
 
 def counting(twin_id):

@@ -28,10 +28,10 @@ from twinledger.ledger.roles import Role
 from twinledger.mirror.following.follower import Follower
 from twinledger.mirror.following.progress import Phase, Progress
 from twinledger.mirror.reading.mirror import Mirror
-from twinledger.mirror.running import whole_application
-from twinledger.mirror.web import admission, guard, logins, server
-from twinledger.mirror.web.principals import identity_of
-from twinledger.mirror.web.settings import Settings
+from twinledger.portal.running import whole_application
+from twinledger.portal.web import admission, guard, logins, server
+from twinledger.portal.web.principals import identity_of
+from twinledger.portal.web.settings import Settings
 
 PASSWORD = "correct horse battery"
 DEADLINE_S = 120

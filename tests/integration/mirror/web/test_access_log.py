@@ -10,8 +10,8 @@ import pytest
 from tests.integration.mirror.web.served import PASSWORD, serving, wait_until
 from tests.integration.mirror.web.sockets import POLLING
 from twinledger.client import operations as op
-from twinledger.mirror import request_log
-from twinledger.mirror.access_log import AccessLog
+from twinledger.portal import request_log
+from twinledger.portal.access_log import AccessLog
 
 
 @pytest.fixture(scope="module")

@@ -25,7 +25,7 @@ from tests.support.servers.reverse_proxy import ReverseProxy, reverse_proxy
 from twinledger.client import Identity
 from twinledger.client.operations import admit_identity
 from twinledger.ledger.roles import Role
-from twinledger.mirror.explorer.mounting import PAGES
+from twinledger.portal.explorer.mounting import PAGES
 
 __all__ = ["chromium", "tab"]
 pytestmark = pytest.mark.full

@@ -12,9 +12,9 @@ from tests.support.proofs.files import published_files
 from tests.support.proofs.html_verifier import HtmlVerifier
 from twinledger.files import html_verifier
 from twinledger.ledger.errors import LedgerError
-from twinledger.mirror.web import logins, origins
-from twinledger.mirror.web.server import Port
-from twinledger.mirror.web.settings import Settings
+from twinledger.portal.web import logins, origins
+from twinledger.portal.web.server import Port
+from twinledger.portal.web.settings import Settings
 
 __all__ = ["chromium"]
 

@@ -39,11 +39,11 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.read_token import make_token
 from twinledger.ledger.roles import Role
 from twinledger.mirror.database.connecting import Database
-from twinledger.mirror.explorer import frame
-from twinledger.mirror.running import OWN_PATHS
-from twinledger.mirror.web import connections, guard, logins, pages
-from twinledger.mirror.web.limits import TokenBucket
-from twinledger.mirror.web.public_url import PublicUrl
+from twinledger.portal.explorer import frame
+from twinledger.portal.running import OWN_PATHS
+from twinledger.portal.web import connections, guard, logins, pages
+from twinledger.portal.web.limits import TokenBucket
+from twinledger.portal.web.public_url import PublicUrl
 
 WHO = "/api/probe/identity"
 BROWSER = {"Accept": "text/html,*/*", "Sec-Fetch-Site": "none"}

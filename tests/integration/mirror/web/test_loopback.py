@@ -9,8 +9,8 @@ from websockets.exceptions import InvalidStatus
 
 from tests.integration.mirror.web.served import ALLOWED, OWN_IDENTITY, serving, wait_until
 from tests.integration.mirror.web.sockets import POLLING, handshake, open_page, socket_of
-from twinledger.mirror.api import events, tables
-from twinledger.mirror.web import connections, guard, server
+from twinledger.portal.api import events, tables
+from twinledger.portal.web import connections, guard, server
 
 WHO = "/api/probe/identity"
 

@@ -22,12 +22,12 @@ from tests.support.servers.mock_provider import (
 )
 from twinledger.client.operations import admit_identity, revoke_identity
 from twinledger.ledger.roles import Role
-from twinledger.mirror.access_log import AccessLog
-from twinledger.mirror.web import logins
-from twinledger.mirror.web.principals import principal_of
-from twinledger.mirror.web.public_url import PublicUrl
-from twinledger.mirror.web.sso import configuration, flow
-from twinledger.mirror.web.sso import provider as asking
+from twinledger.portal.access_log import AccessLog
+from twinledger.portal.web import logins
+from twinledger.portal.web.principals import principal_of
+from twinledger.portal.web.public_url import PublicUrl
+from twinledger.portal.web.sso import configuration, flow
+from twinledger.portal.web.sso import provider as asking
 
 DISCOVERY = "/.well-known/openid-configuration"
 MARKUP = "<img src=x onerror=hit()>"

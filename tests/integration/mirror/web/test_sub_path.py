@@ -7,7 +7,7 @@ import pytest
 from tests.integration.mirror.web.served import PASSWORD, serving
 from twinledger.client.operations import create_twin
 from twinledger.ledger.errors import LedgerError
-from twinledger.mirror.web.public_url import PublicUrl
+from twinledger.portal.web.public_url import PublicUrl
 
 ORIGIN = "https://example.com"
 ADMIN = ("first", PASSWORD)

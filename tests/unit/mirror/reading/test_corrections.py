@@ -23,9 +23,6 @@ from twinledger.mirror.database.checking import check
 from twinledger.mirror.database.connecting import Database
 from twinledger.mirror.database.versions.storing import ReplayedBlock
 from twinledger.mirror.database.writing import Writer
-from twinledger.mirror.explorer import vocabulary
-from twinledger.mirror.explorer.pages import corrected
-from twinledger.mirror.explorer.pages.acting import alarms
 from twinledger.mirror.predictions import queries
 from twinledger.mirror.predictions.answers import InputCheck
 from twinledger.mirror.reading import rules, twins
@@ -39,6 +36,9 @@ from twinledger.mirror.reading.series import (
     totals,
 )
 from twinledger.mirror.trials import replaying
+from twinledger.portal.explorer import vocabulary
+from twinledger.portal.explorer.pages import corrected
+from twinledger.portal.explorer.pages.acting import alarms
 from twinledger.predictions.form import PredictionInput, digest_of
 from twinledger.twins.access_rules import Permission
 from twinledger.twins.series.corrections import SampleChange

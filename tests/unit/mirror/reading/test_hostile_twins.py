@@ -16,12 +16,12 @@ from twinledger.client.local_time import Steps
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DAY_US
-from twinledger.mirror.explorer.pages.twins import _listing
 from twinledger.mirror.graphs import answers, maps
 from twinledger.mirror.reading import details, facets, history, twins
 from twinledger.mirror.reading.answers import Span
 from twinledger.mirror.reading.series import past_values, samples
 from twinledger.mirror.reading.view import Budget, View
+from twinledger.portal.explorer.pages.twins import _listing
 
 LARGE = "x" * 2_000
 BEFORE_DELETION = 3

@@ -7,9 +7,9 @@ import pytest
 from tests.support.mirror.rig import ALLOWED_ORIGIN, PASSWORD
 from twinledger.client.sending.signing import SigningQueue
 from twinledger.ledger.read_token import MIRROR_METHOD, make_token
-from twinledger.mirror.api import routes
-from twinledger.mirror.web import guard, logins
-from twinledger.mirror.web.admission import Admission
+from twinledger.portal.api import routes
+from twinledger.portal.web import guard, logins
+from twinledger.portal.web.admission import Admission
 
 WRITES = [
     (method.upper(), path.removeprefix("/api/v1").format_map(dict.fromkeys(names, "1")))

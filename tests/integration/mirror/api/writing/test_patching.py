@@ -13,9 +13,9 @@ from twinledger.client import operations as op
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.ledger.roles import Role
 from twinledger.mirror.reading.concurrency_limiter import ConcurrencyLimiter
-from twinledger.mirror.signing import lookups
-from twinledger.mirror.signing.actions import patches
-from twinledger.mirror.signing.actions.merging import document_of
+from twinledger.portal.signing import lookups
+from twinledger.portal.signing.actions import patches
+from twinledger.portal.signing.actions.merging import document_of
 from twinledger.twins.access_rules import Effect, Permission
 
 APPENDIX_A = [

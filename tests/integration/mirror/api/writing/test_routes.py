@@ -14,7 +14,7 @@ from twinledger.client.connection.failures import NotAccepted
 from twinledger.client.sending.sender import Sender
 from twinledger.client.sending.transactions import OutcomeUnknown
 from twinledger.consortium.governance.changes import ChangeRules
-from twinledger.mirror.signing import signer
+from twinledger.portal.signing import signer
 from twinledger.rule_text import parse_rule
 from twinledger.twins.access_rules import Permission
 

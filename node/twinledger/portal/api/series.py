@@ -1,0 +1,436 @@
+"""Routes for values over time: samples, buckets, totals, rankings and corrections."""
+
+from dataclasses import replace
+from datetime import UTC, tzinfo
+from operator import attrgetter
+from typing import Annotated, Final, Literal
+
+from fastapi import APIRouter, Path, Query, Response
+
+from twinledger.client.local_time import (
+    Steps,
+    check_hours,
+    iso_time,
+    local_microseconds,
+    local_text,
+    offset_us,
+    zone_name,
+    zone_named,
+)
+from twinledger.client.typed_times import hour_bound, relative_time
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import escape_path, escape_twin_id, twin_name
+from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.mirror.proofs import proving
+from twinledger.mirror.reading.answers import SERIES_PREFIX, Chart, Page, Ranking, Sample
+from twinledger.mirror.reading.filtering import filters
+from twinledger.mirror.reading.filtering.filters import time_of
+from twinledger.mirror.reading.series import (
+    corrections,
+    ranking,
+    recorded_hours,
+    samples,
+    totals,
+    units,
+    unranked,
+)
+from twinledger.mirror.reading.series.corrections import CorrectedSample
+from twinledger.mirror.reading.series.ranking import Statistic
+from twinledger.mirror.reading.series.recorded_hours import RecordedSample
+from twinledger.mirror.reading.series.totals import SeriesTotals
+from twinledger.mirror.reading.sql.counters import CounterKind
+from twinledger.mirror.reading.sql.periods import Period
+from twinledger.mirror.reading.view import View
+from twinledger.mirror.reading.warnings import some_of
+from twinledger.portal.api.dependencies import (
+    FILTERS,
+    AllColumns,
+    Asker,
+    At,
+    FilteringAsker,
+    From,
+    To,
+    TwinId,
+    ValuePath,
+    escaping,
+)
+from twinledger.portal.api.exporting import Format, ListOptions, whole_answer
+from twinledger.portal.api.responses import ProofOptions, describe
+from twinledger.portal.api.tables import OWN_NAME, Column, Kind, fields, time_columns
+from twinledger.proofs.checking.totals import totals_in
+from twinledger.twins.series.range_totals import check_range, combined
+
+router: Final = APIRouter(tags=["Series"])
+
+_SAMPLE_COLUMNS: Final = (
+    *time_columns("time", attrgetter("time_us")),
+    *fields(value=Kind.VALUE, version=Kind.INTEGER),
+    Column("authors", Kind.TEXT, lambda sample: " ".join(sample.authors)),
+)
+_MARK_COLUMNS: Final = (
+    *time_columns("recorded", attrgetter("recorded_us")),
+    *fields(late=Kind.BOOLEAN, out_of_order=Kind.BOOLEAN, repeated=Kind.BOOLEAN, unit=Kind.TEXT),
+    *fields(corrected_version=Kind.INTEGER),
+)
+_FIGURES: Final = fields(
+    count=Kind.INTEGER, min=Kind.DOUBLE, max=Kind.DOUBLE, sum=Kind.DOUBLE, mean=Kind.DOUBLE
+)
+_BUCKET_COLUMNS: Final = (*time_columns("time", attrgetter("from_us")), *_FIGURES)
+_RANKING_COLUMNS: Final = (
+    *fields(id=Kind.TEXT, model=Kind.TEXT, owner=Kind.TEXT, unit=Kind.TEXT),
+    *_FIGURES,
+    Column("authors", Kind.TEXT, lambda twin: " ".join(twin.reporters.authors)),
+)
+_INCREASE: Final = fields(increase=Kind.DOUBLE)
+_CORRECTIONS: Final = fields(corrections=Kind.INTEGER)
+"""The last column of figures of which any were corrected."""
+_CHANGE_COLUMNS: Final = (
+    *fields(twin_id=Kind.TEXT, series=Kind.TEXT),
+    *time_columns("time", attrgetter("time_us")),
+    *fields(old=Kind.VALUE, new=Kind.VALUE, withdrawn=Kind.BOOLEAN, reason=Kind.TEXT),
+    Column("authors", Kind.TEXT, lambda change: " ".join(change.origin.authors)),
+    *time_columns("corrected", attrgetter("origin.block_time_us")),
+    Column("height", Kind.INTEGER, attrgetter("origin.height")),
+    *fields(version=Kind.INTEGER),
+    Column("transaction_id", Kind.TEXT, lambda change: change.origin.transaction_id.hex()),
+    *fields(unit=Kind.TEXT),
+)
+
+Zone = Annotated[
+    str | None,
+    Query(
+        description="A time zone, such as `Europe/Berlin` or `+05:30`. Buckets follow its clocks,"
+        " and `from` and `to` are read in it unless they have a zone."
+    ),
+]
+Unit = Annotated[
+    str | None,
+    Query(description="Convert the figures to this unit of DTDL, such as `kilowatt` or `kW`."),
+]
+
+
+def _zone(tz: str | None) -> tzinfo:
+    return UTC if tz is None else zone_named(tz)
+
+
+def _time(name: str, text: str | None, zone: tzinfo) -> int | None:
+    time_us, written = time_of(name, text), iso_time(text or "")
+    return time_us if written is None else local_microseconds(written, zone)
+
+
+def _period(start: str | None, to: str | None, zone: tzinfo) -> tuple[int | None, int | None]:
+    from_us, to_us = _time("from", start, zone), _time("to", to, zone)
+    if from_us is not None and to_us is not None and from_us > to_us:
+        raise LedgerError(Code.BAD_REQUEST, "from is later than to")
+    return from_us, to_us
+
+
+def _steps(every: str, tz: str | None, *bounds: str | None) -> tuple[Steps, tuple[str, ...]]:
+    """Returns the buckets that were asked for, and warnings.
+
+    Without `tz` they are of UTC. But days between local midnights can only mean local days.
+    """
+    steps = Steps.parse(every, _zone(tz))
+    times = [time for each in bounds if (time := iso_time(each or ""))]
+    zones = {time.tzinfo or UTC for time in times}
+    starts = [local_microseconds(time, UTC) for time in times]
+    others = (Steps.parse(every, zone).around(0) for zone in zones)
+    if tz or all(steps.around(us)[0] == us for us in starts) or {*others} == {steps.around(0)}:
+        return steps, ()
+    advice = "name the zone, as in tz=Europe/Berlin or tz=UTC"
+    if steps.length_us % DAY_US or any(time.time() != time.min.time() for time in times):
+        return steps, (f"The buckets are those of UTC, not of the offset in from or to; {advice}.",)
+    if len(zones) > 1:
+        raise LedgerError(Code.BAD_REQUEST, f"from and to are midnights at two offsets; {advice}")
+    (zone,) = zones
+    warning = f"Days begin at midnight at {zone_name(zone)}. To follow summer time, {advice}."
+    return replace(steps, zone=zone), (warning,)
+
+
+def _local_time(tz: str | None, field: str) -> tuple[Column, ...]:
+    """Returns the column with a time as a zone's clocks show it, if a zone was named."""
+    zone = _zone(tz)
+    column = Column("local_time", Kind.TEXT, lambda item: local_text(getattr(item, field), zone))
+    return () if tz is None else (column,)
+
+
+_Every = Annotated[
+    str | None,
+    Query(
+        description="Send count, min, max, sum, mean, first and last for buckets of this length"
+        " instead, such as `30s`, `5m`, `1h`, `1d`, `1w`, `1mo` or `1y`. They come in one"
+        " answer, without pages."
+    ),
+]
+_Increase = Annotated[
+    bool, Query(description="Add how much a counter rose in each bucket, across resets.")
+]
+_CounterKind = Annotated[
+    str | None,
+    Query(
+        description="For an increase: `resets` if every fall is a reset to 0, or `never_resets` for"
+        " a meter's total. Without it, each fall is judged by the readings around it."
+    ),
+]
+
+
+def _counter_kind(text: str | None, *, increase: bool) -> CounterKind | None:
+    if text is None:
+        return None
+    if not increase or text not in [*CounterKind]:
+        detail = "counter_kind is resets or never_resets, and only for an increase"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    return CounterKind(text)
+
+
+_Order = Annotated[
+    Literal["time", "recorded"],
+    Query(
+        description="`recorded` sends the one hour of UTC that begins at `from`, in the order of"
+        " recording. A correction needs that file if the nodes have pruned the hour."
+    ),
+]
+
+
+@router.get(
+    "/twins/{twin}/samples/{path:path}",
+    **describe(Page[Sample] | Chart | Page[RecordedSample], files=True),
+)
+async def list_samples(
+    asker: Asker,
+    options: ListOptions,
+    twin: TwinId,
+    path: ValuePath,
+    start: From = None,
+    to: To = None,
+    every: _Every = None,
+    tz: Zone = None,
+    to_unit: Unit = None,
+    all_columns: AllColumns = False,
+    increase: _Increase = False,
+    counter_kind: _CounterKind = None,
+    order: _Order = "time",
+    at: At = None,
+) -> Response:
+    """Returns the samples of a series, or the values that a property has had, by time."""
+    zone = _zone(tz)
+    from_us, to_us = _period(start, to, zone)
+    stem, kind = f"{twin}-{path}", _counter_kind(counter_kind, increase=increase)
+    if order == "recorded":
+        if any((every, to_unit, increase, all_columns, at)):
+            raise LedgerError(Code.BAD_REQUEST, "order=recorded takes only from, to and format")
+        return await _recorded_hour(asker, options, twin, path, _one_hour(from_us, to_us))
+
+    def page(view: View, limit: int, after: str | None) -> Page[Sample]:
+        return samples.page(
+            view, twin, path, from_us=from_us, to_us=to_us, limit=limit, after=after
+        )
+
+    if every is None:
+        if to_unit is not None or increase:
+            raise LedgerError(Code.BAD_REQUEST, "to_unit and increase are for buckets: add every")
+        marks = _MARK_COLUMNS if all_columns else ()
+        columns = (*_SAMPLE_COLUMNS, *marks, *_local_time(tz, "time_us"))
+        ends = zip(("from", "to"), (start, to), (from_us, to_us), strict=True)
+        pinned = {name: us for name, text, us in ends if us and relative_time(text or "")}
+        asker = replace(asker, pinned=pinned)
+        return await options.answer(asker, stem, columns, page, at)
+    if options.limit or options.after:
+        raise LedgerError(Code.BAD_REQUEST, "buckets have no pages: leave out limit and after")
+    steps, warnings = _steps(every, tz, start, to)
+    chart = await asker.ask_at(
+        at,
+        samples.chart,
+        twin,
+        path,
+        from_us=from_us,
+        to_us=to_us,
+        steps=steps,
+        unit=units.parse_unit(to_unit),
+        increase=increase,
+        counter_kind=kind,
+    )
+    chart = replace(chart, warnings=(*warnings, *chart.warnings))
+    columns = _bucket_columns(chart, tz, all_columns=all_columns, increase=increase)
+    return await whole_answer(options.form, chart, stem, columns, chart.buckets)
+
+
+def _bucket_columns(
+    chart: Chart, tz: str | None, *, all_columns: bool, increase: bool
+) -> tuple[Column, ...]:
+    outer = fields(first=Kind.DOUBLE, last=Kind.DOUBLE)
+    return (
+        *_BUCKET_COLUMNS,
+        *((*outer, Column("unit", Kind.TEXT, lambda _: chart.unit)) if all_columns else ()),
+        *(_INCREASE if increase else ()),
+        *_local_time(tz, "from_us"),
+        *(_CORRECTIONS if chart.corrections else ()),
+    )
+
+
+def _one_hour(from_us: int | None, to_us: int | None) -> int:
+    if from_us is None or from_us % HOUR_US or to_us not in (None, from_us + HOUR_US):
+        detail = "order=recorded is for one hour: give its start in UTC as from, and leave out to"
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    return from_us
+
+
+async def _recorded_hour(
+    asker: Asker, options: ListOptions, twin: str, path: str, hour_us: int
+) -> Response:
+    series = path.removeprefix(SERIES_PREFIX)
+
+    def page(view: View, limit: int, after: str | None) -> Page[RecordedSample]:
+        return recorded_hours.page(view, twin, series, hour_us, limit=limit, after=after)
+
+    columns = (_SAMPLE_COLUMNS[0], *fields(value=Kind.VALUE))
+    return await options.answer(asker, f"{twin}-{series}-hour", columns, page)
+
+
+@router.get("/corrections", **describe(Page[CorrectedSample], files=True))
+async def list_corrections(
+    asker: Asker,
+    options: ListOptions,
+    twin: Annotated[
+        str | None,
+        escaping(escape_twin_id, "twin", Query(None, description="Only this twin."), str | None),
+    ],
+    series: Annotated[
+        str | None,
+        escaping(escape_path, "series", Query(None, description="Only this series."), str | None),
+    ],
+    start: From = None,
+    to: To = None,
+    at: At = None,
+) -> Response:
+    """Returns the samples that were replaced or withdrawn, the newest correction first.
+
+    You get those of the series that you may read. `from` and `to` are times of samples.
+    """
+    period = Period.of(*_period(start, to, UTC))
+    ends = zip(("from", "to"), (start, to), period, strict=True)
+    asker = replace(
+        asker, pinned={name: us for name, text, us in ends if relative_time(text or "")}
+    )
+
+    def page(view: View, limit: int, after: str | None) -> Page[CorrectedSample]:
+        return corrections.page(view, twin, series, period, limit=limit, after=after)
+
+    return await options.answer(asker, "corrections", _CHANGE_COLUMNS, page, at)
+
+
+@router.get("/twins/{twin}/totals/{series:path}", **describe(SeriesTotals, proof=True))
+async def get_totals(
+    asker: Asker,
+    options: ProofOptions,
+    twin: TwinId,
+    series: Annotated[
+        str,
+        escaping(
+            escape_path, "series", Path(description="The name of a series.", examples=["flow"])
+        ),
+    ],
+    start: Annotated[
+        str,
+        Query(
+            alias="from",
+            description="A full hour of UTC or of `tz`. With `now-2h` it grows to whole hours.",
+            examples=["2027-03-01"],
+        ),
+    ],
+    to: Annotated[
+        str, Query(description="A later one, excluded.", examples=["2027-03-02"])
+    ] = "now",
+    hourly: Annotated[
+        bool, Query(description="List every hour, so that samples can be checked against a proof.")
+    ] = False,
+    every: Annotated[
+        str | None,
+        Query(description="Add `buckets` with the totals of each `1d`, `1w`, `1mo` or `1y`."),
+    ] = None,
+    tz: Zone = None,
+) -> Response:
+    """Returns count, minimum, maximum, sum and mean of a series over whole hours."""
+    zone = _zone(tz)
+    from_us = hour_bound(start, _time("from", start, zone) or 0, is_end=False)
+    to_us = hour_bound(to, _time("to", to, zone) or 0, is_end=True)
+    bounds = (each for each in (from_us, to_us) if each % HOUR_US)
+    if from_us >= to_us or any((each + offset_us(each, zone)) % HOUR_US for each in bounds):
+        check_range(from_us, to_us)
+    query = (twin, series, from_us, to_us)
+    if not options.wanted:
+        steps, warnings = (None, ()) if every is None else _steps(every, tz, start, to)
+        result = await asker.ask(totals.of_series, *query, hourly=hourly, steps=steps)
+        result = replace(result, warnings=(*warnings, *result.warnings))
+        return await options.proven(result, twin, None)
+    check_hours(from_us, to_us, zone)
+    if every is not None:
+        raise LedgerError(Code.BAD_REQUEST, "a proof is of one range: leave out every")
+    # The answer is taken from the proof, which agrees with the tables, so both are of one height.
+    proof = await proving.prove_totals(asker.mirror, asker.identity, *query, hourly=hourly)
+    proven = totals_in(proof.proven.disclosed)
+    periods, height = tuple(proven.periods if proven else ()), proof.proven.claim.header.height
+    warnings = await asker.ask(totals.warnings, twin, series, combined(periods))
+    result = SeriesTotals(twin, series, combined(periods), periods, height, warnings=warnings)
+    return await options.proven(result, f"{twin}-{series}-totals", proof)
+
+
+@router.get("/ranking/{path:path}", **describe(Ranking, files=True), openapi_extra=FILTERS)
+async def rank_twins(
+    asker: FilteringAsker,
+    path: ValuePath,
+    start: From = None,
+    to: To = None,
+    by: Annotated[Statistic, Query(description="The figure to rank by.")] = Statistic.MEAN,
+    ascending: Annotated[bool, Query(description="Put the least first.")] = False,
+    limit: Annotated[int, Query(ge=1, description="The most twins.")] = 20,
+    tz: Zone = None,
+    to_unit: Unit = None,
+    counter_kind: _CounterKind = None,
+    all_columns: AllColumns = False,
+    form: Format = "json",
+    at: At = None,
+) -> Response:
+    """Returns the twins with the greatest figure in a period, and who reported their values."""
+    where, warnings = asker.where, list[str]()
+    given = {"tz": tz, "to_unit": to_unit, "counter_kind": counter_kind}
+    for name, text in given.items():
+        # Any other parameter is a condition, and programs may test a value of this name.
+        if text is not None and await asker.ask_at(at, ranking.is_a_value, name, asker.where):
+            conditions = (*where.conditions, *filters.parse([(name, text)]).conditions)
+            where, given[name] = replace(where, conditions=conditions), None
+            warnings.append(f"Twins have a value called {name}, so {name}= tests it, as a filter.")
+    unit = units.parse_unit(given["to_unit"])
+    from_us, to_us = _period(start, to, _zone(given["tz"]))
+    result = await asker.ask_at(
+        at,
+        ranking.rank,
+        path,
+        where,
+        from_us=from_us,
+        to_us=to_us,
+        by=by,
+        ascending=ascending,
+        limit=limit,
+        unit=unit,
+        counter_kind=_counter_kind(given["counter_kind"], increase=by is Statistic.INCREASE),
+    )
+    unmarked = [each.id for each in result.twins if each.retired and not all_columns]
+    if unmarked and form != "json":
+        warnings.append(
+            f"Retired twins are ranked: {some_of(unmarked)}; all_columns=true marks them."
+        )
+    if form != "json":  # a file has neither `unranked` nor `total`
+        warnings += unranked.other_kinds_warning(result, path)
+    if form != "json" and result.total > len(result.twins):
+        warnings.append(
+            f"These are the first {len(result.twins):,} of {result.total:,} twins; raise limit."
+        )
+    result = replace(result, warnings=(*warnings, *result.warnings))
+    retired = fields(retired=Kind.BOOLEAN) if all_columns else ()
+    columns = (*_RANKING_COLUMNS, *retired, *(_INCREASE if by is Statistic.INCREASE else ()))
+    if any(twin_name(each.id) != each.id for each in result.twins):
+        columns = (*columns, OWN_NAME)
+    if any(each.corrections for each in result.twins):
+        columns = (*columns, *_CORRECTIONS)
+    return await whole_answer(form, result, f"ranking-{path}", columns, result.twins)

@@ -1,0 +1,217 @@
+"""The route that passes a signed transaction to the node. It needs no key at the mirror."""
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from http import HTTPStatus
+from typing import Annotated, Any, Final
+
+from fastapi import APIRouter, Query, Response
+
+from twinledger.client.connection.failures import KeptOut, Rejected
+from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
+from twinledger.client.ledger import Ledger, relay_only
+from twinledger.client.operations import Operation
+from twinledger.client.records.receipts import Stage, TransactionReceipt, TransactionStatus, Wait
+from twinledger.client.sending.guards import check_operations
+from twinledger.client.sending.sender import rejected
+from twinledger.client.sending.transactions import (
+    Deliveries,
+    SignedTransaction,
+    check_size,
+)
+from twinledger.client.wire import check_stated_times
+from twinledger.client.writing.doubts import doubts
+from twinledger.consortium.identities import IdentityRecord
+from twinledger.ledger import json_form
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import RANGES
+from twinledger.ledger.transaction import assemble, transaction_id
+from twinledger.ledger.wire import read_message
+from twinledger.mirror.reading.mirror import node_calls_per_second
+from twinledger.portal import access_log
+from twinledger.portal.api import write_warnings
+from twinledger.portal.api.dependencies import Asker, read_body
+from twinledger.portal.api.responses import BYTES, JSON, describe, json_answer
+from twinledger.portal.api.schemas import schema_of
+from twinledger.portal.web.errors import ErrorBody, body_of, status_of
+from twinledger.proofs import signed_transactions
+from twinledger.twins.access import READ_ALL
+from twinledger.twins.visibility import sees_detail
+from twinledger.v1 import transaction_pb2
+
+router: Final = APIRouter(tags=["Chain"])
+
+WAITING_S: Final = 30.0
+_FOLLOWING_S: Final = 5.0
+"""How long a certified transaction's answer waits for the mirror to store its block."""
+_BODY_BYTES_MAX: Final = {
+    JSON: 2 * TRANSACTION_BYTES_MAX + (64 << 10),
+    BYTES: TRANSACTION_BYTES_MAX,
+}
+
+
+@dataclass(frozen=True)
+class Rejection(ErrorBody):
+    """The error of a transaction that is in a block, but had no effect and never will."""
+
+    receipt: TransactionReceipt
+
+
+@dataclass(frozen=True)
+class Submission(TransactionStatus):
+    """A posted transaction's stage. `warnings` say why it may not do what was meant."""
+
+    warnings: tuple[str, ...] = ()
+
+
+def _description() -> dict[str, Any]:
+    def answer(description: str, kind: Any) -> dict[str, Any]:
+        return {"description": description, "content": {JSON: {"schema": schema_of(kind)}}}
+
+    described = describe(Submission)
+    described["responses"] |= {
+        HTTPStatus.ACCEPTED.value: answer("The node has accepted it.", Submission),
+        HTTPStatus.CONFLICT.value: answer(
+            "It had no effect. It has a `receipt` if it is in a block.", Rejection | ErrorBody
+        ),
+    }
+    content = {
+        JSON: {"schema": schema_of(transaction_pb2.SignedTransaction)},
+        BYTES: {"schema": {"type": "string", "format": "binary"}},
+    }
+    body = {
+        "description": "The output of `twinledger tx sign`, or a serialized SignedTransaction.",
+        "required": True,
+        "content": content,
+    }
+    return described | {"openapi_extra": {"requestBody": body}}
+
+
+@router.post("/transactions", **_description())
+async def post_transaction(
+    asker: Asker,
+    wait: Annotated[
+        Wait,
+        Query(
+            description="Wait until the node has accepted it (`none`), it is in a block"
+            " (`committed`), or members have signed that block and the mirror has it (`certified`)."
+        ),
+    ] = Wait.COMMITTED,
+) -> Response:
+    """Sends a transaction that you have signed.
+
+    Sending the same bytes again is always safe: they take effect once, and get the same receipt.
+    Do so after any status from 500 on, rather than signing anew.
+    """
+    if "if-match" in asker.request.headers:
+        raise LedgerError(Code.BAD_REQUEST, "If-Match is not signed; sign an expected_version")
+    mirror = asker.mirror
+    reader, rate = await asker.ask(lambda view: (view.reader, node_calls_per_second(view)))
+    with await mirror.submissions.take(asker.identity, rate):
+        media_type, content = await read_body(asker.request, _BODY_BYTES_MAX)
+        transaction, author, operations = await asyncio.to_thread(_parse, media_type, content)
+        subjects = await asyncio.to_thread(access_log.subjects_of, operations)
+        access_log.note(asker.request.scope, transaction=transaction.id.hex(), **subjects)
+        ledger = await mirror.follower.ledger()
+        await _guard(ledger, transaction, operations)
+        warnings, height = await _warnings(asker, operations)
+        warnings += tuple(await asyncio.to_thread(doubts, operations, ledger.now_us))
+        try:
+            status = await _send(await mirror.follower.ledger(), transaction, wait)
+        except KeptOut as error:  # it is in no block, so it has no receipt
+            return await json_answer(body_of(error), HTTPStatus.CONFLICT)
+        except Rejected as error:
+            receipt = _disclosed(error.receipt, reader, author)
+            rejection = Rejection(**body_of(rejected(receipt)), receipt=receipt)
+            return await json_answer(rejection, HTTPStatus.CONFLICT)
+        except LedgerError as error:
+            if status_of(error) is not HTTPStatus.UNAUTHORIZED:
+                raise
+            # It is about the transaction's author. With 401 a browser would ask for a password.
+            return await json_answer(body_of(error), HTTPStatus.FORBIDDEN)
+    if status.receipt is None:
+        return await json_answer(
+            Submission(transaction.id, status.stage, None, warnings), HTTPStatus.ACCEPTED
+        )
+    if wait is Wait.CERTIFIED:
+        with suppress(TimeoutError):  # it took effect all the same, and the answer must say so
+            await asyncio.wait_for(
+                mirror.follower.wait_beyond(status.receipt.height - 1), _FOLLOWING_S
+            )
+    if status.receipt.height <= height:  # it was posted before, and has been compared with itself
+        warnings = ()
+    receipt = _disclosed(status.receipt, reader, author)
+    return await json_answer(Submission(transaction.id, status.stage, receipt, warnings))
+
+
+async def _guard(
+    ledger: Ledger, transaction: SignedTransaction, operations: Sequence[Operation]
+) -> None:
+    """Refuses what the SDK would not sign, unless a node has it: that must get its receipt."""
+
+    def check() -> None:
+        for each in operations:
+            check_stated_times(each)
+        check_operations(operations, ledger.now_us)
+
+    try:
+        await asyncio.to_thread(check)
+    except LedgerError:
+        status = await ledger.transaction(transaction.id, timeout_seconds=WAITING_S)
+        if status.stage is Stage.UNKNOWN:
+            raise
+
+
+async def _warnings(asker: Asker, operations: Sequence[Operation]) -> tuple[tuple[str, ...], int]:
+    if not await asyncio.to_thread(write_warnings.may_have_any, operations):
+        return (), 0
+    try:
+        return await asker.ask(write_warnings.of_operations, operations)
+    except LedgerError as error:  # a busy database must not stop a write
+        return (f"It was not compared with the recorded values: {error.summary}",), 0
+
+
+def _parse(media_type: str, raw: bytes) -> tuple[SignedTransaction, str, Sequence[Operation]]:
+    """Returns a transaction, its first author and its operations. No node gets a forged one."""
+    if media_type == JSON:
+        content = json_form.parse(raw.decode(errors="replace"))
+        if isinstance(content, list) or (isinstance(content, dict) and "operation" in content):
+            detail = "operations must be signed before they are posted (docs/rest.md, Writing)"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        message = json_form.message_from_json(transaction_pb2.SignedTransaction, content)
+        raw = assemble(message.body, message.signatures)
+    check_size(len(raw))
+    signed = signed_transactions.split(raw)
+    body = read_message(transaction_pb2.TransactionBody, signed.body, newer=True)
+    if len(signed.signatures) > RANGES["max_authors"][1]:
+        raise LedgerError(Code.WRONG_SIGNATURE_COUNT, "no transaction may have so many")
+    author, *_ = signed_transactions.check(signed)
+    # Without earlier deliveries: a refusal is the answer to this request, whatever others sent.
+    parsed = SignedTransaction(transaction_id(signed.body), raw, body.expires_at_us, Deliveries())
+    return parsed, author, body.operations
+
+
+async def _send(ledger: Ledger, transaction: SignedTransaction, wait: Wait) -> TransactionStatus:
+    relay_only(ledger)
+    if wait is Wait.NONE:
+        return await ledger.post(transaction, timeout_seconds=WAITING_S)
+    certified = wait is Wait.CERTIFIED
+    receipt = await ledger.send(transaction, certified=certified, timeout_seconds=WAITING_S)
+    stage = Stage.CERTIFIED if certified else Stage.COMMITTED
+    return TransactionStatus(transaction.id, stage, receipt)
+
+
+def _disclosed(
+    receipt: TransactionReceipt, reader: IdentityRecord, author: str
+) -> TransactionReceipt:
+    """Returns a receipt as the node would give it to the reader; the mirror is told more."""
+    if reader.role in READ_ALL:
+        return receipt
+    return replace(
+        receipt,
+        detail=receipt.detail if sees_detail(reader, author) else None,
+        firings=tuple(replace(each, detail="") for each in receipt.firings),
+        approvals=tuple(replace(each, detail="") for each in receipt.approvals),
+    )

@@ -1,0 +1,91 @@
+"""Errors for somebody in a browser, who has no command line to follow the catalogue's advice."""
+
+import re
+from collections.abc import Iterable
+from typing import Final
+
+from twinledger.client.connection.failures import RETRYABLE
+from twinledger.client.records.approvals import SIGNATURES_MISSING
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.reading import consortium, rules
+from twinledger.mirror.reading.view import View
+from twinledger.portal.explorer import elements
+from twinledger.portal.explorer.visit import Visit
+from twinledger.portal.web.principals import signing_of
+
+UPGRADE: Final = (
+    "That needs protocol 2, and this consortium runs protocol 1. An admin of your company can"
+    " propose the newer one to the members."
+)
+_RELOAD: Final = "Reload the page to see how it stands now."
+_OPERATOR: Final = "Tell whoever runs this mirror."
+_ADVICE: Final = {
+    **dict.fromkeys(RETRYABLE, "The ledger cannot be reached, or is busy. Try again in a moment."),
+    **dict.fromkeys((Code.NO_SIGNING_KEY, Code.ADMIN_KEY_REFUSED, Code.INTERNAL), _OPERATOR),
+    **dict.fromkeys((Code.SIGNING_OFF, Code.LOGIN_CANNOT_SIGN), _OPERATOR),
+    **dict.fromkeys((Code.APPROVAL_CLOSED, Code.APPROVAL_DIFFERS, Code.PLAN_CHANGED), _RELOAD),
+    **dict.fromkeys(
+        (Code.APPROVAL_EXPIRED, Code.APPROVAL_OUTDATED), "Whoever asked for it can ask again."
+    ),
+    **dict.fromkeys(
+        (Code.SIGN_OFF_MISSING, Code.PARTY_MISSING),
+        "Others must sign this change too. Ask your admin to collect their signatures.",
+    ),
+    Code.ACCESS_DENIED: "Ask an admin of the twin's owner for the right to do this.",
+    Code.APPROVAL_NOT_NEEDED: "Make the change directly.",
+    Code.LOGIN_REQUIRED: "Reload the page, and log in again.",
+    Code.NOT_APPROVABLE: "Make this change without the private value or file.",
+    Code.NODES_NOT_READY: "Vote for it once those nodes are upgraded and running.",
+    Code.NO_OPEN_ALARM: "Somebody has closed it meanwhile.",
+    Code.OLD_SAMPLES_WOULD_COMMAND: (
+        "Nothing was changed. Have the owner disable the rule meanwhile, or go back and choose"
+        " “Go on” if the machine should act today."
+    ),
+    Code.PROTOCOL_TOO_OLD: "The members must first vote for the newer protocol.",
+    Code.RULE_VIOLATED: "Enter what the rule allows. If it is wrong, tell the twin's owner.",
+    Code.VERSION_MISMATCH: f"Somebody else has changed it meanwhile. {_RELOAD}",
+}
+_BROKEN_RULE: Final = re.compile(r"(\S+) on ([^\s,]+)")
+_REQUIRE: Final = "\nrequire "
+_FOR_PROGRAMMERS: Final = re.compile(r"`|(?<!\w)--\w|\bSDK\b|\.md\b|\w\(\)|command line")
+
+
+def next_step(error: LedgerError) -> str:
+    """Returns advice that can be followed in a browser."""
+    if error.code in _ADVICE:
+        return _ADVICE[error.code]
+    sentences = re.split(r"(?<=\.) (?=[A-Z])", error.next_step)
+    usable = [each for each in sentences if not _FOR_PROGRAMMERS.search(each)]
+    return " ".join(usable) or "Check what you entered, or ask an admin of your company."
+
+
+def background(view: View, error: LedgerError) -> list[str]:
+    """Returns what else explains a refusal: the protocol, or the condition of a rule."""
+    if error.code in SIGNATURES_MISSING and consortium.protocol_in_force(view) == 1:
+        return [f"You cannot ask others for approval here. {UPGRADE}"]
+    if error.code is Code.RULE_VIOLATED and (match := _BROKEN_RULE.match(error.detail)):
+        binding = rules.binding(view, match[2])
+        texts = (it.text for it in binding if match[1] in (it.id, it.id.partition("@")[0]))
+        return [f"The rule requires: {each.partition(_REQUIRE)[2].strip()}" for each in texts]
+    return []
+
+
+def problem(error: LedgerError) -> None:
+    """Adds an error with its next step."""
+    elements.alarm(error.message, f"{next_step(error)} ({error.code})")
+
+
+def warnings(texts: Iterable[str]) -> None:
+    """Adds the SDK's warnings, without their commands for reading what the dialog shows."""
+    elements.warnings(re.sub(r" To read [\w ]+: `[^`]*`$", "", each) for each in texts)
+
+
+def why_no_buttons(visit: Visit) -> str:
+    """Returns why the mirror signs nothing for a visit; an empty text if it does."""
+    try:
+        signing_of(visit.request)
+    except LedgerError as error:
+        is_off = error.code is Code.SIGNING_OFF
+        reason = "This mirror signs for nobody" if is_off else "Your login may only read"
+        return f"{reason}, so there are no buttons. Whoever runs the mirror can change that."
+    return ""

@@ -1,0 +1,120 @@
+"""Closes an alarm with a note and a photo, in one transaction; and shows that photo afterwards."""
+
+from functools import partial
+from typing import Final
+
+from twinledger.client import operations
+from twinledger.ledger.content.reference import is_file
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.names import member_of
+from twinledger.mirror.alarms import queries
+from twinledger.mirror.alarms.answers import RaisedAlarm
+from twinledger.mirror.reading import contents, history
+from twinledger.mirror.reading.view import View
+from twinledger.portal.explorer import elements, words
+from twinledger.portal.explorer.acting import advice, forms
+from twinledger.portal.explorer.acting.confirmation import confirm
+from twinledger.portal.explorer.acting.uploads import FileField, Upload
+from twinledger.portal.explorer.dialogs import Dialog
+from twinledger.portal.explorer.elements import Tag
+from twinledger.portal.explorer.visit import Visit
+from twinledger.portal.signing.actions import agreements, twins
+from twinledger.portal.signing.signer import Result
+from twinledger.portal.web.headers import PICTURES
+from twinledger.twins.content.records import Content
+
+_PREVIEW: Final = """setTimeout(() => {
+    const file = document.querySelector(".q-dialog input[type=file]")?.beingSent;
+    if (file) getHtmlElement(%d)?.setAttribute("src", URL.createObjectURL(file));
+})"""
+
+
+def button(visit: Visit, alarm: RaisedAlarm) -> Tag:
+    """Adds the button that opens `close_alarm_form`."""
+    label = f"Close {alarm.name} of {alarm.twin_id}"
+    return elements.button("Close…", partial(close_alarm_form, visit, alarm), aria_label=label)
+
+
+async def close_alarm_form(visit: Visit, alarm: RaisedAlarm) -> None:
+    """Opens the form that closes an alarm and the earlier ones of its name, but no later one."""
+    title = f"Close {alarm.name} of {alarm.twin_id}"
+    dialog = Dialog(visit.overlay, title)
+    with dialog.body:
+        dialog.heading(title)
+        try:
+            own, owner = member_of(visit.identity), await visit.ask(_owner_if_open, alarm)
+        except LedgerError as error:
+            advice.problem(error)
+            return
+
+        async def submit(fields: forms.Fields) -> None:
+            await visit.ask(_owner_if_open, alarm)
+            readers = sorted({own} if fields.get("readers") == "own" else {own, owner})
+            await _confirm(visit, alarm, forms.one_line(fields.get("reason", "")), photo, readers)
+
+        elements.line(
+            f"This closes the alarm of {words.moment(alarm.time_us)} and earlier ones like it.",
+            "quiet",
+        )
+        with forms.form(submit, "stack closing"):
+            forms.reason_area("Note: what was done?")
+            elements.note("Every member's admins can read the note, and it can never be erased.")
+            photo = FileField(visit, "Photo (optional)", accept=",".join(PICTURES))
+            if own == owner:
+                elements.note(f"Only {own} can see the photo.")
+            else:
+                options = {"both": f"{owner} (the owner) and {own}", "own": f"only {own}"}
+                forms.select("Who can see the photo", "readers", options, "both")
+            forms.decision("Review", dialog.close)
+
+
+def _owner_if_open(view: View, alarm: RaisedAlarm) -> str:
+    if not queries.is_open(view, alarm):
+        raise LedgerError(Code.NO_OPEN_ALARM, f"{alarm.name} of {alarm.twin_id}")
+    return view.twin(alarm.twin_id).owner
+
+
+async def _confirm(
+    visit: Visit, alarm: RaisedAlarm, note: str, field: FileField, readers: list[str]
+) -> None:
+    async def finish(_result: Result) -> None:
+        field.release()
+        visit.overlay.clear()
+        await visit.refresh()
+
+    closing = alarm.twin_id, alarm.name, alarm.version, note
+    action, details = agreements.close_alarm(*closing), None
+    if photo := await field.read():
+        if photo.media_type not in PICTURES or not photo.content:
+            detail = f"{photo.name} is no photo; choose a JPEG, PNG, WebP, AVIF or GIF"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        action = twins.attach(
+            alarm.twin_id,
+            photo.content,
+            name=f"alarm-{alarm.version}.{photo.media_type.partition('/')[2]}",
+            media_type=photo.media_type,
+            readers=[f"member:{each}" for each in readers],
+            then=[operations.close_alarm(*closing)],
+        )
+        details = partial(preview, photo)
+    title = f"Close {alarm.name} of {alarm.twin_id}?"
+    await confirm(visit, title, action, verb="Close the alarm", then=finish, details=details)
+
+
+def preview(photo: Upload) -> None:
+    """Adds the photo that was chosen in the open form."""
+    with elements.line(classes="photo"):
+        picture = Tag("img", alt="The photo")
+        elements.note(f"{photo.name}, {words.size(len(photo.content))}")
+    picture.client.run_javascript(_PREVIEW % picture.id)
+
+
+def file_of(view: View, alarm: RaisedAlarm) -> Content | None:
+    """Returns the file that an alarm's closing attached just before it, if that may be known."""
+    if closing := alarm.closing:
+        with suppress_codes(Code.PRUNED, Code.UPDATE_NOT_FOUND):
+            update = history.of_version(view, alarm.twin_id, closing.version - 1).update
+            is_with_it = update.origin.transaction_id == closing.origin.transaction_id
+            if is_with_it and is_file(update.operation.put_content.path):
+                return contents.put_by(view, update)
+    return None

@@ -1,0 +1,291 @@
+"""The dialog that shows what would be signed. Only its button makes the mirror sign.
+
+The draft stays in the mirror's memory, and the browser sends nothing but the click. So neither a
+form that changes afterwards nor a repeated click can have anything else signed.
+"""
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import Final, TypeAlias
+
+from nicegui import background_tasks
+
+from twinledger.client.connection.failures import NoEffect
+from twinledger.client.records.approvals import SIGNATURES_MISSING
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.sending.transactions import OutcomeUnknown
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.receipt import EventKind
+from twinledger.portal.explorer import elements, words
+from twinledger.portal.explorer.acting import advice, forms, wording
+from twinledger.portal.explorer.dialogs import Dialog
+from twinledger.portal.explorer.elements import Tag
+from twinledger.portal.explorer.visit import Visit
+from twinledger.portal.signing import actions
+from twinledger.portal.signing.actions import Action
+from twinledger.portal.signing.drafts import Draft
+from twinledger.portal.signing.signer import Result, Signer
+from twinledger.portal.web.principals import signing_of
+
+Then: TypeAlias = Callable[[Result], Awaitable[object]]
+_PATIENCE_S: Final = 20.0
+"""The SDK tries for minutes. After this time the dialog says so, and can be closed."""
+_WAITS_FOR_THE_MIRROR: Final = 12
+_OUTCOMES: Final = {
+    EventKind.APPROVED: "Approval {} still waits for others.",
+    EventKind.APPROVAL_DECLINED: "Approval {} has ended, and nothing of it happens.",
+    EventKind.VOTED: "Your company's vote is counted. Proposal {} is still open.",
+    EventKind.PROPOSAL_PASSED: "Proposal {} has passed.",
+    EventKind.PROPOSAL_REJECTED: "Proposal {} is rejected: it cannot pass any more.",
+}
+
+_logger = logging.getLogger("twinledger.mirror.explorer.acting.confirmation")
+
+
+async def confirm(
+    visit: Visit,
+    title: str,
+    action: Action,
+    *,
+    verb: str = "Confirm",
+    then: Then | None = None,
+    details: Callable[[], object] | None = None,
+    within: str = "",
+) -> None:
+    """Opens the confirmation of an action, above a form's dialog if there is one.
+
+    Args:
+        visit: The page.
+        title: The dialog's title.
+        action: The action.
+        verb: The words on the button that signs.
+        then: Is awaited after success, once the mirror shows it; not if only an approval was asked
+            for. By default a form's dialog closes, and the page's parts reload.
+        details: Adds what the operations only refer to: a private value, a file, a proposal.
+        within: The time that a command's device has, from the moment of signing.
+    """
+    dialog = Dialog(visit.confirmation, title)
+    await _Confirmation(visit, dialog, title, verb, then, details, within).prepare(action)
+
+
+@dataclass(slots=True)
+class _Confirmation:
+    """One dialog, from the draft to the outcome. `_offered` is the draft that a click may sign."""
+
+    visit: Visit
+    dialog: Dialog
+    title: str
+    verb: str
+    then: Then | None
+    details: Callable[[], object] | None
+    within: str
+    _offered: Draft | None = field(default=None, init=False)
+    _attempt: "asyncio.Task[tuple[Signer, Result] | LedgerError] | None" = field(
+        default=None, init=False
+    )
+    _may_be_sent: bool = field(default=False, init=False)
+
+    async def prepare(self, action: Action, *, may_ask: bool = True) -> None:
+        with self._step(self.title):
+            elements.loading("what would be signed")
+        try:
+            with _failures_as_errors():
+                signer, actor = signing_of(self.visit.request)
+                draft = await signer.draft(actor, action)
+                models = await self.visit.ask(wording.vocabularies, draft.operations)
+                if self.dialog.is_open:
+                    self._offer(draft, models)
+        except LedgerError as error:
+            can_ask = may_ask and await self._can_ask(error, action)
+            reasons: list[str] = []
+            with suppress(LedgerError):
+                reasons = await self.visit.ask(advice.background, error)
+            if self.dialog.is_open:
+                self._refusal(error, action if can_ask else None, reasons)
+
+    @contextmanager
+    def _step(self, title: str, tone: str = "") -> Iterator[None]:
+        self._offered = None
+        with self.dialog.body.clear():
+            self.dialog.heading(title, tone)
+            yield
+
+    def _offer(self, draft: Draft, models: wording.Vocabularies) -> None:
+        with self._step(self.title):
+            with elements.line("You sign as "):
+                elements.text(words.authors([draft.identity]), "name")
+                elements.text(". The ledger keeps this for good.")
+            with _part("What you sign"):
+                wording.add_rows(
+                    row
+                    for each in draft.operations
+                    for row in wording.rows_of(each, models, self.within)
+                )
+                if self.details:
+                    self.details()
+                as_json = partial(wording.draft_json, within=self.within)
+                wording.add_exact(draft.operations, as_json=as_json)
+            if effects := draft.simulation and list(wording.effects_of(draft.simulation, models)):
+                with _part("What would change"):
+                    wording.add_rows(effects)
+            advice.warnings(draft.warnings)
+            with elements.line(classes="beside decision"):
+                elements.button(self.verb, partial(self._sign, draft), "button primary")
+                elements.button("Cancel", self.dialog.close)
+        self._offered = draft
+
+    async def _can_ask(self, error: LedgerError, action: Action) -> bool:
+        """Returns whether others could approve a refused action. That needs protocol 2."""
+        if error.code in SIGNATURES_MISSING:
+            with suppress(LedgerError), _failures_as_errors():
+                signer, actor = signing_of(self.visit.request)
+                await signer.draft(actor, actions.ask_approval(action, "a trial"))
+                return True
+        return False
+
+    def _refusal(self, error: LedgerError, askable: Action | None, reasons: list[str]) -> None:
+        async def ask(action: Action, fields: forms.Fields) -> None:
+            asking = actions.ask_approval(action, forms.one_line(fields.get("reason", "")))
+            following = replace(self, verb="Ask for approval", then=None)
+            await following.prepare(asking, may_ask=False)
+
+        with self._step(self.title):
+            if askable is None:
+                advice.problem(error)
+                for each in (*reasons, "Nothing was signed."):
+                    elements.line(each)
+                self._close_button("Back")
+                return
+            elements.line("You cannot do this alone, but you can ask for approval.", "name")
+            elements.note(f"{error.message} ({error.code})")
+            with forms.form(partial(ask, askable)):
+                forms.reason_area("Your reason, for those who are asked", required=True)
+                forms.decision("Ask for approval", self.dialog.close)
+
+    async def _sign(self, draft: Draft) -> None:
+        if self._offered is not draft or not self.dialog.is_open:
+            return
+        with self._step(self.title):
+            Tag("div", "loading", "Waiting for the ledger…", role="status")
+        self.dialog.hold(True)
+        self._attempt = attempt = self._attempt or background_tasks.create(self._submit(draft))
+        await asyncio.wait([attempt], timeout=_PATIENCE_S)
+        if self.dialog.body.is_deleted:
+            return
+        if not attempt.done():
+            self._unknown(draft, "The ledger has not answered yet.")
+            return
+        self._attempt, outcome = None, attempt.result()
+        if isinstance(outcome, LedgerError):
+            self._failure(draft, outcome)
+        else:
+            await self._finish(draft, *outcome)
+
+    async def _submit(self, draft: Draft) -> tuple[Signer, Result] | LedgerError:
+        try:
+            with _failures_as_errors():
+                signer, actor = signing_of(self.visit.request)
+                return signer, await signer.confirm(actor, draft)
+        except LedgerError as error:
+            return error
+
+    async def _finish(self, draft: Draft, signer: Signer, result: Result) -> None:
+        is_followed = await signer.followed(result.receipt)
+        if not self.dialog.body.is_deleted:
+            self._success(result, draft, is_followed=is_followed)
+        for _ in range(_WAITS_FOR_THE_MIRROR):
+            if is_followed or (is_followed := await signer.followed(result.receipt)):
+                await self._continue(result)
+                return
+
+    async def _continue(self, result: Result) -> None:
+        if self.visit.overlay.is_deleted:
+            return
+        with self.visit.confirmation:  # the button, in whose place a handler runs, is gone
+            if self.then:
+                await self.then(result)
+            else:
+                self.visit.overlay.clear()
+                await self.visit.refresh()
+
+    def _failure(self, draft: Draft, error: LedgerError) -> None:
+        # Once it may have been sent, only the ledger can say that it had no effect.
+        self._may_be_sent |= isinstance(error, OutcomeUnknown) or error.code is Code.INTERNAL
+        if self._may_be_sent and not isinstance(error, NoEffect):
+            self._unknown(draft, error.summary)
+            return
+        self.dialog.hold(False)
+        with self._step("Not done", "attention"):
+            advice.problem(error)
+            elements.line("Nothing was changed.")
+            self._close_button("Back")
+
+    def _unknown(self, draft: Draft, reason: str) -> None:
+        self.dialog.hold(False)
+        with self._step("It is not known yet whether this was done", "attention"):
+            elements.line("Do not enter it anew. Checking again is safe: it is done at most once.")
+            elements.note(reason)
+            with elements.line(classes="beside decision"):
+                elements.button("Check again", partial(self._sign, draft), "button primary")
+        self._offered = draft
+
+    def _success(self, result: Result, draft: Draft, *, is_followed: bool) -> None:
+        receipt = result.receipt
+        self.dialog.hold(False)
+        with self._step("Done", "proven" if is_followed else ""):
+            with elements.line("The ledger has recorded it in "):
+                elements.link("this transaction", f"/transactions/{receipt.transaction_id.hex()}")
+                elements.text(".")
+            _consequences(receipt)
+            advice.warnings(each for each in result.warnings if each not in draft.warnings)
+            if not is_followed:
+                elements.note("This mirror is behind, and does not show it yet.")
+            self._close_button("Continue")
+
+    def _close_button(self, label: str) -> None:
+        with elements.line(classes="beside decision"):
+            elements.button(label, self.dialog.close)
+
+
+def _consequences(receipt: TransactionReceipt) -> None:
+    """Adds what a transaction's success does not say: how its approval stands, and failed rules."""
+    for event in receipt.events:
+        if event.kind is EventKind.APPROVAL_ASKED:
+            with elements.line("Nothing changes until the others agree to "):
+                elements.approval_link(int(event.subject))
+                elements.text(".")
+        elif event.kind in _OUTCOMES and not receipt.approvals:
+            elements.line(_OUTCOMES[event.kind].format(event.subject))
+    for run in receipt.approvals:
+        if run.executed:
+            elements.line(f"Approval {run.number} is complete, and its changes are made.")
+        elif run.code in SIGNATURES_MISSING:
+            elements.line(f"Approval {run.number} still waits for others.")
+        else:
+            reason = f"The node gives the reason {run.code or 'none'}. It stays open."
+            elements.alarm(f"The changes of approval {run.number} could not be made.", reason)
+    failed = dict.fromkeys(each.rule for each in receipt.firings if each.failed)
+    elements.warnings(f"The rule {each} failed afterwards." for each in failed)
+
+
+@contextmanager
+def _part(title: str) -> Iterator[None]:
+    with Tag("section", "stack close part"):
+        Tag("h3", text=title)
+        yield
+
+
+@contextmanager
+def _failures_as_errors() -> Iterator[None]:
+    """Or the dialog would wait for ever."""
+    try:
+        yield
+    except LedgerError:
+        raise
+    except Exception as error:
+        _logger.exception("a confirmation failed")
+        raise LedgerError(Code.INTERNAL, "the mirror's log has the reason") from error

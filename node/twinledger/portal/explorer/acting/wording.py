@@ -1,0 +1,315 @@
+"""Operations and their effects for people: in the model's words, and with every value whole."""
+
+import json
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import groupby, islice, zip_longest
+from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
+
+from twinledger.client.operations import Change, Operation
+from twinledger.client.records.differences import Difference, DifferenceKind
+from twinledger.client.records.simulations import Simulation
+from twinledger.client.wire import from_message
+from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.ledger.json_form import operation_json, value_to_json
+from twinledger.mirror.reading import details
+from twinledger.mirror.reading.answers import Value
+from twinledger.mirror.reading.view import View
+from twinledger.portal.explorer import elements, viewer_zone, vocabulary, words
+from twinledger.portal.explorer.elements import Tag
+from twinledger.portal.explorer.vocabulary import PLAIN, Vocabulary
+from twinledger.proofs.wording import phrases
+from twinledger.proofs.wording.operations import describe, subject_phrase
+from twinledger.twins.operations.exposure import path_of
+
+Item = TypeVar("Item")
+Vocabularies: TypeAlias = Mapping[str, Vocabulary]
+"""The words of each twin's model, by the twin's id."""
+_AT_ONCE: Final = 25
+_UNFOLDED_MAX: Final = 300
+_TWINS_MAX: Final = 200
+"""The changes of further twins have their technical names."""
+_PRESENT_MAX: Final = 50
+_UNKNOWN: Final = (Code.TWIN_NOT_FOUND, Code.MODEL_NOT_FOUND, Code.BAD_TWIN_ID, Code.BAD_PATH)
+_CHANGING: Final = ("create_twin", "update_twin", "migrate_twin")
+
+
+class Row(NamedTuple):
+    """A sentence, or with a `value` its label."""
+
+    words: str
+    value: str | None = None
+
+
+def vocabularies(view: View, operations: Sequence[Operation]) -> Vocabularies:
+    """Returns the words for the twins that operations name, as far as they may be read."""
+    result: dict[str, Vocabulary] = {}
+    for each in (it for outer in operations for it in (outer, *outer.ask_approval.operations)):
+        message = getattr(each, each.WhichOneof("kind") or "update_twin")
+        twin_id = getattr(message, "twin_id", "") or getattr(message, "source_id", "")
+        if twin_id and twin_id not in result and len(result) < _TWINS_MAX:
+            result[twin_id] = PLAIN
+            with suppress_codes(*_UNKNOWN):
+                if model := getattr(message, "model", ""):
+                    result[twin_id] = vocabulary.of_model(view, model)
+                else:
+                    result[twin_id] = vocabulary.of_twin(view, twin_id)
+    return result
+
+
+def capital(sentence: str) -> str:
+    """Returns a sentence that begins with a capital."""
+    return sentence[:1].upper() + sentence[1:]
+
+
+def whole(model: Vocabulary, key: str, content: CanonicalValue) -> str:
+    """Returns a value with its unit or its name, of which nothing is rounded or left out."""
+    if isinstance(content, list | dict | bytes):
+        return json.dumps(value_to_json(content), ensure_ascii=False)
+    if isinstance(content, str) and not model.enum_name(key, content):
+        return f"“{content}”"
+    if isinstance(content, float) and float(f"{content:.15g}") != content:
+        return f"{content!r} {model.unit(key)}".rstrip()
+    return model.exact(key, content)
+
+
+def rows_of(operation: Operation, models: Vocabularies, within: str = "") -> Iterator[Row]:
+    """Yields an operation as a sentence in the imperative, and then the values that it carries.
+
+    `within`, such as `30 seconds`, stands for a command's deadline that is set only at signing.
+    """
+    kind = operation.WhichOneof("kind") or ""
+    if operation_json(operation) is None or not kind:
+        yield Row(f"{capital(describe(operation, done=False))}.")
+        return
+    if kind == "ask_approval":
+        yield from _asking(operation, models, within)
+        return
+    message, bare = getattr(operation, kind), Operation()
+    bare.CopyFrom(operation)
+    if kind in _CHANGING:
+        getattr(bare, kind).ClearField("changes")
+    lead = f"change {phrases.name(message.twin_id)}" if kind == "update_twin" else ""
+    sentence = lead + describe(bare, done=False)
+    if kind == "close_alarm":
+        sentence = (
+            f"close the alarm {phrases.name(message.name)} of {phrases.name(message.twin_id)}"
+        )
+        sentence += f", and earlier ones of that name (up to version {message.through_version})"
+    elif kind == "vote":
+        side = "for" if message.approve else "against"
+        sentence = f"cast one company's vote {side} proposal {message.proposal}"
+    elif kind == "send_command" and within:
+        start, _, end = sentence.rpartition(f"before {phrases.moment(message.deadline_us)}")
+        sentence = f"{start}within {within} of signing{end}"
+    for time_us in set(_times(message)):
+        sentence = sentence.replace(phrases.moment(time_us), _local_moment(time_us))
+    yield Row(f"{capital(sentence)}.")
+    twin_id = getattr(message, "twin_id", "") or getattr(message, "source_id", "")
+    yield from _values(kind, message, models.get(twin_id, PLAIN))
+
+
+def _times(message: Any) -> Iterator[int]:
+    """Yields the times in a message that its sentence may state."""
+    for field, content in message.ListFields():
+        items = content if isinstance(content, Sequence) else [content]
+        if field.name.endswith("_us"):
+            yield from (min(items), max(items))
+        elif field.message_type and field.message_type.name != "Value":
+            yield from (it for each in items if hasattr(each, "ListFields") for it in _times(each))
+
+
+def _local_moment(time_us: int) -> str:
+    if (local := viewer_zone.local(time_us)) is None:
+        return phrases.moment(time_us)
+    return f"{local.day} {local:%B %Y at %H:%M:%S} {viewer_zone.abbreviation(local)}"
+
+
+def rows_with_present(
+    view: View, operations: Sequence[Operation], limit: int | None = None
+) -> list[Row]:
+    """Returns the first rows of operations, with the readable values that they would replace."""
+    models, looked_up = vocabularies(view, operations), 0
+
+    def rows() -> Iterator[Row]:
+        nonlocal looked_up
+        for operation in operations:
+            twin_id, changes = operation.update_twin.twin_id, operation.update_twin.changes
+            first, *others = rows_of(operation, models)
+            yield first
+            for row, change in zip_longest(others, changes if others else ()):
+                looked_up += 1
+                present = None
+                if change is not None and looked_up <= _PRESENT_MAX:
+                    with suppress_codes(*_UNKNOWN):
+                        present = details.one_value(view.briefly(), twin_id, [path_of(change)])
+                if isinstance(present, Value):
+                    now = models.get(twin_id, PLAIN).exact(present.key, present.value)
+                    yield Row(row.words, f"{row.value} (now {now})")
+                else:
+                    yield row
+
+    return [*islice(rows(), limit)]
+
+
+def _asking(operation: Operation, models: Vocabularies, within: str) -> Iterator[Row]:
+    asked = operation.ask_approval
+    parties = phrases.listing(map(subject_phrase, asked.parties))
+    if asked.required != len(asked.parties):
+        parties = f"{asked.required} of {parties}"
+    yield Row(f"Ask {parties} to approve what follows. Nothing of it happens before that.")
+    yield Row("Reason", f"“{asked.reason}”")
+    yield Row("Open for", words.duration(asked.lifetime_us))
+    for each in asked.operations:
+        yield from rows_of(each, models, within)
+
+
+def _values(kind: str, message: Any, model: Vocabulary) -> Iterator[Row]:
+    if kind in _CHANGING:
+        yield from (_change(model, each) for each in message.changes)
+    elif kind == "record":
+        for batch in message.batches:
+            values = (*batch.doubles, *batch.ints, *map(from_message, batch.values))
+            for time_us, value in zip(batch.times_us, values, strict=False):
+                yield _sample(model, batch.series, time_us, value)
+    elif kind == "correct_samples":
+        yield from (
+            _sample(model, message.series, each.time_us, from_message(getattr(each, how)))
+            for each in message.changes
+            if (how := each.WhichOneof("change")) not in (None, "withdraw")
+        )
+    elif kind in ("send_command", "raise_event") and message.HasField("value"):
+        value = from_message(message.value)
+        exact, named = whole(PLAIN, "", value), model.argument(message.name, value)
+        is_plain = named in (exact, value) or not words.is_number(value)
+        yield Row(model.name(message.name), exact if is_plain else f"{named} ({exact})")
+    elif kind == "close_alarm" and message.reason:
+        yield Row("Note", f"“{message.reason}”")
+    elif kind == "relate" and message.HasField("properties"):
+        properties = whole(PLAIN, "", from_message(message.properties))
+        yield Row(model.relationship(message.name), properties)
+
+
+def _change(model: Vocabulary, change: Change) -> Row:
+    key, how = path_of(change), change.WhichOneof("change")
+    if how not in ("set", "increment"):
+        return Row(model.name(key), "removed")
+    text = whole(model, key, from_message(getattr(change, how)))
+    return Row(model.name(key), text if how == "set" else f"plus {text}")
+
+
+def _sample(model: Vocabulary, series: str, time_us: int, value: CanonicalValue) -> Row:
+    key = f"telemetry/{series}"
+    return Row(
+        f"{model.name(key)}, {words.moment(time_us, seconds=True)}", whole(model, key, value)
+    )
+
+
+def effects_of(simulation: Simulation, models: Vocabularies) -> Iterator[Row]:
+    """Yields how twins would differ, and which rules would fire."""
+    for twin_id, differences in simulation.differences.items():
+        for each in differences:
+            label, text = _difference(each, models.get(twin_id, PLAIN))
+            yield Row(f"{twin_id}: {label}", text)
+    for firing in simulation.receipt.firings:
+        outcome = "fail" if firing.failed else "act"
+        yield Row(f"The rule {firing.rule} would {outcome} on {firing.twin_id}.")
+
+
+def _difference(difference: Difference, model: Vocabulary) -> tuple[str, str]:
+    key, before, after = difference.key, difference.before, difference.after
+    section, _, path = key.partition("/")
+    if section == "relationship":
+        name, _, target = path.partition("/")
+        return f"{model.relationship(name)} {target}", difference.kind.value
+    if section == "content":
+        is_file = path.startswith("file/")
+        return (path.partition("/")[2] if is_file else model.name(path)), difference.kind.value
+    if section.startswith("command"):
+        return model.name(path.partition("/")[0]), f"request {difference.kind.value}"
+    if section not in ("reported", "desired") and isinstance(after, dict):  # a series
+        key = f"telemetry/{path}"
+        before, after = (
+            before.get("value") if isinstance(before, dict) else None,
+            after.get("value"),
+        )
+    label = model.name(key) if path else key
+    old, new = (whole(model, key, it) if path else words.value(it) for it in (before, after))
+    if difference.kind is DifferenceKind.REMOVED:
+        return label, f"{old} → removed"
+    return label, new if difference.kind is DifferenceKind.ADDED else f"{old} → {new}"
+
+
+def add_rows(rows: Iterable[Row]) -> None:
+    """Adds rows. Of very many only values are folded, so that no operation can hide behind them."""
+
+    def add(row: Row) -> None:
+        if row.value is None:
+            elements.line(row.words)
+        else:
+            with elements.fact(row.words):
+                elements.text(row.value, "value exact")
+
+    listed = list(rows)
+    runs = [(it, [*run]) for it, run in groupby(listed, lambda row: row.value is not None)]
+    share = max(1, _UNFOLDED_MAX // len(runs)) if len(listed) > _UNFOLDED_MAX else len(listed)
+    with elements.line(classes="rows"):
+        for are_values, run in runs:
+            count = share if are_values else len(run)
+            for row in run[:count]:
+                add(row)
+            if run[count:]:
+                _in_portions(run[count:], add, is_folded=True)
+
+
+def add_reason(reason: str, author: str = "") -> None:
+    """Adds somebody's own words, set apart so that they cannot pass for the page's."""
+    with elements.line(classes="quotation"):
+        if author:
+            elements.note(f"The reason of {words.authors([author])}")
+        elements.line(f"“{reason}”", "exact")
+
+
+def draft_json(operation: Operation, within: str = "") -> Any:
+    """Returns a draft's operation as JSON, with words for the fields that are set at signing."""
+    form = operation_json(operation)
+    for each in (form, *form.get("operations", ())) if form else ():
+        if each["operation"] == "put_content":
+            each["commitment"] = "(set at signing)"
+        elif each["operation"] == "send_command":
+            each["deadline_us"] = f"(within {within} of signing)" if within else "(set at signing)"
+    return form
+
+
+def add_exact(
+    operations: Sequence[Operation],
+    title: str = "The exact operations",
+    as_json: Callable[[Operation], Any] = operation_json,
+) -> None:
+    """Adds the fold-out with the operations as JSON."""
+    with Tag("details"):
+        Tag("summary", text=title)
+        _in_portions(
+            operations,
+            lambda it: Tag("pre", text=json.dumps(as_json(it), ensure_ascii=False)),
+        )
+
+
+def _in_portions(
+    items: Sequence[Item], add: Callable[[Item], object], *, is_folded: bool = False
+) -> None:
+    box, count = elements.line(classes="rows"), 0
+
+    def extend(portion: int = _AT_ONCE) -> None:
+        nonlocal count
+        with box:
+            for each in items[count : count + portion]:
+                add(each)
+        count += portion
+        if count < len(items):
+            more.write(f"Show more: {len(items) - count:,} are not shown yet")
+        else:
+            more.delete()
+
+    more = elements.button("", extend)
+    extend(0 if is_folded else _AT_ONCE)

@@ -1,0 +1,144 @@
+"""Turns a plot into what a chart draws, and into the sentences below it."""
+
+from collections.abc import Sequence
+from itertools import pairwise
+from statistics import median
+from typing import Final
+
+from twinledger.ledger.limits import SECOND_US
+from twinledger.ledger.untrusted import shortened
+from twinledger.mirror.reading.answers import Bucket, Chart, is_series
+from twinledger.mirror.reading.series.plots import Plot, Reading, Replaced
+from twinledger.portal.explorer import words
+from twinledger.portal.explorer.charts import Drawing, Extent, OldValue
+from twinledger.portal.explorer.vocabulary import Vocabulary
+from twinledger.proofs.wording.phrases import plural
+
+_GAP: Final = 5
+"""A pause of so many usual intervals is a gap in a series."""
+_NAME_MAX: Final = 24
+_HOLLOW_MAX: Final = 24
+"""More hollow dots would hide a band."""
+
+
+def of_plot(plot: Plot, model: Vocabulary) -> Drawing:
+    """Returns the readings if they are few, and else each bucket's least and greatest."""
+    chart = plot.chart
+
+    def extents(readings: Sequence[Reading]) -> list[Extent]:
+        return [Extent(r.time_us, r.number, r.number, sentence(chart, r, model)) for r in readings]
+
+    drawn = extents(plot.points) or [_of_bucket(chart, each, model) for each in chart.buckets]
+    runs, longest_us = list[list[Extent]](), gap_us(plot)
+    for each in drawn:
+        if not runs or (longest_us and each.time_us - runs[-1][-1].time_us > longest_us):
+            runs.append([])
+        runs[-1].append(each)
+    late = [] if plot.late == _count(chart) else [each for each in plot.marked if each.late]
+    if not plot.points:
+        late = late[:: len(late) // _HOLLOW_MAX + 1]
+    names = {}
+    if _has_codes(chart, model):
+        codes = {n for e in drawn for n in (e.low, e.high)} | {r.number for r in plot.marked}
+        names = {code: shortened(_value(chart, code, model), _NAME_MAX) for code in sorted(codes)}
+    irregular = extents([each for each in plot.marked if each.irregular])
+    stepped = bool(names) or not is_series(chart.key)
+    replaced = [
+        OldValue(each.change.time_us, each.old, *_old_words(chart, each, each.old, model))
+        for each in plot.replaced
+        if each.old is not None and (not names or each.old in names)
+    ]
+    return Drawing(runs, not plot.points, extents(late), irregular, names, stepped, replaced)
+
+
+def _old_words(chart: Chart, replaced: Replaced, old: float, model: Vocabulary) -> tuple[str, str]:
+    """Returns the label and the tooltip of a value that no longer counts."""
+    was, change = _value(chart, old, model), replaced.change
+    verb = "withdrawn" if change.withdrawn else "corrected"
+    when = words.moment(change.origin.block_time_us)
+    return f"was {was}", f"{was} for {_moment(change.time_us)} was {verb} {when}"
+
+
+def gap_us(plot: Plot) -> float | None:
+    """Returns the length from which a pause in a series is a gap.
+
+    A band has more readings than steps, so its usual interval is at most one step.
+    """
+    chart = plot.chart
+    if not (chart.buckets[1:] and is_series(chart.key)):
+        return None
+    times_us = dict.fromkeys(each.time_us for each in plot.points)
+    pauses_us = [later - earlier for earlier, later in pairwise(times_us)]
+    return _GAP * max(chart.every_us, median(pauses_us or [0]))
+
+
+def longest_gap(plot: Plot) -> tuple[int, int] | None:
+    """Returns the times between which a series has its longest gap; None if it has none."""
+    buckets, least_us = plot.chart.buckets, gap_us(plot)
+    pauses = [*pairwise(each.time_us for each in plot.points)] or [
+        (earlier.to_us, later.from_us) for earlier, later in pairwise(buckets)
+    ]
+    from_us, to_us = max(pauses, key=lambda each: each[1] - each[0], default=(0, 0))
+    return (from_us, to_us) if least_us and to_us - from_us > least_us else None
+
+
+def sentence(chart: Chart, reading: Reading, model: Vocabulary) -> str:
+    """Returns a reading with its time and, if it is marked, when and how it was recorded."""
+    text = f"{_value(chart, reading.number, model)} for {_moment(reading.time_us)}"
+    if reading.late or reading.irregular:
+        text += f", recorded {words.moment(reading.recorded_us)}"
+    if reading.repeated:
+        return f"{text}, when that time already had a value"
+    return f"{text}, after later readings" if reading.out_of_order else text
+
+
+def caption(plot: Plot, model: Vocabulary) -> str:
+    """Returns how many readings a plot has, how they are drawn, and how many were late."""
+    chart, count = plot.chart, _count(plot.chart)
+    text = plural(count, "reading")
+    if not _has_codes(chart, model):
+        low, high = min(b.min for b in chart.buckets), max(b.max for b in chart.buckets)
+        lowest = (
+            f"{words.number(low) if chart.unit else words.value(low)} to " if low < high else ""
+        )
+        text += f", {lowest}{words.value(high, chart.unit)}"
+    if chart.corrections:
+        text += f", after {plural(chart.corrections, 'correction')} (crosses mark old values)"
+    if not plot.points:
+        length = words.duration(chart.every_us)
+        if chart.every_us < SECOND_US:
+            length = f"{chart.every_us // 1000} ms"
+        text += f", drawn as a band from lowest to highest in steps of {length}"
+        if model.is_enum(chart.key):
+            text += ". Zoom in to see the values between them"
+    if not plot.examined:
+        return f"{text}. Zoom in to see all that came late or out of order."
+    if plot.late == count:
+        return f"{text}. {'All were' if count > 1 else 'It was'} recorded over a day late."
+    late = f" Recorded over a day late: {plot.late:,} (hollow dots)." if plot.late else ""
+    return f"{text}.{late}"
+
+
+def _count(chart: Chart) -> int:
+    return sum(each.count for each in chart.buckets)
+
+
+def _has_codes(chart: Chart, model: Vocabulary) -> bool:
+    return chart.boolean or model.is_enum(chart.key)
+
+
+def _value(chart: Chart, number: float, model: Vocabulary) -> str:
+    if chart.boolean:
+        return words.value(bool(number))
+    name = model.enum_name(chart.key, int(number)) if number == int(number) else ""
+    return name or words.exact(number, chart.unit)
+
+
+def _moment(time_us: int) -> str:
+    return words.moment(time_us, seconds=bool(time_us // SECOND_US % 60))
+
+
+def _of_bucket(chart: Chart, bucket: Bucket, model: Vocabulary) -> Extent:
+    ends = " to ".join(_value(chart, each, model) for each in sorted({bucket.min, bucket.max}))
+    tip = f"{ends} in {plural(bucket.count, 'reading')} from {_moment(bucket.from_us)}"
+    return Extent(bucket.from_us, bucket.min, bucket.max, tip)

@@ -1,0 +1,218 @@
+"""Turns a value into the texts of a form's fields, and the texts that were changed back."""
+
+import json
+import math
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from datetime import UTC, datetime, tzinfo
+from enum import Enum
+from typing import Final, NamedTuple, TypeAlias
+
+from twinledger.client.local_time import iso_time, zone_name
+from twinledger.exchange.tables.cells import numeral_of
+from twinledger.ledger import json_form
+from twinledger.ledger.canonical import INT_MAX, INT_MIN, CanonicalValue, Timestamp
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import excerpt
+from twinledger.portal.explorer.editing.shapes import Shape
+from twinledger.twins.models.standard import STANDARD
+
+TEXT_MAX: Final = 20_000
+NUMBERS: Final = ("double", "float", "integer", "long")
+
+
+class Absent(Enum):
+    """No value, which differs from null."""
+
+    VALUE = None
+
+
+ABSENT: Final = Absent.VALUE
+Maybe: TypeAlias = "CanonicalValue | Absent"
+
+
+class Locale(NamedTuple):
+    """The viewer's zone, and whether their language writes a decimal point."""
+
+    zone: tzinfo
+    has_decimal_point: bool
+
+
+class Leaf(NamedTuple):
+    """One field: its name in the form, its keys within the value, and its text as it was drawn."""
+
+    name: str
+    keys: tuple[str, ...]
+    shape: Shape
+    text: str
+
+
+class _UnreadableError(Exception):
+    """Its text continues a sentence that begins with what was typed."""
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """The fields of one value.
+
+    Attributes:
+        name: Begins the name of each field.
+        shape: The value's shape.
+        locale: How times and numbers are written.
+        drawn: The value with which the fields are filled.
+    """
+
+    name: str
+    shape: Shape
+    locale: Locale
+    drawn: Maybe = ABSENT
+
+    def leaves(self) -> list[Leaf]:
+        """Returns its fields. Raises TOO_LARGE for a value that a form cannot hold."""
+        leaves = [
+            Leaf(f"{self.name}.{number}", keys, shape, _text(shape, value, self.locale.zone))
+            for number, (keys, shape, value) in enumerate(_flat((), self.shape, self.drawn))
+        ]
+        if sum(len(each.text) for each in leaves) > TEXT_MAX:
+            raise LedgerError(Code.TOO_LARGE, f"{self.shape.label} is too long for a form")
+        return leaves
+
+    def read(self, fields: Mapping[str, str], newest: Maybe = ABSENT) -> Maybe:
+        """Returns `newest` with the fields that were changed; ABSENT if none was.
+
+        Raises:
+            LedgerError: BAD_VALUE, which names the field.
+        """
+        result, is_touched = newest, False
+        for leaf in self.leaves():
+            text = _with_plain_newlines(fields.get(leaf.name, leaf.text))
+            if text != leaf.text:
+                value = self._value(leaf, text, _at(self.drawn, leaf.keys))
+                result, is_touched = _with(result, leaf.keys, value), True
+        return result if is_touched else ABSENT
+
+    def _value(self, leaf: Leaf, text: str, old: Maybe) -> Maybe:
+        kind = leaf.shape.kind
+        if kind == "string" and (text or not leaf.keys):
+            return text
+        if not text.strip():
+            return ABSENT
+        try:
+            value = _parsed(leaf.shape, text.strip(), self.locale)
+            if kind in STANDARD and STANDARD[kind].fit(value) is None:
+                raise _UnreadableError(f"is not {STANDARD[kind].expected}")  # noqa: TRY301
+        except _UnreadableError as error:
+            detail = f"{excerpt(text)} in “{leaf.shape.label}” {error}"
+            raise LedgerError(Code.BAD_VALUE, detail) from None
+        if isinstance(value, Timestamp) and isinstance(old, str):
+            return value.isoformat()  # a model allows both, and programs may expect the one
+        return value
+
+
+def _flat(
+    keys: tuple[str, ...], shape: Shape, value: Maybe
+) -> Iterator[tuple[tuple[str, ...], Shape, Maybe]]:
+    if shape.kind != "object":
+        yield keys, shape, value
+    for name, inner in shape.fields.items():
+        yield from _flat((*keys, name), inner, _at(value, (name,)))
+
+
+def _at(value: Maybe, keys: tuple[str, ...]) -> Maybe:
+    for key in keys:
+        value = value.get(key, ABSENT) if isinstance(value, dict) else ABSENT
+    return value
+
+
+def _with(whole: Maybe, keys: tuple[str, ...], part: Maybe) -> Maybe:
+    """Returns a copy of a value in which one part is replaced or removed."""
+    if not keys:
+        return part
+    entries = dict(whole) if isinstance(whole, dict) else {}
+    inner = _with(entries.pop(keys[0], ABSENT), keys[1:], part)
+    return entries if inner is ABSENT else {**entries, keys[0]: inner}
+
+
+def _with_plain_newlines(text: str) -> str:
+    return re.sub(r"\r\n?", "\n", text)
+
+
+def _text(shape: Shape, value: Maybe, zone: tzinfo) -> str:
+    """Returns a text that a browser sends back unchanged; empty if the field cannot show it."""
+    if value is ABSENT:
+        return ""
+    match shape.kind:
+        case "json":
+            return json.dumps(json_form.value_to_json(value), ensure_ascii=False)
+        case "choice":
+            typed = [(type(each), each) for _, each in shape.choices]
+            return str(typed.index((type(value), value))) if (type(value), value) in typed else ""
+        case "dateTime":
+            return _clock_text(value, zone)
+        case kind if kind in NUMBERS:
+            return repr(value).removesuffix(".0") if type(value) in (int, float) else ""
+        case kind:
+            text = _with_plain_newlines(value) if isinstance(value, str) else ""
+            return text if kind != "date" or iso_time(text) else ""
+
+
+def _clock_text(value: CanonicalValue, zone: tzinfo) -> str:
+    try:
+        time = value.to_datetime() if isinstance(value, Timestamp) else iso_time(str(value).upper())
+        local = time and time.astimezone(zone).replace(tzinfo=None)
+    except OverflowError:
+        return ""
+    return local.isoformat(timespec="seconds" if local.second else "minutes") if local else ""
+
+
+def _parsed(shape: Shape, text: str, locale: Locale) -> CanonicalValue:
+    match shape.kind:
+        case "json":
+            try:
+                return json_form.value_from_json(json_form.parse(text))
+            except LedgerError as error:
+                raise _UnreadableError(f"is no JSON that can be stored: {error.detail}") from None
+        case "choice":
+            options = {str(number): each for number, (_, each) in enumerate(shape.choices)}
+            if text not in options:
+                raise _UnreadableError("is none of its options")
+            return options[text]
+        case "dateTime":
+            return _instant(text, locale.zone)
+        case "time":
+            return f"{text:0>5}:00" if re.fullmatch(r"\d?\d:\d\d", text) else text
+        case kind if kind in NUMBERS:
+            return _number(text, locale, is_whole=kind in ("integer", "long"))
+        case _:
+            return text
+
+
+def _number(text: str, locale: Locale, *, is_whole: bool) -> int | float:
+    numeral = numeral_of(text)
+    if numeral is None or numeral.unit:
+        raise _UnreadableError("is not a number like 12.5, without a unit")
+    readings = [numeral.value(mark) for mark in numeral.marks]
+    # Nobody writes 1.000 for one, whatever their browser's language.
+    is_decimal = locale.has_decimal_point and re.search(r"\.\d\d[1-9]$", numeral.digits)
+    if readings[0] != readings[-1] and not is_decimal:
+        thousands = re.sub("[.,]", "", numeral.digits) + numeral.exponent
+        decimals = f"{numeral.digits}0{numeral.exponent}"
+        advice = thousands if is_whole else f"{thousands}, or {decimals} for decimals"
+        raise _UnreadableError(f"may have thousands or decimals: write {advice}")
+    if is_whole and not (isinstance(readings[0], int) and INT_MIN <= readings[0] <= INT_MAX):
+        raise _UnreadableError("is not a whole number of at most 18 digits")
+    number = readings[0] if is_whole else float(str(readings[0]))
+    if not math.isfinite(number):
+        raise _UnreadableError("is too large")
+    return number
+
+
+def _instant(text: str, zone: tzinfo) -> Timestamp:
+    time = iso_time(text)
+    if time is None or time.tzinfo is not None:
+        raise _UnreadableError("is not a date and time like 2026-11-22T08:30")
+    first, second = (time.replace(tzinfo=zone, fold=fold) for fold in (0, 1))
+    if first.utcoffset() != second.utcoffset():
+        raise _UnreadableError(f"is a time that the clocks of {zone_name(zone)} skip or repeat")
+    return Timestamp((first - datetime.fromtimestamp(0, UTC)) // datetime.resolution)

@@ -1,0 +1,157 @@
+"""The options of an import as fields, and its messages with their labels in place of options."""
+
+import re
+import tempfile
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import fields
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+from twinledger.client.importing.plan import Choices, OnConflict
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.reading import open_table
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.portal.explorer import elements
+from twinledger.portal.explorer.acting import forms
+
+
+class _Option(NamedTuple):
+    label: str
+    example: str = ""
+    choices: Mapping[str, str] | None = None
+
+
+_YES: Final = {"": "No", "yes": "Yes"}
+_CONFLICTS: Final = {
+    "": "Stop",
+    "skip": "Keep what the ledger has",
+    "write": "Write: replace a property, add a second reading",
+}
+OPTIONS: Final = {
+    "twin": _Option("Twin", "pump-7"),
+    "twin_column": _Option("Column of twins"),
+    "id": _Option("Column of names in a register of twins"),
+    "zone": _Option("Time zone", "Europe/Berlin"),
+    "time": _Option("Columns of the time"),
+    "time_format": _Option("Time format", "dmy, mdy, s, ms, excel or %Y%m%d"),
+    "decimal": _Option("Decimal mark", "", {"": "Detect", "point": "point", "comma": "comma"}),
+    "series": _Option("Series"),
+    "series_column": _Option("Column of series"),
+    "value_column": _Option("Column of values"),
+    "column": _Option("Only these columns", "Temp, or Temp=temperature to rename it"),
+    "ignore": _Option("Columns to leave out"),
+    "text": _Option("Columns of texts"),
+    "number": _Option("Columns of numbers"),
+    "strip_units": _Option("Strip units", "", _YES),
+    "gap": _Option("Marks of a gap", "-9999"),
+    "quality": _Option("Column of qualities"),
+    "good": _Option("Good qualities"),
+    "model": _Option("Model of new twins"),
+    "model_column": _Option("Column of models"),
+    "relate": _Option("Relationships", "locatedIn=Room"),
+    "split": _Option("Separator of several targets"),
+    "source_column": _Option("Column of sources"),
+    "name_column": _Option("Column of relationship names"),
+    "target_column": _Option("Column of targets"),
+    "relationship": _Option("Name of all relationships"),
+    "sheet": _Option("Sheet"),
+    "encoding": _Option("Encoding", "cp1250"),
+    "separator": _Option("Separator of cells", "; or tab"),
+    "header_row": _Option("Line of the header", "3, or 0 if there is none"),
+    "on_conflict": _Option("On a conflict", "", _CONFLICTS),
+    "correct": _Option("Reason to correct conflicting readings"),
+    "skip_refused": _Option("Skip refused rows", "", _YES),
+    "create_missing": _Option("Create missing twins", "", _YES),
+    "public": _Option("Publish private names", "", _YES),
+    "allow_commands": _Option("Let old readings command machines", "", _YES),
+}
+TAGS: Final = "Table of tags"
+_LABELS: Final = {key: each.label for key, each in OPTIONS.items()} | {"tags": TAGS}
+_OF_TABLES: Final = {each.name: each.default for each in fields(TableMapping)}
+_OF_ONE_COLUMN: Final = {"id", "quality", *(key for key in OPTIONS if key.endswith("_column"))}
+_COLUMNS_MAX: Final = 200
+_MENTION: Final = re.compile(
+    r"(\badd )?(?<![\w-])--([a-z-]+)(?: (?:COL|NAME|FILE|TEXT|VALUE)\b(?!=))?"
+)
+_BEFORE_A_VALUE: Final = re.compile(r" (?!(?:with|or|and|as|for)\b)\S")
+
+
+def mentioned(texts: Iterable[str]) -> list[str]:
+    """Returns the options that some messages name."""
+    keys = (match[2].replace("-", "_") for text in texts for match in _MENTION.finditer(text))
+    return [key for key in dict.fromkeys(keys) if key in _LABELS]
+
+
+def in_words(message: str) -> str:
+    """Returns a message of the import that names fields instead of options."""
+    previous = ""
+
+    def label(match: re.Match[str]) -> str:
+        nonlocal previous
+        key, has_value = match[2].replace("-", "_"), _BEFORE_A_VALUE.match(message, match.end())
+        is_repetition, previous = key == previous, key
+        if key not in _LABELS:
+            return match[0]
+        if is_repetition and has_value and message[: match.start()].endswith((" or ", "such as ")):
+            return "\0"
+        if match[1]:
+            return f"set “{_LABELS[key]}”" + (" to" if has_value else "")
+        return f"“{_LABELS[key]}”"
+
+    return _MENTION.sub(label, message).replace("\0 ", "")
+
+
+def add_fields(keys: Collection[str], texts: forms.Fields, columns: Sequence[str] = ()) -> None:
+    """Adds the fields of some options, with what was entered before, and a table's columns."""
+    with elements.line(classes="options"):
+        for key in keys:
+            (label, example, choices), text = OPTIONS[key], texts.get(key, "")
+            example = example and f"such as {example}"
+            if columns and key in _OF_ONE_COLUMN:
+                choices = {"": "(none)"} | {each: each for each in (*columns, text) if each}
+            if choices:
+                forms.select(label, key, choices, text)
+            elif _OF_TABLES.get(key) == ():
+                forms.text_area(f"{label}, one a line", key, text, rows=2, placeholder=example)
+            else:
+                elements.field(label, key, text, placeholder=example, autocomplete="off")
+
+
+def columns_of(content: bytes, mapping: TableMapping) -> list[str]:
+    """Returns the headers of a table; none if it is no table or is very wide. It blocks."""
+    with tempfile.NamedTemporaryFile(prefix="twinledger-table-") as file, suppress(LedgerError):
+        file.write(content)
+        file.flush()
+        header = open_table(Path(file.name), "the table", mapping).header
+        return [*filter(None, header)] if len(header) <= _COLUMNS_MAX else []
+    return []
+
+
+def mapping_of(texts: forms.Fields) -> TableMapping:
+    """Returns the options for tables in a form's fields. None names a file."""
+    given: dict[str, Any] = {}
+    for key in OPTIONS.keys() & _OF_TABLES.keys():
+        if not (text := texts.get(key, "").strip()):
+            continue
+        if _OF_TABLES[key] == ():
+            given[key] = [line.strip() for line in text.splitlines() if line.strip()]
+        elif key == "header_row":
+            given[key] = int(text) if re.fullmatch("[0-9]{1,9}", text) else text
+        else:
+            given[key] = text == "yes" if key == "strip_units" else text
+    return TableMapping.of(given)
+
+
+def choices_of(texts: forms.Fields) -> Choices:
+    """Returns the other options in a form's fields. Raises BAD_REQUEST."""
+    if (on_conflict := texts.get("on_conflict", "")) not in _CONFLICTS:
+        raise LedgerError(Code.BAD_REQUEST, "--on-conflict has no such choice")
+    return Choices(
+        OnConflict(on_conflict or "stop"),
+        skip_refused=texts.get("skip_refused") == "yes",
+        create_missing=texts.get("create_missing") == "yes",
+        reason=forms.one_line(texts.get("correct", "")),
+        public=texts.get("public") == "yes",
+        allow_commands=texts.get("allow_commands") == "yes",
+    )

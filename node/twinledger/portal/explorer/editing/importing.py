@@ -1,0 +1,290 @@
+"""The page that imports a file: its options, its plan, and the run of exactly that plan."""
+
+import asyncio
+import logging
+import time
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from importlib.util import find_spec
+from typing import Final
+
+from nicegui import ui
+
+from twinledger.client.importing.plan import ImportResult
+from twinledger.exchange.tables.mapping import MAPPING_BYTES_MAX, TableMapping
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.portal.explorer import elements, frame, viewer_zone, words
+from twinledger.portal.explorer.acting import advice, forms
+from twinledger.portal.explorer.acting.uploads import FileField, Upload
+from twinledger.portal.explorer.editing import import_options, inputs
+from twinledger.portal.explorer.editing.import_options import OPTIONS, in_words
+from twinledger.portal.explorer.elements import Tag
+from twinledger.portal.explorer.visit import Visit
+from twinledger.portal.signing.imports import Planned, Source, imports_of
+from twinledger.portal.web.principals import signing_of
+from twinledger.proofs.wording.phrases import plural
+
+PATH: Final = "/import"
+FILE_BYTES_MAX: Final = 50_000_000
+_TAGS_BYTES_MAX: Final = 10_000_000
+_LINES_MAX: Final = 200
+_REPORTING_S: Final = 0.3
+_LIBRARIES: Final = {"xlsx": "python_calamine", "Parquet": "pyarrow", "AAS": "basyx"}
+_ADVICE: Final = {
+    Code.MISSING_EXTRA: "Ask the mirror's operator to install it, or save a table as CSV.",
+    Code.FILE_AMBIGUOUS: "Fill in the fields above, and show the plan again.",
+    Code.IMPORT_REFUSED: "Correct these rows in the file, or set “Skip refused rows”.",
+    Code.IMPORT_CONFLICT: "Check the time zone and the twin, or set “On a conflict”.",
+    Code.OLD_SAMPLES_WOULD_COMMAND: (
+        "Nothing was recorded. Have the owner disable the rule meanwhile, or set “Let old readings"
+        " command machines”."
+    ),
+    Code.IMPORT_INCOMPLETE: "Show the plan again: it has only what is missing.",
+    Code.CONFIRMATION_OUTDATED: "Nothing was recorded. Show the plan again.",
+}
+_DECIDING: Final = {
+    Code.IMPORT_REFUSED: ["skip_refused"],
+    Code.IMPORT_CONFLICT: ["on_conflict", "correct"],
+    Code.OLD_SAMPLES_WOULD_COMMAND: ["allow_commands"],
+}
+
+_logger = logging.getLogger("twinledger.mirror.explorer.editing.importing")
+
+
+async def show(visit: Visit) -> None:
+    """Fills the page."""
+    subtitle = "You see a plan first. What the ledger already has is skipped."
+    signing_of(visit.request)
+    frame.heading("Import", subtitle, above=frame.section("Twins"))
+    _ImportPage(visit)
+
+
+class _ImportPage:
+    """The form, and below it one of: progress, a plan, a result or an error."""
+
+    def __init__(self, visit: Visit) -> None:
+        self._visit, (signer, self._actor) = visit, signing_of(visit.request)
+        self._imports = imports_of(signer)
+        self._planned: Planned | None = None
+        self._asked: list[str] = []
+        self._columns: list[str] = []
+        self._has_zone = False
+        self._is_busy = False
+        self._reported_s = 0.0
+        with elements.card(classes="stack"):
+            form = forms.form(self._plan)
+        with form, Tag("fieldset", "stack plain") as self._fields:
+            self._file = FileField(visit, "File", bytes_max=FILE_BYTES_MAX, required=True)
+            elements.note(_formats())
+            self._questions = elements.line(classes="region")
+            with Tag("details") as self._more:
+                Tag("summary", text="More options")
+                with elements.line(classes="options"):
+                    self._mapping = FileField(visit, "Saved options", bytes_max=MAPPING_BYTES_MAX)
+                    self._tags = FileField(visit, import_options.TAGS, bytes_max=_TAGS_BYTES_MAX)
+                self._others = elements.line()
+            forms.decision("Show the plan")
+        form.on("input", self._withdraw_plan, [], throttle=0.5, trailing_events=False)
+        self._outcome = Tag("div", "region stack", tabindex=-1)
+        self._status = Tag("div", "quiet", role="status")
+        self._draw_options({}, [])
+        form.client.on_delete(self._forget)
+
+    def _draw_options(self, texts: forms.Fields, wanted: Iterable[str]) -> None:
+        """Draws the options that were asked for or are set, and folds the others away."""
+        self._asked = [*dict.fromkeys([*self._asked, *wanted])]
+        keys = [key for key in OPTIONS if key in self._asked or texts.get(key)]
+        if "tags" in self._asked and not keys:
+            self._more.set(open=True)
+        with self._questions.clear():
+            if keys:
+                import_options.add_fields(keys, texts, self._columns)
+            if keys and self._columns:
+                elements.note(f"The file's columns: {', '.join(self._columns)}")
+            if "zone" in keys:
+                zone = viewer_zone.current().key
+                elements.note(f"Your browser's time zone is {zone}. Check that it is the file's.")
+        with self._others.clear():
+            import_options.add_fields([key for key in OPTIONS if key not in keys], texts)
+
+    def _forget(self) -> None:
+        if self._planned:
+            self._imports.discard(self._planned)
+        self._planned = None
+
+    def _withdraw_plan(self) -> None:
+        """A plan must not stand beside options for which it was not made."""
+        if self._planned and not self._is_busy:
+            self._forget()
+            self._outcome.clear()
+
+    @contextmanager
+    def _working(self, texts: forms.Fields) -> Iterator[None]:
+        """Locks the form meanwhile, and shows an error with the fields that it names."""
+        self._is_busy = True
+        self._fields.set(disabled=True)
+        self._outcome.clear()
+        try:
+            yield
+        except LedgerError as error:
+            self._fail(texts, error)
+        except Exception:
+            _logger.exception("an import failed")
+            self._fail(texts, LedgerError(Code.INTERNAL, "the mirror's log has the reason"))
+        finally:
+            self._is_busy = False
+            if not self._outcome.is_deleted:
+                self._fields.set(disabled=None)
+                self._status.write("")
+                self._outcome.client.run_javascript(f"getHtmlElement({self._outcome.id}).focus()")
+
+    def _fail(self, texts: forms.Fields, error: LedgerError) -> None:
+        if not self._outcome.is_deleted:
+            wanted = import_options.mentioned([error.detail])
+            if error.code is Code.FILE_AMBIGUOUS and "zone" in wanted and not self._has_zone:
+                texts = {**texts, "zone": viewer_zone.current().key}
+            self._draw_options(texts, wanted)
+            with self._outcome.clear():
+                _problem(error)
+
+    def _report(self, stage: str, done: int, total: int) -> None:
+        if time.monotonic() - self._reported_s >= _REPORTING_S and not self._status.is_deleted:
+            self._reported_s = time.monotonic()
+            self._status.write(f"{stage}… {done:,}" + (f" of {total:,}" if total else ""))
+
+    async def _plan(self, texts: forms.Fields) -> None:
+        if self._is_busy:
+            return
+        self._forget()
+        with self._working(texts):
+            file, saved = await self._file.read(), await self._mapping.read()
+            if file is None:
+                raise inputs.missing("choose a file")
+            mapping = TableMapping.parse(saved.content, saved.name) if saved else TableMapping()
+            mapping = mapping.merged(import_options.mapping_of(texts))
+            self._has_zone, self._columns = bool(mapping.zone), []
+            try:
+                self._planned = await self._imports.plan(
+                    self._actor,
+                    _source(file),
+                    mapping,
+                    import_options.choices_of(texts),
+                    tags=_source(tags) if (tags := await self._tags.read()) else None,
+                    progress=self._report,
+                )
+            except LedgerError as error:
+                if error.code is Code.FILE_AMBIGUOUS:
+                    read = partial(import_options.columns_of, file.content, mapping)
+                    self._columns = await asyncio.to_thread(read)
+                raise
+            if self._outcome.is_deleted:
+                self._forget()
+            else:
+                self._draw_plan(self._planned, texts, mapping)
+
+    def _draw_plan(self, planned: Planned, texts: forms.Fields, mapping: TableMapping) -> None:
+        plan, obstacle = planned.plan, planned.obstacle
+        causes = [each.cause for each in (*plan.refusals, *plan.conflicts)]
+        deciding = _DECIDING.get(obstacle.code, []) if obstacle else []
+        self._draw_options(texts, [*import_options.mentioned([*causes, *plan.notes]), *deciding])
+        with self._outcome, elements.card("The plan", classes="stack"):
+            _lines(str(plan).splitlines())
+            if obstacle:
+                _problem(obstacle)
+            elif not plan.new.total:
+                elements.line("There is nothing to record.", "name")
+            else:
+                signer = words.authors([self._actor.identity])
+                elements.line(f"You sign as {signer}. The ledger keeps this for good.")
+            with elements.line(classes="beside decision"):
+                if plan.new.total and not obstacle:
+                    run = partial(self._run, planned, texts)
+                    elements.button(f"Record {plan.new}", run, "button primary")
+                if plan.refusals or plan.conflicts:
+                    download = partial(self._download_rows, planned, texts)
+                    elements.button("Download the rows left out", download)
+                if mapping.given():
+                    save = partial(ui.download.content, mapping.to_toml(), "mapping.toml")
+                    elements.button("Save the options", save)
+
+    async def _download_rows(self, planned: Planned, texts: forms.Fields) -> None:
+        try:
+            rows = await self._imports.refused_rows(self._actor, planned)
+        except LedgerError as error:
+            self._fail(texts, error)
+        else:
+            ui.download.content(rows, "refused.csv")
+
+    async def _run(self, planned: Planned, texts: forms.Fields) -> None:
+        if self._is_busy or self._planned is not planned:
+            return
+        self._planned = None  # it goes on if the page is closed
+        with self._working(texts):
+            with self._outcome, elements.card("Recording", classes="stack"):
+                elements.line("It goes on if you leave this page.")
+                with elements.line(classes="beside decision"):
+                    elements.button("Stop", partial(self._imports.discard, planned))
+            result = await self._imports.run(self._actor, planned, self._report)
+            self._file.release()
+            if not self._outcome.is_deleted:
+                with self._outcome.clear():
+                    _result(result)
+
+
+def _source(upload: Upload) -> Source:
+    return Source(upload.name, upload.content)
+
+
+def _formats() -> str:
+    """Returns the formats that this installation reads, and how to get the others."""
+    missing = [name for name, library in _LIBRARIES.items() if find_spec(library) is None]
+    tables = ", ".join(each for each in ("CSV", "xlsx", "Parquet") if each not in missing)
+    others = " or Ditto" if "AAS" in missing else ", Ditto or AAS"
+    offer = (
+        f"A table ({tables}), DTDL, a file of Azure Digital Twins{others}, or an export, of up to"
+        f" {words.size(FILE_BYTES_MAX)}."
+    )
+    hint = f" The mirror's operator can add other formats ({', '.join(missing)})"
+    return f"{offer}{hint} with the extra exchange." if missing else offer
+
+
+def _problem(error: LedgerError) -> None:
+    step = _ADVICE.get(error.code) or advice.next_step(error)
+    if error.code is Code.MISSING_EXTRA:  # its message has a command for the operator's machine
+        error = LedgerError(error.code, "this file needs the extra exchange")
+    if error.code is not Code.FILE_AMBIGUOUS:
+        elements.alarm(in_words(error.message), f"{step} ({error.code})")
+        return
+    with Tag("div", "alarm attention", role="alert"):
+        elements.line("The file can be read in more than one way.", "name")
+        with Tag("ul"):
+            for each in error.detail.split(". Also, "):
+                Tag("li", text=in_words(each))
+        elements.line(f"{step} ({error.code})")
+
+
+def _lines(lines: list[str]) -> None:
+    with elements.line(classes="plan"):
+        for each in lines[:_LINES_MAX]:
+            elements.line(in_words(each))
+        if rest := lines[_LINES_MAX:]:
+            with Tag("details"):
+                Tag("summary", text=plural(len(rest), "more line"))
+                elements.line(" · ".join(map(in_words, rest)))
+
+
+def _result(result: ImportResult) -> None:
+    with elements.card("Done", classes="stack"):
+        with elements.line(f"Recorded {result.recorded}"):
+            if result.transactions:
+                elements.text(f", in {plural(result.transactions, 'transaction')} up to ")
+                elements.block_link(result.height)
+            elements.text(".")
+        for each in result.firings:
+            elements.line(each.sentence(is_done=True))
+        if result.rejections:
+            elements.alarm("The ledger rejected a part of it.")
+            _lines([*map(str, result.rejections)])
+        with elements.line():
+            elements.link("Show the twins", "/twins")

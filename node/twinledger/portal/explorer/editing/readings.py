@@ -1,0 +1,111 @@
+"""The form that corrects or withdraws a reading, after one was chosen from its series."""
+
+from dataclasses import replace
+from functools import partial
+from typing import Final
+
+from twinledger.client.sending.consent import Consent
+from twinledger.ledger.canonical import Timestamp
+from twinledger.mirror.reading.answers import Sample
+from twinledger.mirror.reading.series import plots, samples
+from twinledger.mirror.reading.view import View
+from twinledger.portal.explorer import elements, vocabulary, words
+from twinledger.portal.explorer.acting import forms, wording
+from twinledger.portal.explorer.acting.confirmation import confirm
+from twinledger.portal.explorer.editing import inputs
+from twinledger.portal.explorer.editing.entries import ABSENT, Entry
+from twinledger.portal.explorer.editing.shapes import Shape, Shapes
+from twinledger.portal.explorer.visit import Region, Visit
+from twinledger.portal.explorer.vocabulary import Vocabulary
+from twinledger.portal.signing.actions import twins as actions
+
+_LISTED: Final = 8
+_ALLOW: Final = "allow_commands"
+_ALLOW_LABEL: Final = "If a rule would command a machine"
+
+
+def _listed(view: View, twin_id: str, key: str, from_us: int | None) -> list[Sample]:
+    """Returns the readings from a time on, or else the newest with the last one first."""
+    first_us = plots.time_of_recent(view, twin_id, key, _LISTED) if from_us is None else from_us
+    # Several readings may share the first time.
+    limit = _LISTED * (4 if from_us is None else 1)
+    items = samples.page(view, twin_id, key, from_us=first_us, limit=limit).items
+    return [*reversed(items)] if from_us is None else [*items]
+
+
+async def open_list(visit: Visit, twin_id: str, key: str) -> None:
+    """Opens the list of a series' readings, each with a button to correct it."""
+    start = Entry("from", Shape("dateTime", "Earlier readings, from"), inputs.locale_of(visit))
+    from_us: int | None = None
+
+    async def search(fields: forms.Fields) -> None:
+        nonlocal from_us
+        time = start.read(fields)
+        from_us = time.us if isinstance(time, Timestamp) else None
+        await listing.reload()
+
+    with inputs.dialog(visit, f"Correct a reading of {twin_id}"):
+        model = await visit.ask(vocabulary.of_twin, twin_id)
+        elements.line(f"Which reading of {model.name(key)} is wrong?")
+        listing = Region(
+            "readings",
+            lambda: visit.ask(_listed, twin_id, key, from_us),
+            partial(_draw, visit, twin_id, key, model),
+            "",
+        )
+        with forms.form(search, "filters"):
+            inputs.add(start)
+            forms.submit_button("Show", "button")
+        await listing.reload()
+
+
+def _text(model: Vocabulary, key: str, sample: Sample) -> str:
+    """Returns a reading in the unit that it was recorded in."""
+    if sample.unit != model.unit(key):
+        return words.exact(sample.value, sample.unit)
+    return model.exact(key, sample.value)
+
+
+def _draw(visit: Visit, twin_id: str, key: str, model: Vocabulary, listed: list[Sample]) -> None:
+    if not listed:
+        elements.empty("There are no readings from that time on.")
+    for sample in listed:
+        when, text = words.moment(sample.time_us, seconds=True), _text(model, key, sample)
+        with elements.line(classes="entry"):
+            with elements.line(classes="grows"):
+                elements.line(text, "value")
+                elements.note(f"{when}, by {words.authors(sample.authors)}")
+            open_it = partial(_open_form, visit, twin_id, key, model, sample)
+            elements.button("Correct", open_it, aria_label=f"Correct {text} of {when}")
+
+
+def _open_form(visit: Visit, twin_id: str, key: str, model: Vocabulary, sample: Sample) -> None:
+    when, shapes = words.moment(sample.time_us, seconds=True), Shapes(model)
+    shape = shapes.of_key(key) or shapes.of_value(sample.value, model.name(key))
+    entry = Entry("value", replace(shape, unit=sample.unit), inputs.locale_of(visit), sample.value)
+
+    async def submit(fields: forms.Fields) -> None:
+        is_withdrawn = "withdraw" in fields
+        value = None if is_withdrawn else entry.read(fields, sample.value)
+        if value is ABSENT:
+            raise inputs.missing("enter the right value, or withdraw the reading")
+        if not (reason := forms.one_line(fields.get("reason", ""))):
+            raise inputs.missing("give a reason")
+        reading = twin_id, key.partition("/")[2], Timestamp(sample.time_us), value
+        action = actions.correct(*reading, reason=reason, old=sample.value, withdrawn=is_withdrawn)
+        action = replace(action, consent=Consent(allow_commands=fields.get(_ALLOW) == "yes"))
+        verb = "Withdraw" if is_withdrawn else "Correct"
+        rows = [wording.Row(f"Recorded for {when}", _text(model, key, sample))]
+        details = partial(wording.add_rows, rows)
+        await confirm(visit, f"{verb} a reading of {twin_id}", action, verb=verb, details=details)
+
+    with inputs.dialog(visit, f"Correct a reading of {twin_id}"):
+        elements.line(f"{model.name(key)} was {_text(model, key, sample)} on {when}.")
+        with forms.form(submit):
+            inputs.add(entry)
+            forms.reason_area("Reason", required=True)
+            elements.note("The old value stays in the history, with your name and your reason.")
+            forms.select(_ALLOW_LABEL, _ALLOW, {"": "Stop", "yes": "Go on: it acts today"}, "")
+            with elements.line(classes="beside decision"):
+                forms.submit_button("Review")
+                forms.submit_button("Withdraw it instead", "button", name="withdraw", value="yes")

@@ -1,0 +1,70 @@
+"""The buttons with which a twin's page opens the forms, and the form that hands a twin over."""
+
+from functools import partial
+
+from twinledger.mirror.reading import consortium
+from twinledger.mirror.reading.answers import is_series
+from twinledger.mirror.reading.view import View
+from twinledger.portal.explorer import elements
+from twinledger.portal.explorer.acting import forms
+from twinledger.portal.explorer.acting.confirmation import confirm
+from twinledger.portal.explorer.editing import commands, inputs, notes, readings, values
+from twinledger.portal.explorer.editing.rights import Rights
+from twinledger.portal.explorer.elements import Tag
+from twinledger.portal.explorer.visit import Visit
+from twinledger.portal.explorer.vocabulary import Vocabulary
+from twinledger.portal.signing.actions import ask_approval
+from twinledger.portal.signing.actions.twins import transfer
+from twinledger.twins.access_rules import Permission
+
+
+def buttons(visit: Visit, twin_id: str, model: Vocabulary, allowed: Rights) -> None:
+    """Adds the buttons that concern the whole twin, if there are any."""
+    may_write = allowed.allow_some(Permission.WRITE, "reported", "desired", "telemetry")
+    offers = (
+        ("Add a note or a photo", notes.open_form, allowed.allow(Permission.WRITE, "file")),
+        ("Add a value", values.open_addition, may_write),
+        ("Send a command", commands.open_form, commands.offered(model, allowed)),
+        ("Hand over", _open_handover, allowed.allow(Permission.TRANSFER, "")),
+    )
+    if any(is_allowed for *_, is_allowed in offers):
+        with Tag("div", "beside", role="group", aria_label="Change this twin"):
+            for label, open_form, is_allowed in offers:
+                if is_allowed:
+                    elements.button(label, partial(open_form, visit, twin_id))
+
+
+def value_button(visit: Visit, twin_id: str, model: Vocabulary, allowed: Rights, key: str) -> None:
+    """Adds Change to a property, or Correct to a series, for somebody who may do that."""
+    label, permission, open_form = "Change", Permission.WRITE, values.open_change
+    if is_series(key):
+        label, permission, open_form = "Correct", Permission.CORRECT, readings.open_list
+    if allowed.allow(permission, key):
+        action = partial(open_form, visit, twin_id, key)
+        elements.button(label, action, "button edit", aria_label=f"{label} {model.name(key)}")
+
+
+def _other_members(view: View, twin_id: str) -> dict[str, str]:
+    owner = view.twin(twin_id).owner
+    return {it.name: it.name for it in consortium.current(view).members if it.name != owner}
+
+
+async def _open_handover(visit: Visit, twin_id: str) -> None:
+    async def submit(fields: forms.Fields) -> None:
+        member, reason = fields.get("member", ""), forms.one_line(fields.get("reason", ""))
+        if member not in members or not reason:
+            raise inputs.missing("choose the new owner, and give a reason")
+        action = ask_approval(transfer(twin_id, member), reason)
+        await confirm(visit, f"Hand {twin_id} over to {member}", action, verb="Offer it")
+
+    with inputs.dialog(visit, f"Hand over {twin_id}"):
+        if not (members := await visit.ask(_other_members, twin_id)):
+            elements.empty("There is no other member.")
+            return
+        with inputs.form(submit):
+            forms.select("New owner", "member", {"": "(choose)", **members}).set(required=True)
+            forms.reason_area("Reason", required=True)
+            elements.note(
+                "The owner changes once the other member has approved. That ends the twin's public"
+                " page, if it has one. Private values and files keep their readers."
+            )

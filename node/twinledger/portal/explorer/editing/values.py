@@ -1,0 +1,186 @@
+"""The forms that change a property, set a new one, or record a reading."""
+
+from functools import partial
+from typing import Final, NamedTuple
+
+from twinledger.client import operations
+from twinledger.client.content.private_paths import overlap
+from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import escape_path
+from twinledger.ledger.names import Section
+from twinledger.ledger.untrusted import shortened
+from twinledger.mirror.reading import contents, twins
+from twinledger.mirror.reading.answers import TwinDetail, is_series
+from twinledger.mirror.reading.view import View
+from twinledger.portal.explorer import elements, vocabulary, words
+from twinledger.portal.explorer.acting import forms, wording
+from twinledger.portal.explorer.acting.confirmation import confirm
+from twinledger.portal.explorer.editing import inputs, rights
+from twinledger.portal.explorer.editing.entries import ABSENT, Maybe
+from twinledger.portal.explorer.editing.notes import audience_text
+from twinledger.portal.explorer.editing.shapes import Shapes
+from twinledger.portal.explorer.visit import Visit
+from twinledger.portal.explorer.vocabulary import Vocabulary
+from twinledger.portal.signing.actions import twins as actions
+from twinledger.twins.access_rules import Permission
+from twinledger.twins.content.records import Content
+
+_OPTIONS_MAX: Final = 500
+_QUOTED_MAX: Final = 500
+_SECTIONS: Final = {
+    "reported": "A property",
+    "desired": "A desired value",
+    "telemetry": "A reading",
+}
+
+
+class Stored(NamedTuple):
+    """A key as the mirror has it.
+
+    Attributes:
+        value: Its value; ABSENT also for a private one that the viewer does not get.
+        private: Its record, if it is private.
+        mark: Differs once somebody has changed it; see `actions.mark_of`.
+    """
+
+    value: Maybe
+    private: Content | None
+    mark: frozenset[object]
+
+
+_NOTHING: Final = Stored(ABSENT, None, frozenset())
+
+
+def _load(view: View, twin_id: str) -> tuple[TwinDetail, Vocabulary, rights.Rights]:
+    return (
+        twins.get(view, twin_id),
+        vocabulary.of_twin(view, twin_id),
+        rights.on_twin(view, twin_id),
+    )
+
+
+async def _stored(visit: Visit, twin: TwinDetail, key: str) -> Stored:
+    public = {each.key: each.value for each in twin.properties}
+    mark = actions.mark_of(key, public, twin.contents)
+    private = next((each for each in twin.contents if each.path == key), None)
+    if private is None or (private.erased and key in public):
+        return Stored(public.get(key, ABSENT), None, mark)
+    (opened,) = await contents.open_all(visit.mirror, visit.identity, [private])
+    return Stored(ABSENT if opened.refusal else opened.value, private, mark)
+
+
+async def open_change(visit: Visit, twin_id: str, key: str) -> None:
+    """Opens the form for a property that the twin has."""
+    with inputs.dialog(visit, f"Change a value of {twin_id}"):
+        twin, model, _ = await visit.ask(_load, twin_id)
+        _ValueForm(visit, twin, model, key, await _stored(visit, twin, key))
+
+
+async def open_addition(visit: Visit, twin_id: str) -> None:
+    """Opens the form for a property that the twin lacks, or for a new reading."""
+    with inputs.dialog(visit, f"Add a value to {twin_id}"):
+        twin, model, allowed = await visit.ask(_load, twin_id)
+
+        def draw(key: str) -> None:
+            _ValueForm(visit, twin, model, key, _NOTHING)
+
+        keys = [each for each in _addable(twin, model) if allowed.allow(Permission.WRITE, each)]
+        options = {
+            key: f"{model.name(key)} (a new reading)" if is_series(key) else model.name(key)
+            for key in keys[:_OPTIONS_MAX]
+        }
+        if not model.parts:
+            allows = partial(allowed.allow_some, Permission.WRITE)
+            sections = {key: f"{x} with a new name" for key, x in _SECTIONS.items() if allows(key)}
+            options = sections | options
+        if options:
+            inputs.chooser("Value", options, next(iter(options)), draw)
+        else:
+            elements.empty("It has all values that you may add.", "Change one under Values.")
+
+
+def _addable(twin: TwinDetail, model: Vocabulary) -> list[str]:
+    """Returns the keys of the model that are not set, and those of all series."""
+    taken = [*(each.key for each in twin.properties), *(each.path for each in twin.contents)]
+    keys = [each.last.key for each in twin.series] if not model.parts else []
+    for path, part in model.parts.items():
+        if part.kind == "telemetry":
+            keys.append(f"telemetry/{path}")
+        elif part.kind == "property":
+            for section in ("reported", "desired")[: 1 + part.content.property.writable]:
+                key = f"{section}/{path}"
+                is_taken = any(overlap(key, each) for each in taken)
+                keys += [f"{key}/{name}" for name in model.fields(key)] if is_taken else [key]
+    return [key for key in keys if not any(overlap(key, each) for each in taken)]
+
+
+class _ValueForm:
+    """The form of one key. If that is only a section, the form asks for the name."""
+
+    def __init__(
+        self, visit: Visit, twin: TwinDetail, model: Vocabulary, key: str, stored: Stored
+    ) -> None:
+        self._visit, self._id, self._model = visit, twin.id, model
+        self._key, self._drawn, self._seen = key, stored, {key: stored}
+        shapes, label = Shapes(model), "Its value" if key in _SECTIONS else model.name(key)
+        shape = shapes.of_key(key)
+        if shape is None and is_series(key) and key in twin.values:
+            shape = shapes.of_value(twin.values[key].value, label)
+        with inputs.form(self._submit):
+            if key in _SECTIONS:
+                elements.field("Name", "name", required=True, autocomplete="off")
+            self._input = inputs.ValueInput(visit, label, shape, stored.value)
+            if stored.private:
+                elements.line(f"It stays private. {audience_text(stored.private.readers)}")
+            elif not stored.mark and not key.startswith("telemetry"):
+                own = visit.identity.partition("/")[0]
+                options = {"": "Everybody who may read the twin", "own": f"Private: only {own}"}
+                # A desired price says as much as the private, reported one.
+                paths = [it.path.partition("/")[2] for it in twin.contents]
+                has_private = any(overlap(it, key.partition("/")[2]) for it in paths)
+                forms.select("Who can read it", "readers", options, "own" if has_private else "")
+        if stored.value is not ABSENT and not stored.private:
+            with elements.line(classes="beside"):
+                elements.button("Remove this value…", self._remove)
+
+    async def _remove(self) -> None:
+        section, _, path = self._key.partition("/")
+        update = actions.update(self._id, [operations.delete_property(path, Section(section))])
+        mark = self._seen.get(self._key, self._drawn).mark
+        action = actions.if_unchanged(update, self._id, self._key, mark)
+        await confirm(self._visit, f"Remove a value of {self._id}", action, verb="Remove")
+
+    async def _submit(self, fields: forms.Fields) -> None:
+        key = self._key
+        if key in _SECTIONS:
+            key += "/" + escape_path(fields.get("name", "").strip())
+        value = self._input.read(fields, self._seen.get(key, _NOTHING).value)
+        if value is ABSENT:
+            other = "enter another value" + ("" if self._drawn.private else ", or remove this one")
+            raise inputs.missing(other if self._drawn.mark else "enter a value")
+        section, _, path = key.partition("/")
+        if is_series(key):
+            action = actions.record(self._id, {path: [(Timestamp(words.now_us()), value)]})
+            await confirm(self._visit, f"Record a reading of {self._id}", action, verb="Record")
+            return
+        stored = await self._unchanged(key)
+        is_private = bool(stored.private or self._drawn.private or fields.get("readers"))
+        changes = [operations.set_property(path, value, Section(section))]
+        # Without named readers it keeps those that it has, and a new one is for the own member.
+        update = actions.update(self._id, changes, readers=() if is_private else None)
+        action = actions.if_unchanged(update, self._id, key, stored.mark)
+        row = wording.Row(self._model.name(key), wording.whole(self._model, key, value))
+        details = partial(wording.add_rows, [row]) if is_private else None
+        await confirm(self._visit, f"Change {self._id}", action, verb="Save", details=details)
+
+    async def _unchanged(self, key: str) -> Stored:
+        """Returns a key as it is now. Raises VALUE_CHANGED once for each change by others."""
+        newest = await _stored(self._visit, await self._visit.ask(twins.get, self._id), key)
+        seen, self._seen = self._seen.get(key, _NOTHING), {key: newest}
+        if newest.mark != seen.mark:
+            now = "different"
+            if newest.value is not ABSENT:
+                now = shortened(wording.whole(self._model, key, newest.value), _QUOTED_MAX)
+            raise LedgerError(Code.VALUE_CHANGED, f"{self._model.name(key)} is now {now}")
+        return newest

@@ -1,0 +1,148 @@
+"""Approve and Decline, with all that an approver agrees to: the changes, and rules that follow."""
+
+from collections import defaultdict
+from functools import partial
+from typing import Final, NamedTuple
+
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.names import TwinId, member_of
+from twinledger.mirror.approvals.answers import ApprovalDetail
+from twinledger.mirror.reading import rules
+from twinledger.mirror.reading.rules import RuleVersion
+from twinledger.mirror.reading.view import View
+from twinledger.portal.explorer import elements, words
+from twinledger.portal.explorer.acting import advice, forms, wording
+from twinledger.portal.explorer.acting.confirmation import confirm
+from twinledger.portal.explorer.dialogs import Dialog
+from twinledger.portal.explorer.pages.rules import explanation_of, text_and_sentences
+from twinledger.portal.explorer.visit import Visit
+from twinledger.portal.signing.actions import agreements
+from twinledger.portal.web.principals import can_sign
+from twinledger.proofs.wording.phrases import listing, plural
+from twinledger.twins.reading import find_twin
+
+_RULES_MAX: Final = 25
+_TWINS_MAX: Final = 5
+
+
+class Following(NamedTuple):
+    """A rule that a transfer lists, with its twins. `version` is None if it is not shown."""
+
+    name: str
+    twin_ids: list[str]
+    version: RuleVersion | None = None
+    explanation: tuple[str, ...] = ()
+
+
+def following(view: View, approval: ApprovalDetail) -> list[Following]:
+    """Returns the rules that come with an approval's twins."""
+    twin_ids = defaultdict[str, list[str]](list)
+    for changes in approval.rule_changes:
+        for name in changes.following:
+            twin_ids[name].append(changes.twin_id)
+    listed = [Following(*each) for each in twin_ids.items()]
+    for position, each in enumerate(listed[:_RULES_MAX]):
+        with suppress_codes(Code.UNKNOWN_RULE):  # the asker may list any name
+            version = rules.version(view, each.name)
+            listed[position] = Following(*each[:2], version, explanation_of(version))
+    return listed
+
+
+def add_following(listed: list[Following]) -> None:
+    """Adds an entry for each rule that comes with a twin."""
+    for each in listed[:_RULES_MAX]:
+        with elements.line(classes="entry"), elements.line(classes="grows stack close"):
+            with elements.line():
+                elements.rule_link(each.name, "name")
+                elements.text(f" comes with {_twins_text(each.twin_ids)}")
+            if each.version is None:
+                elements.line("The ledger has no such rule.", "attention")
+            else:
+                text_and_sentences(each.version, each.explanation)
+    if len(listed) > _RULES_MAX:
+        more = plural(len(listed) - _RULES_MAX, "more rule")
+        elements.line(f"The REST interface lists {more}.", "entry attention")
+
+
+def _twins_text(twin_ids: list[str]) -> str:
+    rest = len(twin_ids) - _TWINS_MAX
+    return listing(twin_ids[:_TWINS_MAX]) + (f", and {rest:,} more" if rest > 0 else "")
+
+
+def headline(view: View, approval: ApprovalDetail) -> str:
+    """Returns `Carmaker hands you pack-7. One rule comes with it.`, or another short summary."""
+    asker, own = member_of(approval.asked.authors[0]), view.reader.member
+    transfers = [each.transfer_twin for each in approval.operations]
+    new_owners, twin_ids = {it.new_owner for it in transfers}, [it.twin_id for it in transfers]
+    known = {each.twin_id for each in approval.rule_changes if each.known}
+    # Anybody can ask for a transfer, and must not pass for the owner by that.
+    twins = [find_twin(view.state, TwinId(it)) if it in known else None for it in twin_ids]
+    owners, lead = {each and each.owner for each in twins}, wording.capital(asker)
+    if owners == {asker} and new_owners == {own}:
+        text = f"{lead} hands you {_twins_text(twin_ids)}."
+        if count := len({name for each in transfers for name in each.rules}):
+            text += " One rule comes" if count == 1 else f" {count:,} rules come"
+            text += " with it." if len(twin_ids) == 1 else " with them."
+        return text
+    if owners == {own} and new_owners == {asker}:
+        return f"{lead} asks you to hand over {_twins_text(twin_ids)}."
+    subject = f" of {_twins_text([*approval.twins])}" if approval.twins else ""
+    changes = "a change" if approval.operation_count == 1 else f"{approval.operation_count} changes"
+    lead = words.authors(approval.asked.authors) if asker == own else lead
+    return f"{lead} asks you to approve {changes}{subject}."
+
+
+def buttons(visit: Visit, approval: ApprovalDetail) -> None:
+    """Adds Approve and Decline, if the mirror signs for this visit."""
+    if can_sign(visit.request):
+        with elements.line(classes="beside"):
+            elements.button("Approve…", partial(_approve, visit, approval), "button primary")
+            elements.button("Decline…", partial(_decline, visit, approval))
+
+
+def _terms(view: View, approval: ApprovalDetail) -> tuple[str, list[wording.Row], list[Following]]:
+    rows = wording.rows_with_present(view, approval.operations)
+    for each in approval.rule_changes:
+        if not each.known:
+            rows.append(
+                wording.Row(f"Which rules would end or begin for {each.twin_id} is hidden.")
+            )
+        rows += [wording.Row(f"{it} would no longer bind {each.twin_id}.") for it in each.ending]
+        rows += [wording.Row(f"{it} would begin to bind {each.twin_id}.") for it in each.starting]
+    return headline(view, approval), rows, following(view, approval)
+
+
+async def _approve(visit: Visit, approval: ApprovalDetail) -> None:
+    try:
+        title, rows, listed = await visit.ask(_terms, approval)
+    except LedgerError as error:
+        with Dialog(visit.overlay, "Approve").body:
+            advice.problem(error)
+        return
+
+    def details() -> None:
+        wording.add_reason(approval.reason, approval.asked.authors[0])
+        elements.Tag("h3", text="What happens once enough have approved")
+        wording.add_rows(rows)
+        add_following(listed)
+        wording.add_exact(approval.operations, "The exact changes that you approve")
+
+    action = agreements.approve(approval.number, approval.hash)
+    await confirm(visit, title, action, verb="Approve", details=details)
+
+
+def _decline(visit: Visit, approval: ApprovalDetail) -> None:
+    def details() -> None:
+        elements.line(f"It asks to {approval.first_sentence}. You cannot approve it afterwards.")
+
+    async def submit(fields: forms.Fields) -> None:
+        action = agreements.decline(approval.number, forms.one_line(fields.get("reason", "")))
+        await confirm(visit, f"{title}?", action, verb="Decline", details=details)
+
+    title = f"Decline approval {approval.number}"
+    dialog = Dialog(visit.overlay, title)
+    with dialog.body:
+        dialog.heading(title)
+        with forms.form(submit):
+            forms.reason_area(f"Your reason, for {words.authors(approval.asked.authors)}")
+            forms.decision("Review", dialog.close)

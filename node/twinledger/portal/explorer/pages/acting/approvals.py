@@ -1,0 +1,292 @@
+"""The list of approvals, the page of one, and those on a twin's page."""
+
+import json
+from typing import Final
+
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.json_form import operation_json
+from twinledger.ledger.untrusted import shortened
+from twinledger.mirror.approvals import queries
+from twinledger.mirror.approvals.answers import (
+    ApprovalDetail,
+    ApprovalSummary,
+    PartyAnswer,
+    RuleChanges,
+    SeatStatus,
+    Standing,
+)
+from twinledger.mirror.reading.answers import Page
+from twinledger.mirror.reading.view import View
+from twinledger.portal.explorer import claims, elements, frame, verifying, words
+from twinledger.portal.explorer.acting import advice
+from twinledger.portal.explorer.acting.wording import capital
+from twinledger.portal.explorer.elements import Tag, Tone
+from twinledger.portal.explorer.pages import sentences
+from twinledger.portal.explorer.pages.acting import answering
+from twinledger.portal.explorer.visit import Region, Visit
+from twinledger.proofs.wording.operations import subject_phrase
+from twinledger.proofs.wording.phrases import plural
+from twinledger.twins.records import Origin
+
+_POLICY_STAYS: Final = "Its access rules and sign-offs stay, so others may keep rights to it."
+_PAGE: Final = 25
+_ON_A_TWIN: Final = 5
+_REASON_MAX: Final = 160
+_VIEWS: Final = {"": "All", "open": "Open", "waiting": "Waiting for you"}
+_TONES: Final[dict[Standing, Tone]] = {Standing.OPEN: "attention", Standing.EXECUTED: "proven"}
+_ANSWERS: Final = {
+    SeatStatus.UNANSWERED: "has not answered",
+    SeatStatus.APPROVED: "approved",
+    SeatStatus.DECLINED: "declined",
+    SeatStatus.LAPSED: "approved with a key that no longer counts",
+}
+
+
+async def show_approvals(visit: Visit) -> None:
+    """Fills the list. Its parameters are `show` (open or waiting) and `twin`."""
+    chosen, twin_id = visit.parameter("show"), visit.twin() or None
+    after = visit.parameter("after") or None
+    subtitle = "Changes that wait until others agree to them with their own keys."
+    frame.heading(f"Approvals of {twin_id}" if twin_id else "Approvals", subtitle)
+    with Tag("div", "chips kinds", role="group", aria_label="Which approvals"):
+        for key, title in _VIEWS.items():
+            link = elements.link(title, visit.address(show=key, after=None), "chip")
+            link.set(aria_current="page" if key == chosen else None)
+
+    def load(view: View) -> tuple[tuple[ApprovalSummary, ...], str | None]:
+        page = queries.page(
+            view,
+            only_open=chosen == "open",
+            waiting=chosen == "waiting",
+            twin_id=twin_id,
+            limit=_PAGE,
+            after=after,
+        )
+        return page.items, page.next
+
+    region = Region("approvals", lambda: visit.ask(load), lambda each: _list(visit, *each))
+    await region.reload()
+    visit.follow(region.keep_up)
+
+
+def _list(visit: Visit, approvals: tuple[ApprovalSummary, ...], cursor: str | None) -> None:
+    with elements.card():
+        if not approvals:
+            advice = (
+                "You see those that you asked for or answered, and those of twins you may read."
+            )
+            elements.empty("There are none that you may see.", advice)
+        for each in approvals:
+            with elements.line(classes="entry update"):
+                elements.note(f"No. {each.number}").classes("when")
+                _entry(each)
+                _status(each)
+    sentences.more(visit, cursor, "Older", "Newest")
+
+
+def _entry(approval: ApprovalSummary) -> None:
+    others = approval.operation_count - 1
+    rest = f", and {plural(others, 'more change')}" if others else ""
+    with elements.line(classes="grows"):
+        elements.approval_link(approval.number, capital(approval.first_sentence) + rest, "name")
+        reason = shortened(approval.reason, _REASON_MAX)
+        elements.note(f"{words.authors(approval.asked.authors)} asks: “{reason}”")
+        if approval.status is Standing.OPEN:
+            elements.note(
+                f"{progress(approval)}; open until {words.moment(approval.expires_at_us)}"
+            )
+
+
+def progress(approval: ApprovalSummary) -> str:
+    """Returns `1 approved, 2 needed`."""
+    given = sum(seat.status is SeatStatus.APPROVED for seat in approval.seats)
+    return f"{given} approved, {approval.required} needed"
+
+
+def _status(approval: ApprovalSummary) -> None:
+    text = "waits for you" if approval.waits_for_you else approval.status.value
+    elements.badge(text, _TONES.get(approval.status, ""))
+
+
+def open_on(view: View, twin_id: str) -> Page[ApprovalSummary]:
+    """Returns a twin's newest open approvals, which compare equal until they change."""
+    page = queries.page(view, only_open=True, twin_id=twin_id, limit=_ON_A_TWIN)
+    return Page(page.items, page.next and "more", 0)
+
+
+def twin_card(twin_id: str, page: Page[ApprovalSummary]) -> None:
+    """Adds a twin's open approvals, if it has any."""
+    if not page.items:
+        return
+    with elements.card("Waiting for approval"):
+        for each in page.items:
+            with elements.line(classes="entry"):
+                _entry(each)
+                if each.waits_for_you:
+                    _status(each)
+        if page.next:
+            with elements.line(classes="entry note"):
+                address = elements.address("/approvals", {"twin": twin_id, "show": "open"})
+                elements.link("There are more", address)
+
+
+async def show_approval(visit: Visit) -> None:
+    """Fills the page of one approval, and keeps it up to date."""
+    number = visit.number("approval") or 0
+    answer = await visit.ask(_with_rules, number)
+    region = Region(
+        "the approval", lambda: visit.ask(_with_rules, number), lambda each: _page(visit, *each)
+    )
+    region.draw(answer)
+    visit.follow(region.keep_up)
+
+
+def _with_rules(view: View, number: int) -> tuple[ApprovalDetail, list[answering.Following]]:
+    approval = queries.get(view, number)
+    return approval, answering.following(view, approval)
+
+
+def _page(visit: Visit, approval: ApprovalDetail, following: list[answering.Following]) -> None:
+    asked = approval.asked
+    subtitle = (
+        f"Asked for by {words.authors(asked.authors)} on {words.moment(asked.block_time_us)}."
+    )
+    title = f"Approval {approval.number}"
+    heading = frame.heading(title, subtitle, above=frame.section("Approvals"))
+    with heading.badges:
+        _status(approval)
+    with heading.actions:
+        verifying.button(visit, claims.of_approval(visit, approval))
+    _alarm(approval)
+    with frame.columns() as (wide, narrow):
+        with wide:
+            with elements.card("Reason", "in the asker's words"):
+                elements.line(approval.reason, "exact")
+            _operations(visit, approval)
+            if following:
+                with elements.card("Rules that come with the twin", "they will bind its new owner"):
+                    answering.add_following(following)
+            _rules(approval.rule_changes)
+            if approval.status is Standing.OPEN:
+                _how_to_answer(visit, approval)
+        with narrow:
+            with elements.card("Who is asked", progress(approval)):
+                for seat in approval.seats:
+                    _seat(seat)
+            _record(approval)
+
+
+def _alarm(approval: ApprovalDetail) -> None:
+    attempt, again = approval.attempt, "Ask again if it is still wanted."
+    if approval.obstacle:
+        elements.alarm("It can no longer be executed.", f"The reason: {approval.obstacle}. {again}")
+    elif approval.status is Standing.EXPIRED:
+        elements.alarm(f"It expired on {words.moment(approval.expires_at_us)}.", again)
+    elif approval.status is Standing.OPEN and attempt and not attempt.executed:
+        headline = f"It was tried on {words.moment(attempt.block_time_us)}, and changed nothing."
+        advice = "It stays open, and each further approval tries it again."
+        elements.alarm(headline, f"{sentences.deferral(attempt)} {advice}")
+
+
+def _operations(visit: Visit, approval: ApprovalDetail) -> None:
+    first, total = visit.number("from") or 0, approval.operation_count
+    indexes = range(first, min(total, first + _PAGE))
+    done = approval.status is Standing.EXECUTED
+    with elements.card("What was done" if done else "What it asks to do", plural(total, "change")):
+        for index in indexes:
+            with elements.line(classes="entry"), elements.line(classes="grows"):
+                elements.line(f"{capital(approval.sentences[index])}.")
+                if not done and approval.operations[index].HasField("transfer_twin"):
+                    elements.line(_POLICY_STAYS, "note")
+                with Tag("details"):
+                    Tag("summary", text="exactly, as JSON")
+                    Tag("pre", text=json.dumps(operation_json(approval.operations[index])))
+    following = str(first + _PAGE) if first + _PAGE < total else None
+    sentences.more(visit, following, "More changes", "First page", "from")
+
+
+def _rules(changes: tuple[RuleChanges, ...]) -> None:
+    noted = [each for each in changes if each.ending or each.starting or not each.known]
+    if not changes:
+        return
+    with elements.card("Rules that would end or begin"):
+        if not noted:
+            elements.line("None.")
+        for each in noted[:_PAGE]:
+            with elements.line(classes="entry"), elements.line(classes="grows"):
+                _rules_of_twin(each)
+        if len(noted) > _PAGE:
+            more = plural(len(noted) - _PAGE, "more twin")
+            elements.line(f"The REST interface lists those of {more}.", "entry note")
+
+
+def _rules_of_twin(changes: RuleChanges) -> None:
+    if not changes.known:
+        elements.line(f"Unknown for {changes.twin_id}: you may not read it, or it is new.")
+        return
+    for verb, names in (("no longer bind", changes.ending), ("begin to bind", changes.starting)):
+        for rule in names:
+            with elements.line():
+                elements.rule_link(rule, "name")
+                elements.text(f" would {verb} ")
+                elements.twin_link(changes.twin_id)
+
+
+def _seat(seat: PartyAnswer) -> None:
+    with elements.line(classes="entry"), elements.line(classes="grows"):
+        elements.text(_party(seat.party), "name")
+        elements.text(f" {_ANSWERS[seat.status]}")
+        if seat.reason:
+            elements.line(f"“{seat.reason}”", "exact")
+        if seat.origin:
+            with elements.note():
+                _signed(seat.origin)
+
+
+def _party(party: str) -> str:
+    kind, _, name = party.partition(":")
+    return words.authors([name]) if kind == "identity" else capital(subject_phrase(party))
+
+
+def _signed(origin: Origin) -> None:
+    elements.text(f"by {words.authors(origin.authors)}, {words.moment(origin.block_time_us)}, ")
+    elements.block_link(origin.height).classes("subtle")
+
+
+def _how_to_answer(visit: Visit, approval: ApprovalDetail) -> None:
+    if not (reason := advice.why_no_buttons(visit)):
+        with elements.card("Your answer"):
+            if approval.waits_for_you:
+                answering.buttons(visit, approval)
+            else:
+                elements.line("It waits for no answer of yours.", "quiet")
+        return
+    with elements.card("To approve it"), elements.line(classes="stack close"):
+        elements.line(f"{reason} A party can run this with its own profile:")
+        command = Step.APPROVE.command(number=approval.number, hash=approval.hash.hex())
+        Tag("pre", text=command, tabindex=0)
+        elements.note("To read it first without trusting this mirror:")
+        Tag("pre", text=Step.SHOW_APPROVAL.command(number=approval.number), tabindex=0)
+
+
+def _record(approval: ApprovalDetail) -> None:
+    with elements.card("In the ledger"):
+        with elements.fact("asked in"):
+            elements.block_link(approval.asked.height)
+        if approval.closed:
+            with elements.fact(approval.status.value):
+                _signed(approval.closed)
+        else:
+            elements.facts({"open until": words.moment(approval.expires_at_us)})
+        if approval.status is Standing.WITHDRAWN and approval.closing_reason:
+            elements.facts({"because": f"“{approval.closing_reason}”"}, "exact")
+        if approval.twins:
+            with elements.fact("twins"):
+                for position, twin_id in enumerate(approval.twins[:_ON_A_TWIN]):
+                    elements.text(", " if position else "")
+                    elements.twin_link(twin_id)
+                if len(approval.twins) > _ON_A_TWIN:
+                    elements.text(f" and {len(approval.twins) - _ON_A_TWIN:,} more")
+        with Tag("details"):
+            Tag("summary", text="The hash that an approver signs")
+            Tag("pre", text=approval.hash.hex())

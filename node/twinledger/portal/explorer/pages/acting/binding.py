@@ -1,0 +1,95 @@
+"""The cards of a twin's rules and events."""
+
+from typing import Final, NamedTuple
+
+from twinledger.mirror import bindings
+from twinledger.mirror.bindings import BindingRule, FanOutProgress, PendingFiring
+from twinledger.mirror.reading import history
+from twinledger.mirror.reading.answers import HistoryEntry
+from twinledger.mirror.reading.rules import ExplainedFiring
+from twinledger.mirror.reading.view import View
+from twinledger.portal.explorer import elements, words
+from twinledger.portal.explorer.elements import Tag
+from twinledger.portal.explorer.pages import firings, sentences
+from twinledger.portal.explorer.visit import Visit
+from twinledger.proofs.wording.phrases import listing
+
+_EVENTS_MAX: Final = 5
+_REFUSED_MAX: Final = 10
+
+
+class OfTwin(NamedTuple):
+    """The rules that bind a twin now, each with its last firing there, and the twin's events."""
+
+    bound_by: list[tuple[BindingRule, ExplainedFiring | None]]
+    events: list[HistoryEntry]
+
+
+def of_twin(view: View, twin_id: str, until_us: int | None) -> OfTwin:
+    """Returns a twin's rules, and its newest events up to a time."""
+    rules = bindings.of_twin(view, twin_id)
+    return OfTwin(
+        [(each, firings.last(view, each.rule.id.partition("@")[0], twin_id)) for each in rules],
+        history.raised(view, twin_id, until_us=until_us, limit=_EVENTS_MAX),
+    )
+
+
+def twin_cards(visit: Visit, twin_id: str, answer: OfTwin) -> None:
+    """Adds the rules that bind a twin and the events that were raised on it, if there are any."""
+    if answer.bound_by:
+        with elements.card("Rules", "that bind it now"):
+            for bound, firing in answer.bound_by:
+                with elements.line(classes="entry"), elements.line(classes="grows"):
+                    _rule(visit, twin_id, bound, firing)
+    if answer.events:
+        with elements.card("Events", "the newest"):
+            for event in answer.events:
+                sentences.event(visit, event)
+
+
+def _rule(visit: Visit, twin_id: str, bound: BindingRule, firing: ExplainedFiring | None) -> None:
+    version = bound.rule
+    elements.rule_link(version.id, "name", twin=twin_id)
+    with elements.note():
+        firings.latest(visit, version, firing)
+    terms = {
+        "came with this twin": bound.followed,
+        "follows it to a new owner": version.follows,
+        f"ends only with {listing(version.parties or [''])}": version.parties,
+    }
+    if stated := [text for text, applies in terms.items() if applies]:
+        elements.note("; ".join(stated))
+    if bound.pending:
+        _pending(visit, bound.pending)
+    if bound.fan_out:
+        _progress(twin_id, version.id, bound.fan_out)
+    if bound.progress_hidden:
+        elements.note("You may not see how far it is.")
+
+
+def _pending(visit: Visit, pending: PendingFiring) -> None:
+    since = words.moment(pending.since_us, seconds=True)
+    due = words.moment(pending.due_us, seconds=True)
+    with elements.line(f"True since {since}, fires at {due} (", "note"):
+        visit.age(pending.due_us)
+        elements.text(") if it stays true and a mirror triggers it.")
+
+
+def _progress(twin_id: str, version: str, progress: FanOutProgress) -> None:
+    reached = progress.done + progress.failed
+    total = reached if progress.finished else max(progress.total, reached)
+    refused = f", {progress.failed:,} refused" if progress.failed else ""
+    state = "Finished" if progress.finished else "Under way"
+    tone = "" if progress.finished and not progress.failed else "attention"
+    elements.line(f"{state}: {progress.done:,} of {total:,}{refused}", tone)
+    if not progress.failed:
+        return
+    with Tag("details"):
+        Tag("summary", text="Refused twins")
+        for each in progress.refused[:_REFUSED_MAX]:
+            with elements.note():
+                elements.twin_link(each.twin_id)
+                elements.text(f" {each.code or ''}")
+        with elements.note("The rule does not try them again. No proof covers the codes. "):
+            address = elements.rule_address(version, twin=twin_id, failed="true")
+            elements.link("All that you may see", address)

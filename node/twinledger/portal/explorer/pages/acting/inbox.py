@@ -1,0 +1,218 @@
+"""The inbox: the approvals, votes, work orders, alarms and rules that wait for the viewer."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final, NamedTuple
+
+from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.untrusted import shortened
+from twinledger.mirror.alarms.queries import open_count
+from twinledger.mirror.approvals import queries
+from twinledger.mirror.approvals.answers import ApprovalDetail
+from twinledger.mirror.reading import consortium
+from twinledger.mirror.reading.consortium import ProposalDetail
+from twinledger.mirror.reading.rules import RuleVersion, version
+from twinledger.mirror.reading.view import View
+from twinledger.portal.explorer import elements, frame, words
+from twinledger.portal.explorer.acting import advice, waiting, wording
+from twinledger.portal.explorer.acting.waiting import Waiting
+from twinledger.portal.explorer.pages import members, rules
+from twinledger.portal.explorer.pages.acting import alarms, answering, approvals, work_orders
+from twinledger.portal.explorer.visit import Region, Visit
+from twinledger.proofs.wording.phrases import listing, plural
+
+_ROWS_MAX: Final = 6
+_SENTENCE_MAX: Final = 400
+_FAILED_US: Final = 7 * DAY_US
+_LISTS: Final = {
+    "approvals": "/approvals?show=waiting",
+    "proposals": "/proposals",
+    "offers": "/rules",
+    "alarms": "/alarms",
+    "orders": work_orders.ALL,
+}
+
+
+class _Asked(NamedTuple):
+    """An approval, with the first of its rows and one more."""
+
+    approval: ApprovalDetail
+    headline: str
+    rows: list[wording.Row]
+
+
+class _Items(NamedTuple):
+    """The inbox. It compares equal until it changes.
+
+    Attributes:
+        failed: The viewer's own recent requests that came to nothing.
+        unclosable: The open alarms under protocol 1, as `open_count` returns them; else None.
+    """
+
+    asked: list[_Asked]
+    proposals: list[ProposalDetail]
+    offers: list[tuple[RuleVersion, tuple[str, ...]]]
+    alarms: alarms.Listed
+    orders: list[work_orders.Order]
+    incomplete: frozenset[str]
+    failed: list[ApprovalDetail]
+    unclosable: tuple[int, bool] | None
+
+
+def _items(view: View) -> _Items:
+    keys = waiting.find(view)
+    offered = [version(view, name) for name, _ in keys.offers]
+    return _Items(
+        [_asked(view, queries.get(view, number)) for number in keys.approvals],
+        [consortium.proposal(view, number) for number in keys.proposals],
+        [(each, rules.explanation_of(each)) for each in offered],
+        alarms.of_groups(view, keys.alarms),
+        work_orders.described(view, keys.orders),
+        keys.incomplete,
+        queries.failed_requests(view, _FAILED_US, _ROWS_MAX),
+        open_count(view) if consortium.protocol_in_force(view) == 1 else None,
+    )
+
+
+def _asked(view: View, approval: ApprovalDetail) -> _Asked:
+    rows = wording.rows_with_present(view, approval.operations[: _ROWS_MAX + 1], _ROWS_MAX + 1)
+    return _Asked(approval, answering.headline(view, approval), rows)
+
+
+async def show(visit: Visit) -> None:
+    """Fills the page, and keeps it up to date."""
+    frame.heading("Inbox", f"Everything that waits for {words.authors([visit.identity])}.")
+    region = Region("the inbox", lambda: visit.ask(_items), lambda each: _draw(visit, each))
+    await region.reload()
+    visit.follow(region.keep_up)
+
+
+def _draw(visit: Visit, items: _Items) -> None:
+    if not (items.asked or items.proposals or items.offers or items.alarms.groups or items.orders):
+        if not items.incomplete:
+            with elements.card():
+                more = "" if items.unclosable else "approvals, alarms, "
+                subjects = f"Work orders, {more}votes and offered rules"
+                elements.empty("Nothing waits for you.", f"{subjects} appear here if you may act.")
+    elif reason := advice.why_no_buttons(visit):
+        elements.warnings([reason])
+    with _kind("Approvals", "approvals", items, items.asked):
+        for asked in items.asked:
+            _approval(visit, asked)
+    with _kind("Votes", "proposals", items, items.proposals):
+        for detail in items.proposals:
+            _proposal(visit, detail)
+    with _kind("Work orders", "orders", items, items.orders):
+        for order in items.orders:
+            work_orders.entry(visit, order)
+    with _kind("Alarms", "alarms", items, items.alarms.groups):
+        for group in items.alarms.groups:
+            alarms.entry(visit, group, items.alarms, names_twin=True)
+    with _kind("Offered rules", "offers", items, items.offers):
+        for offer in items.offers:
+            _offer(visit, *offer)
+    _add_news(items)
+
+
+def _add_news(items: _Items) -> None:
+    """Adds what the viewer should know, and cannot answer."""
+    with _kind("Your requests that came to nothing", "failed", items, items.failed):
+        for each in items.failed:
+            _failed(each)
+    if items.unclosable:
+        alarms.overview_link(items.unclosable)
+        elements.note(
+            f"You can read alarms, but not close them or ask for approval. {advice.UPGRADE}"
+        )
+
+
+def _failed(approval: ApprovalDetail) -> None:
+    headline = f"{wording.capital(approval.status)}: {approval.first_sentence}"
+    with _item(headline, f"/approvals/{approval.number}"):
+        if approval.obstacle:
+            elements.line(f"{wording.capital(approval.obstacle)}.")
+        if approval.closed and approval.closing_reason:
+            wording.add_reason(approval.closing_reason, approval.closed.authors[0])
+        elements.note("Nothing of it happens. You can ask again.")
+
+
+@contextmanager
+def _kind(title: str, field: str, items: _Items, listed: object) -> Iterator[None]:
+    if not listed and field not in items.incomplete:
+        yield
+        return
+    with elements.card(title, classes="inbox"):
+        yield
+        if field in items.incomplete:
+            with elements.line(classes="entry note"):
+                elements.link("There may be more. See the whole list", _LISTS[field])
+
+
+@contextmanager
+def _item(headline: str, address: str, reason: str = "") -> Iterator[None]:
+    with elements.Tag("article", "entry"), elements.line(classes="grows stack close"):
+        with elements.line():
+            elements.link(headline, address, "name")
+        if reason:
+            wording.add_reason(reason)
+        yield
+
+
+def _approval(visit: Visit, asked: _Asked) -> None:
+    approval = asked.approval
+    with _item(asked.headline, f"/approvals/{approval.number}", approval.reason):
+        wording.add_rows(
+            wording.Row(shortened(label, _SENTENCE_MAX), value and shortened(value, _SENTENCE_MAX))
+            for label, value in asked.rows[:_ROWS_MAX]
+        )
+        if len(asked.rows) > _ROWS_MAX:
+            elements.line("There is more. You see all of it before you sign.", "attention")
+        elements.note(
+            f"Asked for by {words.authors(approval.asked.authors)}; {approvals.progress(approval)};"
+            f" open until {words.moment(approval.expires_at_us)}"
+        )
+        answering.buttons(visit, approval)
+
+
+def _proposal(visit: Visit, detail: ProposalDetail) -> None:
+    proposal = detail.proposal
+    proposer = wording.capital(proposal.proposing_member)
+    headline = f"{proposer} proposes: {members.title_of(proposal.change)}."
+    with _item(headline, f"/proposals/{proposal.number}", proposal.reason):
+        for sentence in detail.meaning[:_ROWS_MAX]:
+            elements.line(sentence)
+        if detail.obstacle:
+            elements.line(f"As things stand it cannot pass. {detail.obstacle}", "attention")
+        elements.note(
+            f"Proposal {proposal.number}; {members.votes_text(proposal)};"
+            f" open until {words.moment(proposal.expires_at_us)}"
+        )
+        members.vote_buttons(visit, detail)
+
+
+def _offer(visit: Visit, offered: RuleVersion, explanation: tuple[str, ...]) -> None:
+    member = wording.capital(offered.id.partition("/")[0])
+    with _item(f"{member} offers you the rule {offered.id}.", elements.rule_address(offered.id)):
+        for sentence in explanation[:_ROWS_MAX]:
+            elements.line(shortened(sentence, _SENTENCE_MAX))
+        elements.note(
+            "There is nothing to decline: unless you accept it, it changes nothing."
+            f" The inbox counts it for {words.duration(waiting.NEW_OFFER_US)}."
+        )
+        rules.accept_button(visit, offered, explanation)
+
+
+def overview_link(keys: Waiting) -> None:
+    """Adds what waits as a link to the inbox, unless nothing does."""
+    counts = {
+        "approval": len(keys.approvals),
+        "vote": len(keys.proposals),
+        "work order": len(keys.orders),
+        "alarm": len(keys.alarms),
+    }
+    counts["offered rule"] = keys.total - sum(counts.values())
+    if keys.total:
+        kinds = [plural(count, name) for name, count in counts.items() if count]
+        text = listing([*kinds, "more"] if keys.count_text.endswith("+") else kinds)
+        with elements.Tag("div", "alarm warning", role="status"):
+            elements.link(f"Waiting for you: {text}", "/inbox", "name")

@@ -1,0 +1,155 @@
+"""Download evidence: a form, then what the file discloses, and only then the file."""
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Final
+
+from nicegui import ui
+
+from twinledger.client.local_time import iso_time, local_microseconds
+from twinledger.files import html_verifier
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror.cases.assembling import assemble
+from twinledger.mirror.cases.readable import readable_keys
+from twinledger.mirror.cases.request import KILOBYTES, VALUES_MAX, Case, CaseRequest
+from twinledger.mirror.past import jobs
+from twinledger.mirror.reading.view import View
+from twinledger.mirror.typed_names import split_names
+from twinledger.portal.explorer import elements, verifying, viewer_zone, vocabulary
+from twinledger.portal.explorer.acting import forms
+from twinledger.portal.explorer.dialogs import Dialog
+from twinledger.portal.explorer.editing import inputs
+from twinledger.portal.explorer.elements import Tag
+from twinledger.portal.explorer.visit import Visit
+from twinledger.portal.web.headers import file_name
+
+_OFFERED_MAX: Final = 200
+_SIZES: Final = {str(KILOBYTES): f"{KILOBYTES} KB", "500": "500 KB", "2000": "2 MB"}
+_VALUE: Final = "value:"
+
+
+def button(visit: Visit, twin_id: str) -> None:
+    """Adds the button that opens the form."""
+    elements.button("Download evidence", partial(_open, visit, twin_id))
+
+
+def _offered(view: View, twin_id: str) -> dict[str, str]:
+    """Returns the words for each value that a twin has or had."""
+    model = vocabulary.of_twin(view, twin_id)
+    return {key: model.name(key) for key in readable_keys(view, [twin_id])}
+
+
+async def _open(visit: Visit, twin_id: str) -> None:
+    async def submit(fields: forms.Fields) -> None:
+        work = partial(assemble, request=_request(twin_id, fields, has_values=bool(offered)))
+        with waiting:
+            watcher = verifying.show_progress("the evidence", lambda: window.is_open)
+        try:
+            case = await jobs.run(visit.mirror, visit.identity, work, watcher)
+        finally:
+            waiting.clear()
+        if window.is_open:
+            visit.log("read", file=file_name(case.file_stem, "proof"))
+            asking.set_visibility(False)
+            with result.clear():
+                _disclosure(window, case)
+                _download(visit, case, back)
+
+    def back() -> None:
+        result.clear()
+        asking.set_visibility(True)
+
+    with inputs.dialog(visit, f"Evidence about {twin_id}") as window:
+        offered = await visit.ask(_offered, twin_id)
+        with elements.line(classes="stack") as asking:
+            elements.note("One file for an outsider, with alarms, work orders and owners.")
+            with forms.form(submit):
+                _fields(offered)
+                forms.decision("Show what it discloses")
+            waiting = elements.line(classes="stack close")
+        result = elements.line(classes="stack")
+
+
+def _fields(offered: dict[str, str]) -> None:
+    zone = viewer_zone.name()
+    elements.field(f"From, {zone} (optional)", "from", "", "datetime-local")
+    elements.field(f"Until before, {zone} (optional)", "to", "", "datetime-local")
+    if offered:
+        with Tag("fieldset", "ticks"):
+            Tag("legend", text="Values")
+            for key, words in [*offered.items()][:_OFFERED_MAX]:
+                _tick(words, _VALUE + key, is_ticked=len(offered) <= VALUES_MAX)
+    _tick("With its parts, and other directly related twins", "parts", is_ticked=False)
+    with Tag("details", "stack"):
+        Tag("summary", text="More options")
+        elements.field("Further values, between commas", "values")
+        elements.field("Only twins with these relationships, between commas", "relationships")
+        forms.select("Largest size", "size", _SIZES, str(KILOBYTES))
+
+
+def _tick(words: str, name: str, *, is_ticked: bool) -> None:
+    with Tag("label", "tick"):
+        Tag("input", type="checkbox", name=name, defaultChecked=is_ticked)
+        elements.text(words)
+
+
+def _request(twin_id: str, fields: forms.Fields, *, has_values: bool) -> CaseRequest:
+    ticked = [name.removeprefix(_VALUE) for name in fields if name.startswith(_VALUE)]
+    values = (*ticked, *split_names([fields.get("values", "")]))
+    if has_values and not values:  # a request without any would get all of them
+        raise LedgerError(Code.BAD_REQUEST, "choose at least one value")
+    size = fields.get("size", "")
+    return CaseRequest(
+        twin_id,
+        _time_us(fields.get("from", "")),
+        _time_us(fields.get("to", "")),
+        values,
+        "parts" in fields,
+        split_names([fields.get("relationships", "")]),
+        int(size) if size in _SIZES else KILOBYTES,
+    )
+
+
+def _time_us(text: str) -> int | None:
+    if not text:
+        return None
+    if (written := iso_time(text)) is None:
+        raise LedgerError(Code.BAD_REQUEST, f"{excerpt(text)} is not a time")
+    return local_microseconds(written, viewer_zone.current())
+
+
+def _disclosure(window: Dialog, case: Case) -> None:
+    window.heading("This file discloses", "name")
+    _sentences(case.notes.discloses)
+    for title, sentences in (
+        ("Chosen for you", case.notes.choices),
+        ("Left out", case.notes.left_out),
+    ):
+        if sentences:
+            Tag("h2", "name", title)
+            _sentences(sentences)
+
+
+def _sentences(sentences: Sequence[str]) -> None:
+    with Tag("ul", "sentences"):
+        for each in sentences:
+            Tag("li", text=each)
+
+
+def _download(visit: Visit, case: Case, back: Callable[[], None]) -> None:
+    name, chain_id = file_name(case.file_stem, "proof"), case.proof.proven.chain_id.hex()
+
+    def save() -> None:
+        visit.log("export", file=name)
+        ui.download.content(case.proof.raw, name)
+
+    with elements.line(classes="beside decision"):
+        size = f"{-(-len(case.proof.raw) // 1_000):,} KB"
+        elements.button(f"Download, {size}", save, "button primary")
+        elements.button("Back", back)
+    with Tag("p", text="The recipient drops the file on "):
+        elements.link("the verifier", f"/{html_verifier.FILE_NAME}", target="_blank")
+        elements.text(", a page that works offline, with this chain id:")
+    Tag("pre", text=chain_id, tabindex=0)
+    elements.note("They should get the page and the id from somebody other than you.")

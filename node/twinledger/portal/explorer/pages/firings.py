@@ -1,0 +1,214 @@
+"""Firings of rules as lists that say why each happened."""
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from twinledger.client.records.twins import ChangedProperty
+from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.untrusted import shortened
+from twinledger.mirror.alarms.answers import NOTICES
+from twinledger.mirror.reading import details, history, rules
+from twinledger.mirror.reading.causes.answers import FiringEffect
+from twinledger.mirror.reading.rules import ExplainedFiring, RuleInput, RuleVersion
+from twinledger.mirror.reading.view import View
+from twinledger.portal.explorer import elements, listings, vocabulary, words
+from twinledger.portal.explorer.elements import Tag
+from twinledger.portal.explorer.pages import corrected, sentences
+from twinledger.portal.explorer.visit import Visit
+from twinledger.portal.explorer.vocabulary import Vocabulary
+from twinledger.twins.records import Action
+from twinledger.twins.rules.expressions import RELATED, related_path
+
+_CONDITION_MAX: Final = 240
+_SENTENCE_MAX: Final = 240
+_UNKNOWN: Final = "is not known: too large or pruned, or the history does not tell what was read"
+_INPUTS_MAX: Final = 6
+_EFFECTS_MAX: Final = 6
+
+
+class Listed(NamedTuple):
+    """A firing, and whether the reader may open its cause.
+
+    Attributes:
+        models: The words of the twins that it names, by their ids.
+        retired: Those of them that are retired now.
+    """
+
+    firing: ExplainedFiring
+    models: Mapping[str, Vocabulary]
+    retired: frozenset[str]
+    cause_is_readable: bool
+
+
+def described(view: View, firings: tuple[ExplainedFiring, ...]) -> list[Listed]:
+    """Returns firings with the words of the models that their twins had then."""
+    explained = []
+    for firing in firings:
+        named = {firing.twin_id, *(each.update.twin_id for each in firing.effects[:_EFFECTS_MAX])}
+        models = {
+            each: vocabulary.of_model(view, history.model_at(view, each, height=firing.height))
+            for each in named
+        }
+        own = any(each.startswith(f"{view.reader.member}/") for each in firing.authors)
+        retired = details.retired_among(view, named)
+        explained.append(Listed(firing, models, retired, view.visibility.whole or own))
+    return explained
+
+
+def entry(explained: Listed, *, with_cause: bool = True) -> None:
+    """Adds a firing: its condition, the values before and after, its effects and its cause."""
+    firing = explained.firing
+    with elements.line(classes="entry firing"):
+        sentences.when(firing.time_us)
+        with elements.line(classes="grows"):
+            with elements.line():
+                elements.rule_link(f"{firing.rule}@{firing.version}", "name")
+                verb = "gave notice" if firing.notice else "failed" if firing.failed else "fired"
+                elements.text(f" {verb} for ")
+                elements.twin_link(firing.twin_id, retired=firing.twin_id in explained.retired)
+                if firing.related_id:
+                    elements.text(", on the related twin ")
+                    elements.twin_link(firing.related_id)
+                if firing.corrections:
+                    elements.text(" ")
+                    elements.badge("a reading was corrected later", "attention")
+            with Tag("dl", "why"):
+                _reasons(firing, explained.models[firing.twin_id])
+                if firing.corrections:
+                    with _row("Later").classes("attention"):
+                        corrected.of_firing(firing, explained.models[firing.twin_id])
+                _outcome(explained)
+                if with_cause:
+                    _cause(firing, linked=explained.cause_is_readable)
+
+
+def _row(label: str) -> Tag:
+    Tag("dt", text=label)
+    return Tag("dd")
+
+
+def _reasons(firing: ExplainedFiring, model: Vocabulary) -> None:
+    if firing.notice:
+        _row("Why").write(NOTICES[firing.notice].format(f"{firing.rule}@{firing.version}"))
+    elif firing.condition:
+        with _row("Formula"):
+            listings.inline(shortened(firing.condition, _CONDITION_MAX))
+    if firing.inputs:
+        with _row("Read"):
+            for each in firing.inputs[:_INPUTS_MAX]:
+                _input(each, model, firing.edition)
+            _rest(len(firing.inputs) - _INPUTS_MAX)
+
+
+def _input(read: RuleInput, model: Vocabulary, edition: int) -> None:
+    def written(content: CanonicalValue, *, present: bool) -> str:
+        # Not rounded: 39.999 must not read as 40 beside `< 40`.
+        if not present:
+            return "no value"
+        return words.exact(content) if is_related else model.exact(read.key, content)
+
+    is_related = read.key.startswith(RELATED)
+    before = written(read.before, present=read.had_value)
+    after = written(read.after, present=read.has_value)
+    with elements.line():
+        if is_related:
+            name, path = related_path(read.key)
+            elements.text(f"{words.key(path)} of the twin at “{model.relationship(name)}”")
+        else:
+            elements.term(model.name(read.key), words.key(read.key))
+        elements.text(" ")
+        if not read.known:
+            elements.text(
+                "is hidden from you, too large or pruned" if edition == 1 else _UNKNOWN, "quiet"
+            )
+            return
+        if not (read.had_value or read.has_value):
+            elements.text("had no value", "quiet")
+            return
+        unchanged = (read.had_value, read.before) == (read.has_value, read.after)
+        # The ledger does not know the neighbours of a late sample, so none may be claimed.
+        same = "stayed at " if edition == 1 else "was "
+        elements.text(same if unchanged else f"went from {before} to ")
+        elements.text(after, "value")
+
+
+def _outcome(explained: Listed) -> None:
+    firing = explained.firing
+    if firing.failed:
+        with _row("Failed"):
+            detail = firing.detail.rstrip(".") or "only admins and auditors see the particulars"
+            elements.line(detail, "attention")
+            if firing.code:
+                elements.note(f"The node gives the reason {firing.code}, which no proof covers.")
+        return
+    with _row("Did"):
+        for each in firing.effects[:_EFFECTS_MAX]:
+            _effect(each, explained)
+        _rest(len(firing.effects) - _EFFECTS_MAX)
+        if firing.fans_out:
+            elements.line("began to act on each related twin; this twin's page has the progress")
+        elif not firing.effects:
+            elements.line("nothing that you may read", "quiet")
+
+
+def _effect(effect: FiringEffect, explained: Listed) -> None:
+    """Adds an effect in a few words, around a link to the twin that it changed."""
+    update, operation = effect.update, effect.update.operation
+    model = explained.models[update.twin_id]
+    changes = ", ".join(_change(each, model) for each in update.changes) if update.kind else ""
+    match update.kind:
+        case "create_twin":
+            before = f"created {model.kind if model.model else 'the twin'} "
+            after = f" with {changes}" if changes else ""
+        case "relate":
+            before = "linked "
+            after = f" → {model.relationship(operation.relate.name)} → {operation.relate.target_id}"
+        case "update_twin":
+            before, after = "changed ", f": {changes}" if changes else ""
+        case "send_command":
+            before, after = f"sent the command {model.name(operation.send_command.name)} to ", ""
+        case "raise_event":
+            before, after = f"raised the event {sentences.event_text(update)} on ", ""
+        case _:
+            before, after = "changed ", ""
+    with elements.line(before):
+        elements.twin_link(update.twin_id, retired=update.twin_id in explained.retired)
+        elements.text(shortened(after, _SENTENCE_MAX))
+
+
+def _change(change: ChangedProperty, model: Vocabulary) -> str:
+    key = f"{change.section}/{change.path}"
+    content = "removed" if change.action is Action.DELETE else model.exact(key, change.value)
+    return f"{model.name(key)} {content}"
+
+
+def _rest(count: int) -> None:
+    if count > 0:
+        elements.note(f"and {count:,} more")
+
+
+def _cause(firing: ExplainedFiring, *, linked: bool) -> None:
+    cause = "a trigger" if firing.triggered else "a transaction"
+    with _row("Cause"):
+        if linked:
+            elements.link(cause, f"/transactions/{firing.transaction_id.hex()}")
+        else:
+            elements.text(cause)
+        elements.text(f" by {words.authors(firing.authors)}, in " if firing.authors else " in ")
+        elements.block_link(firing.height)
+
+
+def last(view: View, rule: str, twin_id: str | None = None) -> ExplainedFiring | None:
+    """Returns a rule's newest firing or failure, for any twin or for one."""
+    page = rules.firings(view, rule=rule, twin_id=twin_id, only_own=True, limit=1)
+    return next(iter(page.items), None)
+
+
+def latest(visit: Visit, version: RuleVersion, firing: ExplainedFiring | None) -> None:
+    """Adds `fired 3 min ago`, or the reason why there is no such time."""
+    if firing is None:
+        guards = version.kind == "require"
+        elements.text("only rejects" if guards else "no firing yet", "quiet")
+        return
+    with elements.text(*(("failed ", "attention") if firing.failed else ("fired ", ""))):
+        visit.age(firing.time_us)

@@ -1,0 +1,344 @@
+"""The map: twins where they are, coloured by a number that moves with the time slider."""
+
+from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import Final
+
+from twinledger.ledger.errors import LedgerError
+from twinledger.mirror.graphs import maps
+from twinledger.mirror.graphs.maps import Map, Scale
+from twinledger.mirror.reading import twins
+from twinledger.mirror.reading.answers import Quantity, TwinDetail, Value
+from twinledger.mirror.reading.filtering.filters import parse_search
+from twinledger.mirror.reading.series import plots
+from twinledger.mirror.reading.view import View
+from twinledger.portal.explorer import (
+    claims,
+    drawings,
+    elements,
+    frame,
+    map_canvas,
+    verifying,
+    viewer_zone,
+    vocabulary,
+    words,
+)
+from twinledger.portal.explorer.charts import Drawing, TimeChart
+from twinledger.portal.explorer.elements import Tag
+from twinledger.portal.explorer.map_canvas import MapCanvas, Reading
+from twinledger.portal.explorer.slider import TimeSlider
+from twinledger.portal.explorer.visit import Region, Visit
+from twinledger.portal.explorer.vocabulary import Vocabulary
+from twinledger.proofs.wording import phrases, units
+from twinledger.proofs.wording.phrases import plural
+
+_NONE: Final = "none"
+_RETIRED: Final = "Retired twins are left out; retired=true shows them."
+_CODES_MAX: Final = 20
+
+
+async def show(visit: Visit) -> None:
+    """Fills the page."""
+    heading, search = frame.heading("Map"), visit.parameter("q")
+    plan = await visit.ask(maps.draw, parse_search(search))
+    elements.warnings(plan.warnings)
+    if not plan.dots:
+        with elements.card():
+            if search:
+                elements.empty("No twin matches.", f"Empty the filter to see others. {_RETIRED}")
+            else:
+                elements.empty("There are no twins that you may see.", "They will appear here.")
+        if search:
+            _filter(visit)
+        return
+    page = _MapPage(visit, plan, await visit.ask(vocabulary.of_models, plan.models.values()))
+    await page.choose_quantities(heading.actions.classes("map-choices"))
+    await page.card.choose(visit.twin())
+    await page.paint()
+
+
+class _MapPage:
+    """The picture with its slider, the chosen twin, and the legend."""
+
+    def __init__(self, visit: Visit, plan: Map, models: Mapping[str, Vocabulary]) -> None:
+        self._visit, self._plan, self._models = visit, plan, models
+        self._scales: dict[str, Scale | None] = {"colour": None, "width": None}
+        if plan.retired:
+            elements.warnings(["Every dot on this map is a retired twin."])
+        if plan.cut:
+            elements.alarm(
+                f"This map shows only {plural(len(plan.twin_ids), 'twin')}. There are more.",
+                "Narrow it down under “Only these twins” to see the others.",
+            )
+        with frame.columns() as (wide, narrow):
+            with wide, elements.card(classes="map-card"):
+                self._canvas = MapCanvas(plan, models, self._ready, self._choose)
+                earliest_us = plan.span.earliest_us if plan.span else words.now_us()
+                self._slider = TimeSlider(visit, earliest_us, self.paint, playable=True)
+            with narrow:
+                self.card = _TwinCard(visit, plan, self._slider, self._scales)
+                with elements.card():
+                    self._legend = Region("the values", self._read, self._draw_legend)
+                with elements.card(classes="stack close"):
+                    _filter(visit)
+                    elements.note(" ".join(_remarks(plan)))
+        visit.follow(self._keep_up)
+
+    async def choose_quantities(self, box: Tag) -> None:
+        """Adds the menus for colour and width, with the choices of the address or usual ones."""
+        plan = self._plan
+        options = {each.key: _title(each, plan.quantities) for each in plan.quantities}
+        for role, ids in (("colour", plan.dots), ("width", plan.lines)):
+            if not (ids and options):
+                continue
+            key = self._visit.parameter(role)
+            if key not in (_NONE, *options):
+                usual = await self._visit.ask(maps.usual_quantity, plan, list(ids))
+                key = usual.key if usual else _NONE
+            await self._rescale(role, key)
+            with box:
+                change = partial(self._change, role)
+                elements.choice(role.capitalize(), role, options | {_NONE: "None"}, key, change)
+
+    async def paint(self) -> None:
+        """Shows the values of the slider's time."""
+        await self._legend.reload()
+        await self.card.refresh()
+
+    async def _keep_up(self) -> None:
+        await self._legend.keep_up()
+        await self.card.keep_up()
+
+    async def _ready(self) -> None:
+        self._canvas.encircle(self._visit.twin())
+        await self._legend.reload()
+
+    async def _choose(self, twin_id: str) -> None:
+        self._visit.remember(twin=twin_id)
+        await self.card.choose(twin_id)
+
+    async def _point_out(self, twin_id: str) -> None:
+        self._canvas.encircle(twin_id)
+        await self._choose(twin_id)
+
+    async def _change(self, role: str, key: str) -> None:
+        self._visit.remember(**{role: key})
+        await self.paint()
+
+    async def _rescale(self, role: str, key: str) -> None:
+        plan, known = self._plan, self._scales[role]
+        quantity = next((each for each in plan.quantities if each.key == key), None)
+        if quantity is None:
+            self._scales[role] = None
+        elif known is None or known.quantity.key != key:
+            ids = plan.twin_ids if role == "colour" else list(plan.lines)
+            self._scales[role] = await self._visit.ask(maps.scale, quantity, ids, plan.span)
+
+    async def _read(self) -> tuple[Reading, Scale | None, Scale | None]:
+        for role in self._scales:
+            if (key := self._visit.parameter(role)) in self._keys():
+                await self._rescale(role, key)
+        colour, width = self._scales.values()
+        at_us = self._slider.at_us
+        try:
+            reading = await self._visit.ask(map_canvas.read, self._plan, colour, width, at_us)
+        except LedgerError:
+            self._canvas.paint(Reading({}, {}, None), None, None)  # not another time's colours
+            raise
+        self._canvas.paint(reading, colour, width)
+        return reading, colour, width
+
+    def _keys(self) -> list[str]:
+        return [_NONE, *(each.key for each in self._plan.quantities)]
+
+    def _draw_legend(self, answer: tuple[Reading, Scale | None, Scale | None]) -> None:
+        reading, colour, width = answer
+        if colour:
+            with elements.line():
+                Tag("h2", text=_title(colour.quantity, self._plan.quantities))
+                models = (self._models[self._plan.models[twin]] for twin in reading.colour)
+                if reading.colour and all(each.is_enum(colour.quantity.key) for each in models):
+                    self._codes(reading.colour, colour)
+                else:
+                    _colour_legend(colour)
+                    self._extremes(reading.colour, colour)
+            elements.warnings(colour.warnings)
+        if width:
+            _width_legend(width, self._plan)
+            elements.warnings(width.warnings)
+        if not (colour or width):
+            advice = "Choose a number under “Colour”."
+            none = "These twins have no numbers by which to colour them."
+            elements.note(advice if self._plan.quantities else none)
+        _shape_legend(self._plan, self._models, reading, colour)
+
+    def _codes(self, numbers: dict[str, float], scale: Scale) -> None:
+        """Adds the colour of each value of an enum."""
+        codes = {(numbers[t], name) for t, name in self._canvas.labels(scale, numbers).items()}
+        with elements.line(classes="legend-shapes note"):
+            for number, name in sorted(codes)[:_CODES_MAX]:
+                colour = map_canvas.colour_at(scale.part(number))
+                elements.text(name, "swatch").style(f"--swatch: {colour}")
+
+    def _extremes(self, numbers: dict[str, float], scale: Scale) -> None:
+        if not numbers:
+            elements.note("No twin had such a value at this time.")
+            return
+        for label, pick in (("Lowest", min), ("Highest", max)):
+            twin_id = pick(numbers, key=numbers.__getitem__)
+            with elements.fact(label):
+                elements.button(twin_id, partial(self._point_out, twin_id), "button slight")
+                elements.text(f" {map_canvas.label(scale, numbers[twin_id])}")
+
+
+def _filter(visit: Visit) -> None:
+    with elements.form("/map", role="search"):
+        example = "part of a name, or model=…"
+        elements.field("Only these twins", "q", visit.parameter("q"), "search", placeholder=example)
+
+
+def _title(quantity: Quantity, among: Sequence[Quantity]) -> str:
+    """Returns `Pressure, m`; with the section if another quantity has the same path."""
+    name = quantity.label or quantity.path
+    if any(other.path == quantity.path and other.key != quantity.key for other in among):
+        name += f" ({quantity.key.partition('/')[0]})"
+    unit = units.symbol(quantity.unit)
+    return name[:1].upper() + name[1:] + (f", {unit}" if unit else "")
+
+
+def _colour_legend(scale: Scale) -> None:
+    write = "{:.0f}".format if scale.is_whole else words.exact
+    middle = (scale.low + scale.high) / 2
+    elements.line(classes="legend-colours").style(f"background: {map_canvas.GRADIENT}")
+    with elements.line(classes="legend-ends note"):
+        elements.text(f"≤ {write(scale.low)}")
+        elements.text("" if scale.is_whole and middle % 1 else write(middle))
+        elements.text(f"≥ {write(scale.high)}")
+
+
+def _width_legend(scale: Scale, plan: Map) -> None:
+    with elements.line():
+        Tag("h2", text=_title(scale.quantity, plan.quantities))
+        elements.line(classes="legend-widths")
+        with elements.line(classes="legend-ends note"):
+            elements.text("0")
+            most = words.number(max(abs(scale.low), abs(scale.high)))
+            elements.text(f"≥ {most}" + (", either way" if scale.low < 0 else ""))
+
+
+def _shape_legend(
+    plan: Map, models: Mapping[str, Vocabulary], reading: Reading, colour: Scale | None
+) -> None:
+    entries = {
+        shape: ", ".join(models[each].kind for each in map_canvas.rare_models(plan, ids))
+        for shape, ids in (("large", plan.dots), ("square", plan.lines))
+    }
+    blank = {plan.models[twin] for twin in plan.dots.keys() - reading.colour.keys()}
+    if colour and blank.difference(map_canvas.rare_models(plan, plan.dots)):
+        entries["hollow"] = f"no {colour.quantity.label or colour.quantity.path}"
+    with elements.line(classes="legend-shapes note"):
+        for shape, meaning in entries.items():
+            if meaning:
+                elements.text(meaning, shape)
+
+
+def _remarks(plan: Map) -> list[str]:
+    """Returns sentences on how the twins were placed, and which are missing."""
+    drawn = plural(len(plan.twin_ids), "twin")
+    if not plan.sources:
+        remarks = [
+            f"{drawn}, arranged by their relationships.",
+            "With x and y, or longitude and latitude, they would be drawn where they are.",
+        ]
+    else:
+        paths = [key.partition("/")[2] for source in plan.sources for key in source.keys]
+        remarks = [f"{drawn}, placed by {phrases.listing(paths)}."]
+    if outside := plan.outside:
+        others = f" and {plural(len(outside) - 1, 'other')}" if outside[1:] else ""
+        remarks.append(f"Too far away to be in the picture: {outside[0]}{others}.")
+    if plan.unplaced and not plan.cut:
+        remarks.append(f"{plural(plan.unplaced, 'other')} cannot be placed.")
+    return remarks if plan.retired else [*remarks, _RETIRED]
+
+
+class _TwinCard:
+    """The chosen twin with one value, who reported it, and a small chart of it."""
+
+    def __init__(
+        self, visit: Visit, plan: Map, slider: TimeSlider, scales: dict[str, Scale | None]
+    ) -> None:
+        self._visit, self._plan, self._slider, self._scales = visit, plan, slider, scales
+        self._twin_id = ""
+        self._charted: tuple[str, str, int] | None = None
+        self._drawing: Drawing | None = None
+        with elements.card(classes="map-twin stack close"):
+            self._region = Region("the twin", self._load, self._draw, "stack close")
+            self._chart_box = elements.line()
+            with self._chart_box:
+                self._chart = TimeChart("The value over time", bare=True)
+        self.refresh, self.keep_up = self._region.reload, self._region.keep_up
+
+    async def choose(self, twin_id: str) -> None:
+        """Shows another twin; none if the id is empty."""
+        self._twin_id = twin_id
+        await self.refresh()
+
+    async def _load(self) -> tuple[TwinDetail, Vocabulary, Value | None, str] | None:
+        twin_id, at_us = self._twin_id, self._slider.at_us
+        wanted = [scale.quantity.key for scale in self._scales.values() if scale]
+        try:
+            if not twin_id:
+                return None
+            twin, key, value = await self._visit.ask(_value_of, twin_id, wanted, self._plan, at_us)
+            model = await self._visit.ask(vocabulary.of_model, twin.model)
+            if key and self._charted != (twin_id, key, twin.version):
+                plot = await self._visit.ask(plots.plot, twin_id, key, zone=viewer_zone.current())
+                self._drawing = drawings.of_plot(plot, model) if plot.chart.buckets[1:] else None
+                self._charted = twin_id, key, twin.version
+            return twin, model, value, self._slider.at
+        finally:
+            current = self._charted is not None and self._charted[0] == twin_id
+            self._chart_box.set_visibility(current and self._drawing is not None)
+            if self._drawing:
+                self._chart.draw(self._drawing, marks_us=[] if at_us is None else [at_us])
+
+    def _draw(self, answer: tuple[TwinDetail, Vocabulary, Value | None, str] | None) -> None:
+        if answer is None:
+            elements.empty("Choose a twin", "Click it, or use the arrow keys on the map.")
+            return
+        twin, model, value, at = answer
+        with elements.line(classes="card-head"):
+            with elements.line():
+                Tag("h2", "name", twin.id)
+                elements.note(words.kind(twin.model_label or twin.model, twin.owner))
+                if twin.retired:
+                    elements.retired_mark()
+            elements.link("Open", elements.address(f"/twins/{twin.id}", {"at": at}), "button")
+        if value is None:
+            elements.note("It had no numbers at this time." if at else "It has no numbers.")
+            return
+        with elements.line(classes="apart"):
+            name = model.enum_name(value.key, value.value)
+            elements.line(name or words.value(value.value, value.unit), "figure")
+            verifying.button(self._visit, claims.of_value(self._visit, twin.id, value, model))
+        elements.note(f"{model.name(value.key)} at {words.moment(value.time_us)}")
+        elements.authors("reported by ", value.origin.authors, classes="note")
+
+
+def _value_of(
+    view: View, twin_id: str, wanted: Sequence[str], plan: Map, time_us: int | None
+) -> tuple[TwinDetail, str, Value | None]:
+    """Returns a twin as it is, the key of its most telling number, and that number at a time."""
+    twin = twins.get(view, twin_id)
+    positions = {key for source in plan.sources for key in source.keys}
+    keys = [key for key in _numbers_of(twin) if key not in positions]
+    key = next((each for each in (*wanted, *keys) if each in keys), "")
+    if time_us is None or not key:
+        return twin, key, _numbers_of(twin).get(key)
+    if not twins.values_at(view, key, time_us=time_us, twin_ids=[twin_id]):
+        return twin, key, None
+    return twin, key, _numbers_of(twins.get(view, twin_id, time_us=time_us)).get(key)
+
+
+def _numbers_of(twin: TwinDetail) -> dict[str, Value]:
+    return {key: each for key, each in twin.values.items() if words.is_number(each.value)}

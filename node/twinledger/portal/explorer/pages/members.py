@@ -1,0 +1,385 @@
+"""The members with their nodes and identities, and the proposals on which they vote."""
+
+from dataclasses import asdict
+from functools import partial
+from itertools import starmap
+from typing import Final, NamedTuple
+
+from twinledger.consortium.files.join_file import JoinFile
+from twinledger.consortium.governance.changes import (
+    AdmitMember,
+    Change,
+    ChangeProtocol,
+    ChangeRules,
+    GrantNamespaces,
+    RemoveMember,
+)
+from twinledger.consortium.governance.plan import Quorums
+from twinledger.consortium.governance.proposals import Proposal
+from twinledger.consortium.governance.protocol import Protocol
+from twinledger.consortium.identities import IdentityRecord
+from twinledger.consortium.members import Consortium, Member
+from twinledger.consortium.nodes import Node
+from twinledger.ledger.roles import VOTERS
+from twinledger.ledger.untrusted import shortened
+from twinledger.mirror.reading import chain, consortium
+from twinledger.mirror.reading.answers import Page
+from twinledger.mirror.reading.chain import BlockSummary
+from twinledger.mirror.reading.consortium import ProposalDetail
+from twinledger.mirror.reading.overview import CERTIFICATE_ALARM_US
+from twinledger.mirror.reading.view import View
+from twinledger.portal.explorer import elements, frame, words
+from twinledger.portal.explorer.acting import advice, wording
+from twinledger.portal.explorer.acting.confirmation import confirm
+from twinledger.portal.explorer.elements import Tag, Tone
+from twinledger.portal.explorer.pages import sentences
+from twinledger.portal.explorer.visit import Region, Visit
+from twinledger.portal.signing.actions import agreements
+from twinledger.portal.web.principals import can_sign
+from twinledger.proofs.wording import phrases
+from twinledger.proofs.wording.proposals import meaning, setting_value
+
+_PAGE: Final = 25
+_DELEGATES_MAX: Final = 5
+_REASON_MAX: Final = 160
+
+
+def entry(visit: Visit, member: Member, newest: BlockSummary) -> None:
+    """Adds a member with its nodes, and whether it signed the newest block."""
+    with elements.line(classes="entry"):
+        with elements.line(classes="grows"):
+            elements.link(
+                member.name, elements.address("/members", {"member": member.name}), "name"
+            )
+            nodes = [f"{node.node_id}{_node_remarks(visit, node)}" for node in member.nodes]
+            elements.note("; ".join(nodes) or "has no node")
+        _signature(visit, member, newest)
+
+
+def _expiry_us(node: Node) -> int:
+    return max((each.valid_until_us for each in node.certificates), default=0)
+
+
+def _is_away(visit: Visit, node: Node) -> bool:
+    status = visit.node_status
+    return status is not None and any(
+        each.node_id == node.node_id and not each.connected for each in status.peers
+    )
+
+
+def _node_remarks(visit: Visit, node: Node) -> str:
+    status, now_us = visit.node_status, words.now_us()
+    remarks = {
+        ", leads": status is not None and status.leader_id == node.node_id,
+        ", does not answer": _is_away(visit, node),
+        ", is still joining": not node.voter,
+        ", its key is disqualified": node.disqualified,
+    }
+    text = "".join(remark for remark, applies in remarks.items() if applies)
+    if node.certificates and _expiry_us(node) < now_us + CERTIFICATE_ALARM_US:
+        verb = "ends" if _expiry_us(node) > now_us else "ended"
+        text += f", certificate {verb} {words.age(_expiry_us(node), now_us)}"
+    return text
+
+
+def _signature(visit: Visit, member: Member, newest: BlockSummary) -> None:
+    if any(
+        n.certificates and _expiry_us(n) < words.now_us() + CERTIFICATE_ALARM_US
+        for n in member.nodes
+    ):
+        elements.badge("renew", "attention")
+    if away := any(_is_away(visit, node) for node in member.nodes):
+        elements.badge("away", "attention")
+    if member.name in newest.certified_by:
+        elements.badge("signed", "proven")
+    elif not away:  # a certificate is complete with a quorum, so this is no fault
+        elements.badge("not needed").set(title="Enough others had signed first")
+
+
+class _Members(NamedTuple):
+    agreed: Consortium
+    newest: BlockSummary
+    identities: Page[IdentityRecord]
+    protocol: Protocol
+    delegates: dict[str, list[str]]
+
+
+def _members(view: View, name: str | None, after: str | None) -> _Members:
+    agreed, protocol = consortium.current(view), consortium.protocol(view)
+    identities = consortium.identities(view, member=name, limit=_PAGE, after=after)
+    delegates: dict[str, list[str]] = {
+        each.name: consortium.delegates(view, each.name, _DELEGATES_MAX + 1)
+        for each in (agreed.members if protocol.version > 1 else ())
+    }
+    return _Members(agreed, chain.block(view, view.height), identities, protocol, delegates)
+
+
+def _protocol_text(protocol: Protocol, height: int) -> str:
+    text = f"The ledger runs under protocol {protocol.at(height + 1)}"
+    if protocol.activation_height > height + 1:
+        text += f", and from block {protocol.activation_height:,} on under {protocol.version}"
+    return f"{text}."
+
+
+async def show_members(visit: Visit) -> None:
+    """Fills the page of all members."""
+    chosen = visit.parameter("member") or None
+    listed = await visit.ask(_members, chosen, visit.parameter("after") or None)
+    agreed, newest, identities, protocol, delegates = listed
+    needed = Quorums.of(agreed).certifying
+    subtitle = f"A block is certified once {needed} of the {len(agreed.members)} have signed it."
+    with frame.heading("Members", f"{subtitle} {_protocol_text(protocol, newest.height)}").actions:
+        elements.link("Approvals", "/approvals", "button")
+        elements.link("Proposals", "/proposals", "button")
+    with elements.line(classes="cards"):
+        for member in agreed.members:
+            _member(visit, member, newest, delegates.get(member.name, []))
+    with elements.card(f"Identities of {chosen or 'all members'}", "people, programs and devices"):
+        for identity in identities.items:
+            with elements.line(classes="entry"):
+                elements.line(words.authors([identity.identity]), "grows")
+                if identity.revoked or not identity.valid_at(words.now_us()):
+                    elements.badge("revoked" if identity.revoked else "not valid now", "attention")
+                elements.text(identity.role.name.lower(), "quiet")
+        if not identities.items:
+            elements.empty("There are none.")
+    sentences.more(visit, identities.next, "More identities", "First page")
+
+
+def _member(visit: Visit, member: Member, newest: BlockSummary, delegates: list[str]) -> None:
+    with elements.card():
+        with elements.line(classes="card-head"):
+            with elements.line(classes="beside"):
+                Tag("h2", "title", member.name)
+                _signature(visit, member, newest)
+            with elements.note().classes("beside"):
+                elements.link("Twins", elements.address("/twins", {"owner": member.name}))
+                elements.link("Identities", visit.address(member=member.name, after=None))
+        for node in member.nodes:
+            rows = {
+                "node": f"{node.node_id}{_node_remarks(visit, node)}",
+                "address": node.client_address,
+            }
+            if node.certificates:
+                rows["certificate until"] = words.day(_expiry_us(node))
+            elements.facts(rows)
+        elements.facts({"admins": phrases.listing(admin.name for admin in member.admins)})
+        if delegates:
+            named = [each.partition("/")[2] for each in delegates]
+            named[_DELEGATES_MAX:] = ["others"] if named[_DELEGATES_MAX:] else []
+            elements.facts({"delegates, who also vote": phrases.listing(named)})
+
+
+def title_of(change: Change) -> str:
+    """Returns a change in a few words."""
+    match change:
+        case AdmitMember(join_file):
+            return f"Admit {JoinFile.parse(join_file).member.name}"
+        case RemoveMember(member):
+            return f"Remove {member}"
+        case ChangeRules():
+            first, *others = meaning(change) or ["No setting changes."]
+            more = f" (and {phrases.plural(len(others), 'more setting')})" if others else ""
+            return first.removesuffix(".") + more
+        case ChangeProtocol(version, height):
+            return f"Apply protocol version {version} from block {height:,} on"
+        case GrantNamespaces(namespaces, member):
+            right = f"the right to register models under {phrases.listing(namespaces)}"
+            return f"Give {member} {right}" if member else f"Take back {right}"
+
+
+def _status(detail: ProposalDetail) -> None:
+    tone: Tone = "attention" if detail.status == "open" else ""
+    elements.badge(detail.status, tone)
+
+
+async def show_proposals(visit: Visit) -> None:
+    """Fills the list of proposals."""
+    after = visit.parameter("after") or None
+    page = await visit.ask(consortium.proposals, limit=_PAGE, after=after)
+    frame.heading(
+        "Proposals", "The members vote on who belongs to the ledger, and on its settings."
+    )
+    with elements.card():
+        if not page.items:
+            advice = "An admin of any member can propose to admit a company or to change a setting."
+            elements.empty("Nobody has proposed anything yet.", advice)
+        for detail in page.items:
+            proposal = detail.proposal
+            with elements.line(classes="entry"):
+                elements.note(f"No. {proposal.number}").classes("when")
+                with elements.line(classes="grows"):
+                    elements.link(
+                        title_of(proposal.change), f"/proposals/{proposal.number}", "name"
+                    )
+                    if proposal.reason:
+                        elements.line(f"“{shortened(proposal.reason, _REASON_MAX)}”", "note exact")
+                    elements.note(
+                        f"by {words.authors([proposal.proposer])}; {votes_text(proposal)}"
+                    )
+                _status(detail)
+    sentences.more(visit, page.next, "Older", "Newest")
+
+
+def votes_text(proposal: Proposal) -> str:
+    """Returns `2 for, 0 against`."""
+    return f"{proposal.approvals} for, {len(proposal.votes) - proposal.approvals} against"
+
+
+def _proposal(view: View, number: int) -> tuple[ProposalDetail, Consortium, IdentityRecord]:
+    return consortium.proposal(view, number), consortium.current(view), view.reader
+
+
+async def show_proposal(visit: Visit) -> None:
+    """Fills the page of one proposal with its plan and its votes, and keeps it up to date."""
+    number = visit.number("proposal") or 0
+    answer = await visit.ask(_proposal, number)
+    region = Region(
+        "the proposal", lambda: visit.ask(_proposal, number), lambda each: _page(visit, *each)
+    )
+    region.draw(answer)
+    visit.follow(region.keep_up)
+
+
+def _page(visit: Visit, detail: ProposalDetail, agreed: Consortium, reader: IdentityRecord) -> None:
+    proposal = detail.proposal
+    subtitle = f"Proposal {proposal.number}, made by {words.authors([proposal.proposer])}."
+    heading = frame.heading(title_of(proposal.change), subtitle, above=frame.section("Proposals"))
+    with heading.badges:
+        _status(detail)
+    if detail.obstacle:
+        elements.alarm("As things stand it cannot pass.", detail.obstacle)
+    if detail.status == "ground moved":
+        reason = "Something that its plan depends on has changed. It must be proposed again."
+        elements.alarm("It can no longer pass.", reason)
+    with frame.columns() as (wide, narrow):
+        with wide:
+            with elements.card("What it means"), elements.line(classes="stack close"):
+                for sentence in detail.meaning:
+                    Tag("p", text=sentence)
+            if proposal.reason:
+                with elements.card("Reason", "in the proposer's words"):
+                    elements.line(proposal.reason, "exact")
+            _plan(detail)
+            if detail.status == "open":
+                _own_vote(visit, detail, reader)
+            _heights(proposal)
+        with narrow:
+            _votes(detail, agreed)
+
+
+def _own_vote(visit: Visit, detail: ProposalDetail, reader: IdentityRecord) -> None:
+    with elements.card(f"The vote of {reader.member}"):
+        if (vote := detail.proposal.votes.get(reader.member)) is not None:
+            elements.line(f"It has voted {'for' if vote else 'against'} this proposal.", "quiet")
+        elif reader.role not in VOTERS:
+            elements.line("Only its admins and delegates can vote.", "quiet")
+        elif reason := advice.why_no_buttons(visit):
+            elements.line(reason, "quiet")
+        else:
+            vote_buttons(visit, detail)
+
+
+def vote_buttons(visit: Visit, detail: ProposalDetail) -> None:
+    """Adds the buttons that vote on this plan, if the mirror signs for this visit."""
+    proposal = detail.proposal
+
+    def details() -> None:
+        elements.line("A company has one vote, and cannot take it back.")
+        Tag("h3", text="What happens if it passes")
+        terms = proposed_terms(proposal.change).items()
+        wording.add_rows([*map(wording.Row, detail.meaning), *starmap(wording.Row, terms)])
+        if proposal.reason:
+            wording.add_reason(proposal.reason, proposal.proposer)
+
+    async def vote(verb: str, *, approves: bool) -> None:
+        action = agreements.vote(proposal.number, proposal.plan, approves=approves)
+        title = f"{verb} proposal {proposal.number}: {title_of(proposal.change)}"
+        await confirm(visit, title, action, verb=f"{verb} it", details=details)
+
+    if can_sign(visit.request):
+        with elements.line(classes="beside"):
+            elements.button("Vote for…", partial(vote, "Vote for", approves=True), "button primary")
+            elements.button("Vote against…", partial(vote, "Vote against", approves=False))
+
+
+def _heights(proposal: Proposal) -> None:
+    with elements.card("In the ledger"):
+        for label, height in (("made", proposal.height), ("decided", proposal.decided_height)):
+            if height:
+                with elements.fact(f"{label} in"):
+                    elements.block_link(height)
+        if not proposal.decided_height:
+            elements.facts({"open until": words.moment(proposal.expires_at_us)})
+        with Tag("details"):
+            Tag("summary", text="The hash of the plan, which a vote names")
+            Tag("pre", text=proposal.plan.hex())
+
+
+def _votes(detail: ProposalDetail, agreed: Consortium) -> None:
+    votes, needed = detail.proposal.votes, ""
+    voters = set(votes)
+    if detail.plan:
+        voters |= {member.name for member in agreed.members}
+        needed = f"{detail.plan.approvals_needed} must approve"
+    with elements.card("Votes", needed):
+        labels = {True: "for", False: "against", None: "has not voted"}
+        elements.facts({name: labels[votes.get(name)] for name in sorted(voters)})
+
+
+def _plan(detail: ProposalDetail) -> None:
+    with elements.card("Plan", "what changes if it passes" if detail.plan else ""):
+        if detail.plan is None:
+            elements.facts(proposed_terms(detail.proposal.change))
+            with elements.line(classes="entry quiet"):
+                passed = detail.status == "passed"
+                elements.text("This took effect." if passed else "None of this took effect.")
+            return
+        before, after = _terms(detail.plan.before), _terms(detail.plan.after)
+        changed = [name for name in before | after if before.get(name) != after.get(name)]
+        if not changed:
+            elements.line("The members, their settings and their limits stay as they are.")
+            return
+        with elements.table(("", "Now", "Afterwards")) as cell:
+            for name in changed:
+                cell().classes("quiet").write(name)
+                cell().write(before.get(name, "nobody"))
+                cell().classes("name").write(after.get(name, "nobody"))
+
+
+def proposed_terms(change: Change) -> dict[str, str]:
+    """Returns what a change asks for. The mirror does not keep the terms that it replaced."""
+    match change:
+        case AdmitMember(join_file):
+            member = JoinFile.parse(join_file).member
+            return {
+                "new member": member.name,
+                "its admins": phrases.listing(admin.name for admin in member.admins),
+                **{f"its node {node.node_id}": node.client_address for node in member.nodes},
+            }
+        case RemoveMember(name):
+            return {"member to remove": name}
+        case ChangeRules(rules, limits):
+            return _settings(dict((*rules, *limits)))
+        case ChangeProtocol(version, height):
+            return {"protocol version": str(version), "from block": f"{height:,}"}
+        case GrantNamespaces(namespaces, holder):
+            return {f"models under {each}": holder or "nobody" for each in namespaces}
+
+
+def _terms(agreed: Consortium) -> dict[str, str]:
+    quorums, numbers = Quorums.of(agreed), asdict(agreed.rules) | asdict(agreed.limits)
+    return {
+        "members": ", ".join(member.name for member in agreed.members),
+        "nodes needed to order": f"{quorums.ordering} of {len(quorums.nodes)}",
+        "signatures needed to certify": f"{quorums.certifying} of {len(quorums.nodes)}",
+        **_settings(numbers),
+        **{f"models under {namespace}": member for namespace, member in agreed.namespaces},
+    }
+
+
+def _settings(numbers: dict[str, int]) -> dict[str, str]:
+    return {
+        name.removesuffix("_us").replace("_", " "): setting_value(name, each)
+        for name, each in numbers.items()
+    }

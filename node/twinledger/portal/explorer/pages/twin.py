@@ -1,0 +1,332 @@
+"""One twin: its values, charts, history and surroundings, all under one time slider."""
+
+import asyncio
+from functools import partial
+from typing import Final, NamedTuple, TypeAlias
+
+from nicegui import background_tasks
+
+from twinledger.ledger.content.reference import is_file
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import twin_name
+from twinledger.mirror.reading import facets, history, twins
+from twinledger.mirror.reading.answers import Span, TwinDetail, Value, is_series
+from twinledger.mirror.reading.contents import ContentDetail
+from twinledger.mirror.reading.view import View
+from twinledger.portal.explorer import (
+    claims,
+    elements,
+    frame,
+    updates,
+    verifying,
+    viewer_zone,
+    vocabulary,
+    words,
+)
+from twinledger.portal.explorer.editing import notes, rights, toolbar
+from twinledger.portal.explorer.editing.rights import Rights
+from twinledger.portal.explorer.elements import Tag
+from twinledger.portal.explorer.pages import (
+    corrected,
+    evidence,
+    sentences,
+    twin_cards,
+    twin_contents,
+    twin_predictions,
+)
+from twinledger.portal.explorer.pages.acting import alarms, approvals, binding, work_orders
+from twinledger.portal.explorer.pages.twin_charts import ValueChart
+from twinledger.portal.explorer.slider import TimeSlider
+from twinledger.portal.explorer.visit import Region, Visit
+from twinledger.portal.explorer.vocabulary import Vocabulary
+from twinledger.portal.web.principals import can_sign
+
+_CHARTS_MAX: Final = 3
+_HISTORY_PAGE: Final = 7
+_SETTLED_S: Final = 0.6
+"""The slider rests this long before the node is asked for a proof."""
+_FIRST_ON_PHONES: Final = "stack first-on-phones"
+_Values: TypeAlias = tuple[TwinDetail | None, list[ContentDetail], Rights]
+
+
+def _opening(view: View, twin_id: str) -> tuple[TwinDetail, Span | None, Vocabulary]:
+    return twins.get(view, twin_id), facets.span(view, twin_id), vocabulary.of_twin(view, twin_id)
+
+
+def _as_of(view: View, twin_id: str, time_us: int | None) -> TwinDetail | None:
+    """Returns a twin at a time, or None if it did not exist yet."""
+    try:
+        return twins.get(view, twin_id, time_us=time_us)
+    except LedgerError as error:
+        if error.code is not Code.TWIN_NOT_FOUND or time_us is None:
+            raise
+        return None
+
+
+class _History(NamedTuple):
+    rows: list[updates.Update]
+    older: str | None
+    has_all_links: bool
+
+
+def _history(view: View, twin_id: str, until_us: int | None, after: str | None) -> _History:
+    listed = history.timeline(view, twin_id, until_us=until_us, limit=_HISTORY_PAGE, after=after)
+    rows = updates.described(view, listed.page.items)
+    return _History(rows, listed.page.next, listed.has_all_links)
+
+
+def _marks_of_change(twin: TwinDetail | None) -> tuple[object, ...]:
+    """Returns a twin's version, and what changes without that: links to it, and fleet rules."""
+    return (twin.version, twin.incoming, twin.policy.fleet_rules) if twin else (None, ())
+
+
+def _is_document(twin: TwinDetail) -> bool:
+    """Returns whether a twin has files, and no private values, which would say more about it."""
+    own = [each for each in twin.contents if not notes.kind_of(each.path)]
+    return bool(own) and all(is_file(each.path) for each in own)
+
+
+def values_to_chart(twin: TwinDetail, model: Vocabulary, chosen: str) -> list[Value]:
+    """Returns the values with a chart: the chosen one and the first series, or else the newest.
+
+    Series of numbers come before those of enums and booleans.
+    """
+    drawable = [each for each in twin.values.values() if words.has_chart(each.value)]
+    numbers = [x for x in drawable if words.is_number(x.value) and not model.is_enum(x.key)]
+    ordered = {each.key: each for each in (*numbers, *drawable)}.values()
+    series = [each for each in ordered if is_series(each.key) and each.key != chosen]
+    charted = [each for each in drawable if each.key == chosen] + series
+    # A document's files say more than a chart.
+    changed = [] if _is_document(twin) else [each for each in numbers if each.version != 1]
+    return charted[:_CHARTS_MAX] or sorted(changed, key=lambda each: -each.time_us)[:1]
+
+
+async def show(visit: Visit) -> None:
+    """Fills the page."""
+    newest, span, model = await visit.ask(_opening, visit.twin())
+    _heading(visit, newest, model)
+    flag = Region("its cause", lambda: visit.ask(corrected.creation, newest.id), corrected.banner)
+    page = _TwinPage(visit, newest, span, model)
+    await flag.reload()
+    await page.move()
+    await page.predictions.reload()
+    visit.follow(page.predictions.keep_up)  # they change with other twins, and ignore the slider
+    await page.orders.reload()
+    visit.follow(page.orders.keep_up)
+    await page.alarms.reload()
+    visit.follow(page.alarms.keep_up)
+    await page.approvals.reload()
+    visit.follow(page.approvals.keep_up)
+    visit.follow(page.keep_up)
+    visit.follow(flag.keep_up)  # a correction changes another twin
+
+
+def _heading(visit: Visit, twin: TwinDetail, model: Vocabulary) -> None:
+    heading = frame.heading(twin.id, above=frame.section("Twins"))
+    with heading.badges:
+        if twin_name(twin.id) != twin.id:
+            elements.text(f"Id: {twin.id}", "badge exact")
+        if twin.retired:
+            elements.retired_mark()
+        if twin.model:
+            elements.model_link(model.kind, twin.model, "badge")
+        elements.badge(f"Owner: {twin.owner}")
+        meaning = "The members certified who wrote what. That is no approval of the thing itself."
+        elements.badge("history signed by the members", "proven").set(title=meaning)
+    with heading.actions:
+        elements.link("Compare", elements.address("/compare", {"model": twin.model}), "button")
+        verifying.button(visit, claims.of_twin(visit, twin.id), "Verify the whole twin")
+        evidence.button(visit, twin.id)
+
+
+class _TwinPage:
+    """The cards below the heading, and what they all follow: the twin at the slider's time."""
+
+    def __init__(
+        self, visit: Visit, newest: TwinDetail, span: Span | None, model: Vocabulary
+    ) -> None:
+        self._words = model
+        self._visit, self._id = visit, newest.id
+        self._twin: TwinDetail | None = newest
+        self._older: str | None = None
+        self._proving: asyncio.Task[None] | None = None
+        charted = values_to_chart(newest, model, visit.parameter("chart"))
+        self._main_key = charted[0].key if charted else ""
+        self._notes_read: list[twin_contents.Note] = []
+        self._toolbar = Region("its buttons", self._load_rights, self._draw_toolbar)
+        with frame.columns() as (wide, narrow):
+            with wide:
+                self.orders = Region(
+                    "open work orders",
+                    lambda: visit.ask(work_orders.of_twin, self._id),
+                    partial(work_orders.twin_card, visit),
+                    _FIRST_ON_PHONES,
+                )
+                self.alarms = Region(
+                    "open alarms",
+                    lambda: visit.ask(alarms.of_twin, self._id),
+                    partial(alarms.twin_card, visit, self._id),
+                    _FIRST_ON_PHONES,
+                )
+                self.approvals = Region(
+                    "open approvals",
+                    lambda: visit.ask(approvals.open_on, self._id),
+                    partial(approvals.twin_card, self._id),
+                    _FIRST_ON_PHONES,
+                )
+                self.predictions = Region(
+                    "predictions",
+                    lambda: visit.ask(twin_predictions.of_twin, self._id),
+                    twin_predictions.cards,
+                )
+                self._charts = [ValueChart(visit, newest, each) for each in charted]
+                with elements.card("History", f"times in {viewer_zone.name()}") as history_card:
+                    self._history = Region("history", self._load_history, self._draw_history, "")
+                self._values = Region(
+                    "its values", self._load_twin, self._draw_values, _FIRST_ON_PHONES
+                )
+                self._notes = Region(
+                    "its notes", self._load_notes, partial(twin_contents.notes, visit)
+                )
+                # Apart from the values, or each reading would load the pictures again.
+                draw_files = partial(twin_contents.files, visit)
+                self._files = Region("its files", self._load_files, draw_files)
+            if _is_document(newest) and not charted:
+                self._files.move_to_top()
+            elif not is_series(self._main_key):  # its properties say what it is
+                history_card.move(wide)
+            with narrow:
+                self._proof = Tag("section", "card proof region brief")
+                self._rules = Region("its rules", self._load_rules, self._draw_rules)
+                self._around = Region("its surroundings", self._load_around, self._draw_around)
+        earliest_us = span.earliest_us if span else words.now_us()
+        self._slider = TimeSlider(visit, earliest_us, self.move)
+
+    async def move(self) -> None:
+        """Shows everything at the slider's time."""
+        self._older = None
+        await self._toolbar.reload()
+        await self._values.reload()
+        for chart in self._charts:
+            await chart.show(self._twin, self._slider.at_us)
+        await self._history.reload()
+        await self._notes.reload()
+        await self._files.reload()
+        await self._rules.reload()
+        await self._around.reload()
+        if self._proving:
+            self._proving.cancel()
+        self._proof.clear()
+        if self._twin and (value := self._twin.values.get(self._main_key)):
+            with self._proof:
+                elements.loading("the proof, and checking it")
+            rest_s = _SETTLED_S if self._proving else 0
+            self._proving = background_tasks.create(self._prove(value, rest_s), name="proof")
+
+    async def keep_up(self) -> None:
+        """Shows new updates, unless the user is looking at the past."""
+        if self._slider.at_us is not None:
+            return
+        before = _marks_of_change(self._twin)
+        await self._toolbar.keep_up()
+        await self._values.keep_up()
+        await self._notes.keep_up()
+        await self._files.keep_up()
+        if self._twin and self._twin.version != before[0]:
+            for chart in self._charts:
+                await chart.show(self._twin, None)
+        await self._rules.keep_up()  # a trigger advances a rule without an update of the twin
+        if self._twin and _marks_of_change(self._twin) != before:
+            if self._older is None:
+                await self._history.keep_up()
+            await self._around.keep_up()
+
+    async def _prove(self, value: Value, rest_s: float) -> None:
+        await asyncio.sleep(rest_s)
+        if not self._proof.is_deleted:
+            claim = claims.of_value(self._visit, self._id, value, self._words)
+            await verifying.explain(self._visit, claim, self._proof, brief=True)
+
+    async def _load_rights(self) -> Rights:
+        if self._slider.at_us is not None or not can_sign(self._visit.request):
+            return rights.NONE
+        return await self._visit.ask(rights.on_twin, self._id)
+
+    def _draw_toolbar(self, allowed: Rights) -> None:
+        toolbar.buttons(self._visit, self._id, self._words, allowed)
+
+    async def _load_twin(self) -> _Values:
+        twin = self._twin = await self._visit.ask(_as_of, self._id, self._slider.at_us)
+        if twin is None:
+            return None, [], rights.NONE
+        if twin.model != self._words.model:
+            self._words = await self._visit.ask(vocabulary.of_model, twin.model)
+        opened = await twin_contents.open_listed(self._visit, twin, files=False)
+        return twin_cards.without_height(twin), opened, await self._load_rights()
+
+    def _draw_values(self, answer: _Values) -> None:
+        twin, opened, allowed = answer
+        if twin is None:
+            with elements.card():
+                advice = "Move the slider to the right."
+                elements.empty(f"{self._id} did not exist yet at this time.", advice)
+            return
+        charted = [chart.key for chart in self._charts]
+        add_button = partial(toolbar.value_button, self._visit, self._id, self._words, allowed)
+        twin_cards.values(self._visit, twin, self._words, opened, charted, add_button)
+        twin_cards.commands(self._visit, twin, self._words)
+
+    async def _load_notes(self) -> list[twin_contents.Note]:
+        """Returns the notes, which are fetched again only if one is new, changed or has failed."""
+        records = twin_contents.newest_notes(self._twin) if self._twin else []
+        known = [each.detail for each in self._notes_read]
+        has_failed = any(each.refusal not in (None, Code.NOT_A_READER) for each in known)
+        if has_failed or records != [each.record for each in known]:
+            self._notes_read = await twin_contents.read_notes(self._visit, records)
+        return self._notes_read
+
+    async def _load_files(self) -> list[ContentDetail]:
+        if self._twin is None:
+            return []
+        return await twin_contents.open_listed(self._visit, self._twin, files=True)
+
+    async def _load_history(self) -> _History:
+        page = await self._visit.ask(_history, self._id, self._slider.at_us, self._older)
+        return page._replace(rows=await sentences.with_private_values(self._visit, page.rows))
+
+    def _draw_history(self, page: _History) -> None:
+        rows, older, has_all_links = page
+        if not rows:
+            elements.empty("No updates up to this time that you may read.")
+        if not has_all_links:
+            elements.warnings(["There are too many relationships to list all that pointed to it."])
+        for each in rows:
+            sentences.update(self._visit, each, page_of=self._id)
+        if older or self._older:
+            with elements.line(classes="entry beside"):
+                if self._older:
+                    elements.button("Newest", lambda: self._turn(None))
+                if older:
+                    elements.button("Older", lambda: self._turn(older))
+
+    async def _turn(self, cursor: str | None) -> None:
+        self._older = cursor
+        await self._history.reload()
+
+    async def _load_rules(self) -> binding.OfTwin:
+        return await self._visit.ask(binding.of_twin, self._id, self._slider.at_us)
+
+    def _draw_rules(self, answer: binding.OfTwin) -> None:
+        binding.twin_cards(self._visit, self._id, answer)
+
+    async def _load_around(self) -> twin_cards.Surroundings | None:
+        if self._twin is None:
+            return None
+        return await self._visit.ask(twin_cards.surroundings, self._twin)
+
+    def _draw_around(self, around: twin_cards.Surroundings | None) -> None:
+        if around is not None:
+            twin_cards.connections(self._visit, around, self._slider.at)
+            twin_cards.dependents(around, self._slider.at)
+            twin_cards.readers(around, self._words)
+            twin_cards.about(around)

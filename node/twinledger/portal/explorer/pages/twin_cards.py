@@ -1,0 +1,354 @@
+"""The cards on a twin's page that only list things: values, commands, connections and rights."""
+
+import json
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from itertools import groupby
+from operator import attrgetter
+from typing import Final, NamedTuple
+
+from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.content.reference import is_file
+from twinledger.ledger.json_form import value_to_json
+from twinledger.ledger.untrusted import shortened
+from twinledger.mirror.graphs import queries
+from twinledger.mirror.graphs.answers import Graph, Scope
+from twinledger.mirror.reading import consortium, details
+from twinledger.mirror.reading.answers import Link, TwinDetail, Value, is_series
+from twinledger.mirror.reading.contents import ContentDetail
+from twinledger.mirror.reading.view import View
+from twinledger.portal.explorer import claims, elements, verifying, vocabulary, words
+from twinledger.portal.explorer.elements import Tag
+from twinledger.portal.explorer.pages import twin_contents
+from twinledger.portal.explorer.visit import Visit
+from twinledger.portal.explorer.vocabulary import Vocabulary
+from twinledger.predictions.form import RELATIONSHIP as PREDICTS
+from twinledger.proofs.wording import operations, phrases
+from twinledger.twins.access_rules import AnyRule, Effect, FleetRule
+from twinledger.twins.commands import Command
+from twinledger.twins.records import Origin
+
+_VALUES_MAX: Final = 100
+_JSON_MAX: Final = 2_000
+_LINKS_MAX: Final = 10
+_GROUPS_MAX: Final = 6
+_NAMED_MAX: Final = 4
+_RULES_MAX: Final = 10
+_TRACED_MAX: Final = 1_000
+
+
+def without_height(twin: TwinDetail) -> TwinDetail:
+    """Returns a twin that compares equal as long as it has not changed itself."""
+    return replace(twin, height=0, policy=replace(twin.policy, height=0))
+
+
+def values(
+    visit: Visit,
+    twin: TwinDetail,
+    model: Vocabulary,
+    opened: Sequence[ContentDetail],
+    charted: Collection[str],
+    add_button: Callable[[str], None],
+) -> None:
+    """Adds the values, each with its author, both clocks and Verify.
+
+    `opened` are the private ones. `add_button` adds the button that changes a key, if it has one.
+    """
+    wanted = visit.parameter("values")
+    file_count = sum(is_file(each.path) for each in twin.contents)
+    every: dict[str, Value | ContentDetail] = {**twin.values}
+    every |= {each.record.path: each for each in opened}
+    keys = sorted(every, key=lambda key: (not is_series(key), key))
+    matching = [
+        every[key] for key in keys if wanted.casefold() in f"{key} {model.name(key)}".casefold()
+    ]
+    desired = {each.path: each for each in twin.properties if each.key.startswith("desired/")}
+    total = len(twin.values) + len(twin.contents)
+    with elements.card("Values", "you may read only some" if twin.partial else ""):
+        if wanted or total - file_count > _VALUES_MAX or file_count > twin_contents.LISTED_MAX:
+            with elements.form(f"/twins/{twin.id}"):
+                elements.field(f"Search among {total:,}", "values", wanted, "search")
+        if matching:
+            with elements.table(("Name", "Value", "Reported", ""), numeric=[3]) as cell:
+                for each in matching[:_VALUES_MAX]:
+                    if isinstance(each, Value):
+                        _public_row(visit, cell, twin.id, model, each, charted, desired, add_button)
+                    else:
+                        _private_row(visit, cell, model, each, add_button)
+        else:
+            elements.empty("It has no values that you may read.")
+
+
+def _public_row(
+    visit: Visit,
+    cell: Callable[[], Tag],
+    twin_id: str,
+    model: Vocabulary,
+    value: Value,
+    charted: Collection[str],
+    desired: Mapping[str, Value],
+    add_button: Callable[[str], None],
+) -> None:
+    key = value.key
+    with cell():
+        if words.has_chart(value.value) and key not in charted:
+            elements.link(model.name(key), visit.address(chart=key), title="Show its chart")
+        else:
+            elements.text(model.name(key))
+        _technical_name(model, key)
+    with cell(), _beside_button(add_button, key):
+        _value(model, key, value.value, value.unit)
+        wanted = desired.get(value.path) if key.startswith("reported/") else None
+        if wanted and wanted.value != value.value:
+            elements.badge(f"not the desired {model.exact(wanted.key, wanted.value)}", "attention")
+    with cell():
+        credit = "corrected by " if value.corrected_version else "by "
+        _clocks(value.origin, value.time_us if is_series(key) else None, credit)
+    with cell():
+        verifying.button(visit, claims.of_value(visit, twin_id, value, model))
+
+
+def _private_row(
+    visit: Visit,
+    cell: Callable[[], Tag],
+    model: Vocabulary,
+    detail: ContentDetail,
+    add_button: Callable[[str], None],
+) -> None:
+    with cell():
+        elements.text(model.name(detail.record.path))
+        twin_contents.lock()
+        _technical_name(model, detail.record.path)
+    with cell(), _beside_button(add_button, detail.record.path):
+        if detail.refusal:
+            twin_contents.refusal(detail)
+        else:
+            _value(model, detail.record.path, detail.value, model.unit(detail.record.path))
+        if detail.mismatch:
+            elements.line(f"It does not fit the model: {detail.mismatch}", "note attention")
+    with cell(), elements.line():
+        _clocks(detail.record.origin)
+        twin_contents.audience(visit, detail.record)
+    with cell():
+        verifying.button(visit, claims.of_content(visit, detail))
+
+
+@contextmanager
+def _beside_button(add_button: Callable[[str], None], key: str) -> Iterator[None]:
+    with elements.line(classes="editable"):
+        with elements.line():
+            yield
+        add_button(key)
+
+
+def _technical_name(model: Vocabulary, key: str) -> None:
+    """Adds the name that searches, rules and programs use, below a display name."""
+    if model.name(key) != words.key(key):
+        elements.note(words.key(key))
+
+
+def _value(model: Vocabulary, key: str, content: CanonicalValue, unit: str) -> None:
+    """Adds a value, and a click away the JSON of one that a line cannot hold."""
+    with elements.line():
+        is_number = words.is_number(content) and not model.is_enum(key)
+        written = words.exact(content, unit) if is_number else model.exact(key, content)
+        elements.text(written, "value unbroken" if is_number else "value")
+        if isinstance(content, list | dict | bytes) or (
+            isinstance(content, str) and len(content) > phrases.TEXT_CHARACTERS_MAX
+        ):
+            with Tag("details"):
+                Tag("summary", text="as JSON")
+                text = json.dumps(value_to_json(content), ensure_ascii=False)
+                Tag("pre", text=shortened(text, _JSON_MAX))
+
+
+def _clocks(origin: Origin, sampled_us: int | None = None, credit: str = "by ") -> None:
+    stated_us = origin.observed_at_us if sampled_us is None else sampled_us
+    recorded = f"recorded {words.moment(origin.block_time_us, stated_us)}"
+    with elements.line(classes="note clocks"):
+        elements.authors(credit, origin.authors)
+        if stated_us is not None:
+            elements.line(f"observed {words.moment(stated_us)}")
+        with elements.line():
+            elements.link(recorded, f"/blocks/{origin.height}", "subtle", title="Show the block")
+
+
+def commands(visit: Visit, twin: TwinDetail, model: Vocabulary) -> None:
+    """Adds the newest requests to its devices with their answers, if it has any."""
+    if not twin.commands:
+        return
+    with elements.card("Commands"):
+        for command in reversed(twin.commands[-_LINKS_MAX:]):
+            with elements.line(classes="entry"):
+                with elements.line(classes="grows"):
+                    elements.term(model.name(command.name), command.name, "value")
+                    if command.value is not None:
+                        elements.text(f" {model.argument(command.name, command.value)}")
+                    with elements.note():
+                        elements.authors("sent by ", [command.sender], f"; {_answer_text(command)}")
+                expired = not command.answered and command.deadline_us <= words.now_us()
+                if command.error or expired:
+                    elements.badge("expired" if expired else "failed", "attention")
+                verifying.button(visit, claims.of_request(visit, command))
+
+
+def _answer_text(command: Command) -> str:
+    if not command.answered:
+        return f"no answer, due by {words.moment(command.deadline_us)}"
+    answer = operations.answer_phrase(command.result, command.error or "")
+    return f"{words.authors(command.origin.authors)} answered {answer}"
+
+
+class LinkGroup(NamedTuple):
+    """The relationships of one name from or to a twin: their number, and the first ones."""
+
+    name: str
+    is_incoming: bool
+    total: int
+    links: tuple[Link, ...]
+
+
+class Surroundings(NamedTuple):
+    """A twin, its relationships, the twins that lead to it, and those cut off without it."""
+
+    twin: TwinDetail
+    groups: list[LinkGroup]
+    successor_retired: bool
+    upstream: Graph
+    impact: Graph
+    protocol: int
+
+
+def surroundings(view: View, twin: TwinDetail) -> Surroundings:
+    """Returns a twin's surroundings at the time at which it was read."""
+    groups = [
+        *_groups(view, twin, twin.incoming, is_incoming=True),
+        *_groups(view, twin, twin.outgoing, is_incoming=False),
+    ]
+    retired = bool(twin.successor and details.retired_among(view, [twin.successor], twin.time_us))
+    scope = Scope(twins=_TRACED_MAX, time_us=twin.time_us)
+    graphs = queries.upstream(view, twin.id, scope), queries.impact(view, twin.id, scope)
+    return Surroundings(twin, groups, retired, *graphs, consortium.protocol_in_force(view))
+
+
+def _groups(
+    view: View, twin: TwinDetail, links: Sequence[Link], *, is_incoming: bool
+) -> list[LinkGroup]:
+    """Returns the first groups, each named by the model of its first source."""
+    named = [list(each) for _, each in groupby(links, attrgetter("name"))][:_GROUPS_MAX]
+    groups = []
+    for each in named:
+        model_id = view.twin(each[0].source_id).model if is_incoming else twin.model
+        name = vocabulary.of_model(view, model_id).relationship(each[0].name)
+        first = tuple(each[: max(2, _LINKS_MAX // len(named))])
+        groups.append(LinkGroup(name, is_incoming, len(each), first))
+    return groups
+
+
+def connections(visit: Visit, around: Surroundings, at: str) -> None:
+    """Adds the relationships that point to the twin and its own, counted by name."""
+    twin, over = around.twin, "over " if around.twin.more_incoming else ""
+    counts = f"{over}{len(twin.incoming):,} incoming, {len(twin.outgoing):,} outgoing"
+    with elements.card("Connected to", counts if around.groups else ""):
+        for group in around.groups:
+            with elements.line(classes="entry"), elements.line(classes="grows"):
+                _group(visit, around, group, at)
+        if not around.groups:
+            elements.note("Nothing that you may see.")
+        if sum(len(each.links) for each in around.groups) < len(twin.incoming + twin.outgoing):
+            with elements.line(classes="entry note"):
+                elements.link("There are more", _graph(twin.id, "around", at, steps=1))
+
+
+def _group(visit: Visit, around: Surroundings, group: LinkGroup, at: str) -> None:
+    is_cut = around.twin.more_incoming and around.twin.incoming[-1].name == group.links[0].name
+    at_least = "at least " if is_cut and group.is_incoming else ""
+    twins = at_least + phrases.plural(group.total, "twin")
+    source, target = (twins, "this twin") if group.is_incoming else ("this twin", twins)
+    elements.note(f"{source} → {group.name} → {target}").set(title=group.links[0].name)
+    for link in group.links:
+        other = link.source_id if group.is_incoming else link.target_id
+        retired = link.source_retired if group.is_incoming else link.target_retired
+        with elements.line(classes="apart"):
+            with elements.line():
+                elements.twin_link(other, at, retired=retired)
+                if link.properties is None:
+                    elements.note("Its properties are left out: there are too many.")
+                elif link.properties:
+                    elements.note(words.properties(link.properties))
+            verifying.button(visit, claims.of_link(visit, link), classes="button slight")
+
+
+def _graph(twin_id: str, question: str, at: str, steps: int | None = None) -> str:
+    parameters = {"twin": twin_id, "question": question, "steps": steps, "at": at}
+    return elements.address("/graph", parameters)
+
+
+def dependents(around: Surroundings, at: str) -> None:
+    """Adds what the twin is part of or supplied by, and what depends on it."""
+    twin = around.twin
+    if all(each.name == PREDICTS for each in (*twin.incoming, *twin.outgoing)):
+        return  # nothing depends on its predictor
+    with elements.card("In the network"):
+        if any(each.depth > 1 for each in around.upstream.twins):  # else they are listed above
+            _traced("Relationships lead to it from", around.upstream, at, "nothing")
+        _traced("If it fails, these are cut off", around.impact, at, "none")
+        with elements.line(classes="entry note"):
+            elements.link("Show on the map", elements.address("/map", {"twin": twin.id, "at": at}))
+
+
+def _traced(label: str, graph: Graph, at: str, none: str) -> None:
+    others = graph.others
+    with elements.line(classes="entry"), elements.line():
+        elements.note(label)
+        for position, each in enumerate(others[:_NAMED_MAX]):
+            elements.text(", " if position else "")
+            elements.twin_link(each.id, at, retired=each.retired)
+        if not others:
+            elements.text(none)
+        if len(others) > _NAMED_MAX or graph.cut:
+            rest = "more" if graph.cut else f"{len(others) - _NAMED_MAX:,} more"
+            elements.text(" and ")
+            elements.link(rest, _graph(graph.twin_id or "", graph.question, at))
+
+
+def readers(around: Surroundings, model: Vocabulary) -> None:
+    """Adds who may read the twin now: by default, by its own rules, and by its owner's."""
+    twin = around.twin
+    rules, fleet_rules = twin.policy.rules, twin.policy.fleet_rules
+    with elements.card("Who may read this"), elements.line(classes="stack close"):
+        own = f"{'delegates, ' if around.protocol > 1 else ''}operators and devices"
+        who = f"admins and auditors of all members; {own} of {twin.owner}."
+        if twin.contents:
+            Tag("p", text="Anything with a lock: only its readers, and their admins and auditors.")
+        Tag("p", text=f"{'The rest' if twin.contents else 'By default'}: {who}")
+        shown: list[AnyRule] = [*rules[:_RULES_MAX], *fleet_rules[:_RULES_MAX]]
+        for rule in shown:
+            Tag("p", text=_rule(rule, model, twin.policy.owner))
+        if twin.policy.partial or max(len(rules), len(fleet_rules)) > _RULES_MAX:
+            elements.note("It has further access rules, which are not shown here.")
+
+
+def _rule(rule: AnyRule, model: Vocabulary, owner: str) -> str:
+    may = "may" if rule.effect is Effect.GRANT else "may not"
+    rights = phrases.listing(str(each.name).lower() for each in rule.permissions)
+    part = model.name(rule.path) if "/" in rule.path else rule.path or "all of it"
+    end = "" if rule.expires_at_us is None else f" until {words.moment(rule.expires_at_us)}"
+    subject = operations.subject_phrase(rule.subject.text)
+    source = "an access rule"
+    if isinstance(rule, FleetRule):
+        source = f"a rule of {owner} for all its twins of the model {rule.model}"
+    return f"By {source}, {subject} {may} {rights} {part}{end}."
+
+
+def about(around: Surroundings) -> None:
+    """Adds the twin's model, owner and version."""
+    twin = around.twin
+    with elements.card("About"):
+        with elements.fact("model"):
+            elements.model_link(twin.model or "none", twin.model)
+        elements.facts({"owner": twin.owner, "updates": f"{twin.version:,}"})
+        if twin.successor:
+            with elements.fact("replaced by"):
+                elements.twin_link(twin.successor, retired=around.successor_retired)

@@ -1,0 +1,222 @@
+"""The card of one number or boolean of a twin: its value at the slider's time, and its chart."""
+
+from functools import partial
+from typing import Final, NamedTuple
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
+from twinledger.mirror.reading.answers import TwinDetail, Value, is_series
+from twinledger.mirror.reading.series import plots
+from twinledger.mirror.reading.series.plots import Plot
+from twinledger.mirror.reading.sql.periods import Period
+from twinledger.portal.explorer import (
+    claims,
+    drawings,
+    elements,
+    verifying,
+    viewer_zone,
+    vocabulary,
+    words,
+)
+from twinledger.portal.explorer.charts import TimeChart
+from twinledger.portal.explorer.elements import Tag
+from twinledger.portal.explorer.pages import corrected
+from twinledger.portal.explorer.period_fields import PeriodFields, bound_us
+from twinledger.portal.explorer.visit import Region, Visit
+
+_LENGTHS_US: Final = {"1 h": HOUR_US, "24 h": DAY_US, "30 d": 30 * DAY_US, "All": None}
+_ENOUGH: Final = 10
+"""A chart opens on a period with at least so many readings, or else on all."""
+_NAMED_MAX: Final = 3
+_MOVES: Final = {"Earlier": (-2, -2), "Zoom out": (-2, 2), "Zoom in": (1, -1), "Later": (2, 2)}
+"""How far each button moves the two ends of the period, in quarters of it."""
+
+
+class _Window(NamedTuple):
+    from_us: int | None
+    to_us: int | None
+
+
+def opening_length(needed_us: int | None) -> str:
+    """Returns the first of a day, a month and all time that is longer than needed."""
+    if needed_us is None or needed_us >= 30 * DAY_US:
+        return "All"
+    return "24 h" if needed_us < DAY_US else "30 d"
+
+
+class ValueChart:
+    """A card whose chart ends at the newest value and turns back with the slider, or has a period.
+
+    Attributes:
+        key: The property or series.
+    """
+
+    def __init__(self, visit: Visit, twin: TwinDetail, newest: Value) -> None:
+        self.key = newest.key
+        self._visit, self._id, self._newest = visit, twin.id, newest
+        self._value: Value | None = newest
+        self._at_us: int | None = None
+        self._loaded: tuple[object, Plot] | None = None
+        self._model_id, self._words = twin.model, vocabulary.PLAIN
+        self._counts: list[tuple[int, int]] = []
+        self._length = visit.parameter("range")
+        self._chosen = _chosen_period(visit)
+        self._drawn = Period(newest.time_us - DAY_US, newest.time_us + 1)
+        with elements.card():
+            with elements.line(classes="apart top"):
+                self._figure = Region("the value", self._load_figure, self._draw_figure, "")
+                with Tag("div", "chips", role="group", aria_label="Length of the chart"):
+                    self._chips = {
+                        each: elements.button(each, partial(self._choose, each), "chip")
+                        for each in _LENGTHS_US
+                    }
+            self._chart = TimeChart(f"{newest.label or words.key(self.key)} of {twin.id} over time")
+            self._chart.on_drag(self._zoom)
+            self._caption = Region("the chart", self._load, self._draw, "")
+            self._fields = self._controls()
+
+    def _controls(self) -> PeriodFields:
+        with Tag("div", "chips chart-controls", role="group", aria_label="Period of the chart"):
+            for title, quarters in _MOVES.items():
+                elements.button(title, partial(self._move, *quarters), "chip")
+            with Tag("details"):
+                Tag("summary", "chip", "From … to …")
+                with elements.form(elements.address(f"/twins/{self._id}")):
+                    Tag("input", type="hidden", name="chart", value=self.key)
+                    return PeriodFields("Show")
+
+    async def show(self, twin: TwinDetail | None, at_us: int | None) -> None:
+        """Shows the twin as it was at a time; None is now."""
+        self._value, self._at_us = twin.values.get(self.key) if twin else None, at_us
+        if at_us is None and twin and self._value:
+            self._newest, self._model_id = self._value, twin.model
+        if at_us is None and twin:
+            self._counts = [(s.count, s.corrections) for s in twin.series if s.last.key == self.key]
+        await self._figure.reload()
+        await self._caption.reload()
+
+    async def _choose(self, length: str) -> None:
+        self._length, self._chosen = length, None
+        self._visit.remember(range=length, tz=None, to=None, **{"from": None})
+        await self._caption.reload()
+
+    async def _move(self, from_quarters: int, to_quarters: int) -> None:
+        from_us, to_us = self._chosen or self._drawn
+        quarter_us = (to_us - from_us) // 4
+        await self._zoom(from_us + from_quarters * quarter_us, to_us + to_quarters * quarter_us)
+
+    async def _zoom(self, from_us: int, to_us: int) -> None:
+        round_us = SECOND_US if to_us - from_us > 10 * SECOND_US else 1000
+        self._chosen = Period.of(from_us - from_us % round_us, to_us + -to_us % round_us)
+        start, end = map(words.time_parameter, self._chosen)
+        self._visit.remember(range=None, tz=None, **{"from": start, "to": end})
+        await self._caption.reload()
+
+    async def _load_figure(self) -> tuple[Value | None, bool]:
+        if self._words.model != self._model_id:
+            self._words = await self._visit.ask(vocabulary.of_model, self._model_id)
+        return self._value, self._at_us is None
+
+    def _draw_figure(self, answer: tuple[Value | None, bool]) -> None:
+        (value, present), name = answer, self._words.name(self.key)
+        if value is None:
+            elements.figure("None yet", f"no {name} had been reported by this time")
+            return
+        figure = self._words.enum_name(self.key, value.value)
+        with elements.figure(figure or words.value(value.value, value.unit), f"{name}, "):
+            if present:
+                self._visit.age(value.time_us)
+            else:
+                elements.text(words.moment(value.time_us))
+            credit = ", corrected by " if value.corrected_version else ", by "
+            elements.authors(credit, value.origin.authors)
+            claim = claims.of_value(self._visit, self._id, value, self._words)
+            verifying.button(self._visit, claim, classes="button slight")
+
+    def _window(self) -> _Window:
+        if self._chosen:
+            return _Window(*self._chosen)
+        length_us, newest_us = _LENGTHS_US[self._length], self._newest.time_us
+        if length_us is None:
+            return _Window(None, None)
+        # The slider may stand in a gap, where the chart would lack the value above it.
+        wanted_us = self._value.time_us if self._value else self._at_us or newest_us
+        to_us = newest_us + 1 - (newest_us - wanted_us) // length_us * length_us
+        return _Window(to_us - length_us, to_us)
+
+    async def _load(self) -> tuple[Plot, Period | None, int | None]:
+        ask, key = self._visit.ask, self.key
+        if self._length not in _LENGTHS_US:
+            since_us = await ask(plots.time_of_recent, self._id, key, _ENOUGH)
+            needed_us = None if since_us is None else self._newest.time_us - since_us
+            self._length = opening_length(needed_us) if is_series(key) else "All"
+        for length, chip in self._chips.items():
+            chip.set(aria_pressed=length == self._length and not self._chosen)
+        chosen, (from_us, to_us), zone = self._chosen, self._window(), viewer_zone.current()
+        if chosen and chosen.from_us >= chosen.to_us:
+            raise LedgerError(Code.BAD_REQUEST, "the period must end after it begins")
+        # With the counts, because a backdated sample or a correction may leave the newest value.
+        wanted = from_us, to_us, self._newest, self._counts, self._model_id
+        if self._loaded is None or self._loaded[0] != wanted:
+            plot = await ask(plots.plot, self._id, key, from_us=from_us, to_us=to_us, zone=zone)
+            self._loaded = wanted, plot
+        return self._loaded[1], chosen, self._at_us
+
+    def _draw(self, answer: tuple[Plot, Period | None, int | None]) -> None:
+        plot, chosen, at_us = answer
+        if buckets := plot.chart.buckets:
+            start_us = buckets[0].from_us - (0 if buckets[1:] else HOUR_US)
+            self._drawn = Period(start_us, buckets[-1].to_us)
+        self._fields.fill(*(chosen or self._drawn))
+        if not buckets:  # the stylesheet then hides the chart
+            when = f"for {words.period(*chosen)}" if chosen else "in this stretch of time"
+            newest = words.moment(self._newest.time_us)
+            elements.empty(f"No readings {when}.", f"The newest is for {newest}.")
+            self._corrected(plot)
+            elements.warnings(plot.chart.warnings)
+            return
+        drawing = drawings.of_plot(plot, self._words)
+        # The first bucket may begin before the period, and must not be cut off.
+        span_us = chosen and (min(chosen.from_us, drawing.runs[0][0].time_us), chosen.to_us)
+        self._chart.draw(drawing, span_us=span_us, marks_us=[] if at_us is None else [at_us])
+        with elements.note(drawings.caption(plot, self._words)):
+            when = words.period(*chosen) if chosen else f"Times in {viewer_zone.name()}"
+            elements.text(f" {when}.")
+            if not chosen:
+                self._silence(plot)
+        self._irregular(plot)
+        self._corrected(plot)
+        elements.warnings(plot.chart.warnings)
+
+    def _silence(self, plot: Plot) -> None:
+        newest, now_us, gap_us = self._newest, words.now_us(), drawings.gap_us(plot)
+        if not gap_us or now_us - newest.time_us <= gap_us:
+            return
+        silence = f" No readings since {words.moment(newest.time_us)}."
+        if now_us - newest.origin.block_time_us > gap_us:
+            quiet = words.duration(now_us - newest.origin.block_time_us)
+            silence += f" {words.authors(newest.origin.authors)} has sent none for {quiet}."
+            elements.text(silence, "attention")
+        else:
+            elements.text(silence)
+
+    def _corrected(self, plot: Plot) -> None:
+        changes = [each.change for each in plot.replaced]
+        corrected.notes(changes, plot.chart.corrections, self._words)
+
+    def _irregular(self, plot: Plot) -> None:
+        """Names the irregular readings that were recorded last, for whoever has no pointer."""
+        irregular = (each for each in plot.marked if each.irregular)
+        named = sorted(irregular, key=lambda each: -each.recorded_us)[:_NAMED_MAX]
+        texts = [drawings.sentence(plot.chart, each, self._words) for each in named]
+        if more := plot.irregular - len(named):
+            texts.append(f"{more:,} more came out of order, or for a time that had a value")
+        for each in texts:
+            elements.line(f"◆ {each}.", "note attention")
+
+
+def _chosen_period(visit: Visit) -> Period | None:
+    from_us, to_us = bound_us(visit, "from"), bound_us(visit, "to")
+    if from_us is None and to_us is None:
+        return None
+    return Period.of(from_us or 0, words.now_us() if to_us is None else to_us)

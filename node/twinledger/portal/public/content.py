@@ -1,0 +1,263 @@
+"""Decides what is public of one twin. The page, its JSON and its proof all come from this record.
+
+A proof discloses whole leaves, so the leaf is the unit of publishing. A relationship's leaf may
+hold properties, which nobody can choose to publish. Such a part is listed, but its leaf stays out.
+"""
+
+import html
+import json
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Final
+
+from sqlalchemy import ColumnElement, select
+
+from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.errors import Code
+from twinledger.ledger.header import BlockHeader
+from twinledger.ledger.json_form import value_to_json
+from twinledger.ledger.names import TwinId
+from twinledger.mirror.database import schema
+from twinledger.mirror.reading.models import models_of
+from twinledger.mirror.reading.view import View
+from twinledger.portal.public.settings import PartRelationship, Publication, PublicSettings
+from twinledger.twins import state_kinds
+from twinledger.twins.models.describing import Part
+from twinledger.twins.reading import find_twin
+from twinledger.twins.records import Origin, Property, Series, TwinRecord, relationship_properties
+from twinledger.twins.tree import TwinLeaf
+from twinledger.v1.model_pb2 import Model
+
+RECORD_BYTES_MAX: Final = 2_500
+"""The largest leaf that is shown. About 200 bytes of it are its origin."""
+VALUES_OF_PART_MAX: Final = 6
+BUDGET_BYTES: Final = 80_000
+"""For the values and parts in the page and in its proof together, as they are sent. Verify's script
+takes most of the rest of 200 KB."""
+# High estimates of the Merkle paths and the markup of each thing, after compression.
+_PART_BYTES: Final = 1_000
+_ROW_BYTES: Final = 20
+_LEAF_BYTES: Final = 200
+
+
+class Status(StrEnum):
+    """The reason why a page has a value, or has none."""
+
+    RECORDED = "recorded"
+    NOT_RECORDED = "not_recorded"
+    """There is no plain value at the key. A private or erased one looks the same."""
+    TOO_LARGE = "too_large"
+    OTHER_FORM = "other_form"
+    """This twin has it field by field, or inside a larger value. Only that one leaf was chosen."""
+
+
+@dataclass(frozen=True, slots=True)
+class PublicValue:
+    """A published property, or the newest sample of a series.
+
+    Attributes:
+        key: ``reported/PATH`` or ``telemetry/SERIES``.
+        status: The other fields are None unless it is RECORDED.
+        value: The value.
+        observed_at_us: The time of the sample, or the device's time if it stated one.
+        origin: The last write to the leaf.
+        leaf: The leaf that the proof discloses.
+    """
+
+    key: str
+    status: Status
+    value: CanonicalValue = None
+    observed_at_us: int | None = None
+    origin: Origin | None = None
+    leaf: TwinLeaf | None = field(default=None, repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class PublicTwin:
+    """A twin with its published values, and the model that gives them their words.
+
+    Attributes:
+        record: The twin's own record, which every proof of a leaf discloses.
+        values: In the order of the publication.
+        more_values: The number of published values that only a part's own page has.
+        model: Empty for a free label.
+        declared: The model's contents by path, with the inherited ones.
+    """
+
+    record: TwinRecord
+    values: tuple[PublicValue, ...]
+    more_values: int
+    model: Model = field(compare=False, repr=False)
+    declared: Mapping[str, Part] = field(compare=False, repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class PublicPart:
+    """A related twin that has a page of its own.
+
+    Attributes:
+        twin: The part.
+        relationship: The published relationship under which it is listed.
+        leaf: That relationship's leaf, which is the part's if it is incoming. None if it has
+            properties: then the proof does not show that the two are related.
+    """
+
+    twin: PublicTwin
+    relationship: PartRelationship
+    leaf: TwinLeaf | None = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class PublicContent:
+    """Everything that a visitor of one address may learn.
+
+    Attributes:
+        header: The block after which it held.
+        twin: The twin of the address.
+        parts: In the order of the publication's relationships, and then of their ids.
+        more_parts: Whether published parts were left out for lack of room.
+    """
+
+    header: BlockHeader
+    twin: PublicTwin
+    parts: tuple[PublicPart, ...]
+    more_parts: bool
+
+    def disclosed(self) -> dict[TwinRecord, frozenset[TwinLeaf]]:
+        """Returns exactly the twins and the leaves that its proof has."""
+        leaves: dict[TwinRecord, set[TwinLeaf | None]] = {}
+        for twin in (self.twin, *(part.twin for part in self.parts)):
+            leaves.setdefault(twin.record, set()).update(each.leaf for each in twin.values)
+        for part in self.parts:
+            source = part.twin if part.relationship.incoming else self.twin
+            leaves[source.record].add(part.leaf)
+        return {record: frozenset(filter(None, each)) for record, each in leaves.items()}
+
+
+def public_content(view: View, settings: PublicSettings, twin_id: TwinId) -> PublicContent | None:
+    """Returns what is public of a twin at the newest height; None if it is unknown or has no page.
+
+    The reader's rights play no part: only the settings decide.
+    """
+    record = find_twin(view.state, twin_id)
+    publication = settings.publication_of(record) if record else None
+    if record is None or publication is None:
+        return None
+    blocks = schema.blocks.c
+    raw_header = view.scalar(select(blocks.header).where(blocks.height == view.newest_height))
+    header, reader = BlockHeader.decode(raw_header), _Reader(view, settings)
+    twin, parts = reader.own_twin(record, publication), list[PublicPart]()
+    for part in reader.parts(twin_id, publication):
+        if reader.spent_bytes > BUDGET_BYTES:
+            return PublicContent(header, twin, tuple(parts), more_parts=True)
+        parts.append(part)
+    return PublicContent(header, twin, tuple(parts), more_parts=False)
+
+
+def in_other_form(key: str) -> ColumnElement[bool]:
+    """Returns the condition for the properties that are fields of a value, or that hold it."""
+    properties, (section, *steps) = schema.properties.c, key.split("/")
+    path, above = "/".join(steps), ["/".join(steps[:end]) for end in range(1, len(steps))]
+    is_related = is_below(properties.path, path) | properties.path.in_(above)
+    return (properties.section == section) & is_related
+
+
+def is_below(column: ColumnElement[str], path: str) -> ColumnElement[bool]:
+    """Returns the condition for paths under another. PostgreSQL takes no collation in BETWEEN."""
+    return (column > f"{path}/") & (column < f"{path}0")
+
+
+class _Reader:
+    """Reads the content of one page, and counts its size."""
+
+    def __init__(self, view: View, settings: PublicSettings) -> None:
+        self._view, self._settings = view, settings
+        self.spent_bytes = 0
+
+    def own_twin(self, record: TwinRecord, publication: Publication) -> PublicTwin:
+        """Returns the page's twin. Each of its values has a row, even if it does not fit."""
+        self.spent_bytes += sum(map(_row_bytes, publication.values))
+        values = []
+        for key in publication.values:
+            value = self._value(record.twin_id, key)
+            if value.leaf and self.spent_bytes + _value_bytes(value) > BUDGET_BYTES:
+                value = PublicValue(key, Status.TOO_LARGE)
+            self.spent_bytes += _value_bytes(value)
+            values.append(value)
+        return self._twin(record, values, 0)
+
+    def parts(self, twin_id: TwinId, publication: Publication) -> Iterator[PublicPart]:
+        """Yields the parts that have a page. Nothing betrays the others, not even their number."""
+        for relationship in publication.parts:
+            for other_id in self._related(twin_id, relationship):
+                record = find_twin(self._view.state, other_id)
+                if record and (of_part := self._settings.publication_of(record)):
+                    ends = (other_id, twin_id) if relationship.incoming else (twin_id, other_id)
+                    leaf = self._relationship_leaf(relationship.name, *ends)
+                    self.spent_bytes += _PART_BYTES + 2 * len(other_id)
+                    self.spent_bytes += len(leaf.record) if leaf else 0
+                    yield PublicPart(self._part(record, of_part), relationship, leaf)
+
+    def _part(self, record: TwinRecord, publication: Publication) -> PublicTwin:
+        keys = publication.values[:VALUES_OF_PART_MAX]
+        values = [self._value(record.twin_id, key) for key in keys]
+        self.spent_bytes += sum(map(_row_bytes, keys)) + sum(map(_value_bytes, values))
+        return self._twin(record, values, len(publication.values) - len(keys))
+
+    def _twin(self, record: TwinRecord, values: list[PublicValue], more: int) -> PublicTwin:
+        models = models_of(self._view)
+        model, declared = models[record.model], models.parts(record.model)
+        return PublicTwin(record, tuple(values), more, model, declared)
+
+    def _related(self, twin_id: TwinId, relationship: PartRelationship) -> list[TwinId]:
+        """Returns the related twins that may have a page. `publication_of` has the last word."""
+        links, twins = schema.relationships.c, schema.twins.c
+        near, far = links.source_id, links.target_id
+        if relationship.incoming:
+            near, far = far, near
+        models = [each.model for each in self._settings.publications]
+        candidate = select(twins.twin_id).where(
+            twins.twin_id == far, twins.owner == self._settings.company, twins.model.in_(models)
+        )
+        query = select(far).where(near == twin_id, links.name == relationship.name)
+        return [each for (each,) in self._view.rows(query.where(candidate.exists()).order_by(far))]
+
+    def _relationship_leaf(self, name: str, source: TwinId, target: TwinId) -> TwinLeaf | None:
+        key = f"relationship/{name}/{target}".encode()
+        raw = self._record(source, key)
+        if raw is None or relationship_properties(raw):
+            return None
+        return state_kinds.twin_leaf(key, raw)
+
+    def _value(self, twin_id: TwinId, key: str) -> PublicValue:
+        raw = self._record(twin_id, key.encode())
+        if raw is None:
+            own = select(schema.properties.c.path).where(schema.properties.c.twin_id == twin_id)
+            has_other = self._view.scalar(own.where(in_other_form(key)).limit(1))
+            return PublicValue(key, Status.OTHER_FORM if has_other else Status.NOT_RECORDED)
+        if len(raw) > RECORD_BYTES_MAX:
+            return PublicValue(key, Status.TOO_LARGE)
+        leaf = state_kinds.twin_leaf(key.encode(), raw)
+        match state_kinds.read_leaf(twin_id, leaf.key, raw)[1]:
+            case Series(value=value, latest_us=time_us, origin=origin):
+                return PublicValue(key, Status.RECORDED, value, time_us, origin, leaf)
+            case Property(value=value, origin=origin):
+                return PublicValue(key, Status.RECORDED, value, origin.observed_at_us, origin, leaf)
+        return PublicValue(key, Status.NOT_RECORDED)
+
+    def _record(self, twin_id: TwinId, leaf_key: bytes) -> bytes | None:
+        position = state_kinds.LeafPosition(twin_id, leaf_key)
+        return self._view.state.get(state_kinds.leaf_record_key(position, Code.CONFIG_INVALID))
+
+
+def _row_bytes(key: str) -> int:
+    return _ROW_BYTES + len(key)
+
+
+def _value_bytes(value: PublicValue) -> int:
+    """Returns the most that a value adds to its row and to the proof."""
+    if value.leaf is None:
+        return 0
+    text = html.escape(json.dumps(value_to_json(value.value), ensure_ascii=False)).encode()
+    return _LEAF_BYTES + len(value.key) + len(value.leaf.record) + len(text)

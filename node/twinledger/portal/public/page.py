@@ -1,0 +1,294 @@
+"""An edition as HTML. All text passes through `_element`, which escapes it.
+
+The attributes that begin with ``data-`` tell ``static/verify.js`` which proven fact an element
+shows. Addresses are relative, so the page works under any host and sub-path.
+"""
+
+import base64
+import hashlib
+import html
+import json
+from collections.abc import Iterator
+from importlib.resources import files
+from itertools import groupby
+from typing import Final
+
+from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US
+from twinledger.ledger.names import TwinId, member_of
+from twinledger.portal.public.content import PublicPart, PublicValue, Status
+from twinledger.portal.public.document import JSON_SUFFIX, proof_suffix
+from twinledger.portal.public.editions import Edition
+from twinledger.portal.public.words import ABOUT, MISSING, Text, Words
+from twinledger.portal.web import verifier_page
+from twinledger.proofs.wording import phrases
+
+SCRIPT_PATH: Final = "/verify.js"
+_ROOT: Final = "../.."
+_STYLE: Final = files(__package__).joinpath("static/page.css").read_text("utf-8")
+_LOADER: Final = files(__package__).joinpath("static/loader.js").read_text("utf-8")
+
+
+def _source(inline: str) -> str:
+    return f"'sha256-{base64.b64encode(hashlib.sha256(inline.encode()).digest()).decode()}'"
+
+
+POLICY: Final = (
+    "default-src 'none'; base-uri 'none'; form-action 'none'; frame-ancestors 'none';"
+    f" script-src 'self' {_source(_LOADER)}; connect-src 'self'; img-src data:;"
+    f" style-src {_source(_STYLE)}"
+)
+"""The page's Content-Security-Policy."""
+_ENTRIES_MAX: Final = 12
+_SPANS: Final = (("day", DAY_US), ("hour", HOUR_US), ("minute", MINUTE_US))
+
+
+class _Html(str):
+    """Markup, as opposed to text."""
+
+    __slots__ = ()
+
+
+def _element(tag: str, /, *children: str | None, **attributes: str | None) -> _Html:
+    """Returns an element. `tag` may be ``p.note``; children and attributes of None are left out."""
+    name, _, classes = tag.partition(".")
+    attributes = {"class": classes or None, **attributes}
+    start = "".join(
+        f' {key.replace("_", "-")}="{html.escape(text)}"'
+        for key, text in attributes.items()
+        if text is not None
+    )
+    inner = "".join(
+        each if isinstance(each, _Html) else html.escape(each, quote=False)
+        for each in children
+        if each is not None
+    )
+    return _Html(f"<{name}{start}>{inner}</{name}>")
+
+
+def _whole(title: str, *body: _Html | None, end: str = "") -> str:
+    return (
+        '<!doctype html><html lang="en"><meta charset="utf-8">'
+        '<meta name="viewport" content="width=device-width,initial-scale=1">'
+        '<meta name="robots" content="noindex,nofollow"><link rel="icon" href="data:,">'
+        '<meta name="format-detection" content="telephone=no">'
+        f"{_element('title', title)}<style>{_STYLE}</style>"
+        f"<body>{_element('main', *body)}{end}</body></html>"
+    )
+
+
+def notice(heading: str, advice: str) -> str:
+    """Returns a page that says why there is no product to show."""
+    return _whole(heading, _element("header", _element("h1", heading), _element("p", advice)))
+
+
+def render(edition: Edition, languages: tuple[str, ...]) -> str:
+    """Returns a twin's page, with labels in the first of some languages that its model has."""
+    words = Words(edition.content.twin, languages)
+    twin_id = words.twin.record.twin_id
+    values = words.twin.values and _element("section.card", _values(words, with_origins=True))
+    own = _element("div", _header(edition, words), values or None, data_twin=twin_id)
+    return _whole(
+        ("Possibly out of date: " if edition.is_stale else "") + words.headline(),
+        _staleness(edition),
+        own,
+        *_parts(edition, words),
+        _verify(edition),
+        _footer(edition),
+        end=_element("script", _Html(_LOADER), type="module"),
+    )
+
+
+def _staleness(edition: Edition) -> _Html | None:
+    if not edition.is_stale:
+        return None
+    age_us = edition.read_at_us - edition.current_at_us
+    age = next(phrases.plural(age_us // us, name) for name, us in _SPANS if age_us >= us)
+    return _element(
+        "p.warning",
+        _element("strong", f"This information is {age} old."),
+        " This site is not up to date with the ledger, so any later change is missing here.",
+        role="alert",
+    )
+
+
+def _header(edition: Edition, words: Words) -> _Html:
+    record, (kind, *facts) = words.twin.record, words.headline_phrases()
+    pieces = [_element("span.kind", kind.words)]
+    for fact in facts:
+        value = _marked(fact.key, fact.text) if fact.text else None
+        label = fact.words.removeprefix(", ")
+        pieces += [_element("span.comma", ", "), _element("span.fact", label, value)]
+    return _element(
+        "header",
+        _element("p.name", _element("bdi", words.name, data_field="id")),
+        _element("h1", *pieces),
+        _retirement(words),
+        _element(
+            "p.note",
+            "Published by its owner, ",
+            _element("b", record.owner, data_field="owner"),
+            f". As of {phrases.moment(edition.current_at_us)}.",
+        ),
+    )
+
+
+def _retirement(words: Words) -> _Html | None:
+    record = words.twin.record
+    if not record.retired:
+        return None
+    retired = _element("strong", "Retired", data_field="retired", data_word_for="yes")
+    successor: tuple[str, ...] = ()
+    if record.successor_id:
+        name = _element("bdi", record.successor_id, data_field="successor")
+        successor = (" and replaced by ", name)
+    return _element("p.warning", retired, *successor, ". Its values are no longer updated.")
+
+
+def _marked(key: str, text: Text, at: str | None = None) -> _Html:
+    """Returns a value that Verify compares, with its unit."""
+    decimal = "," if text.has_decimal_comma else None
+    value = _element(
+        "bdi",
+        text.text,
+        data_key=key,
+        data_at=at,
+        data_word_for=text.stands_for,
+        data_decimal=decimal,
+    )
+    about = ABOUT if text.is_rounded else None
+    unit = f"\N{NO-BREAK SPACE}{text.unit}" if text.unit else None
+    return _element("span", about, value, unit) if about or unit else value
+
+
+def _values(words: Words, *, with_origins: bool) -> _Html:
+    rows = []
+    for each in words.twin.values:
+        label = _element("dt", words.label(each.key))
+        if each.status is Status.RECORDED:
+            value = _value(words, each.key, each.value)
+            rows.append(_element("div", label, value, _origin(each) if with_origins else None))
+        else:
+            rows.append(_element("div", label, _element("dd.missing", MISSING[each.status])))
+    return _element("dl", *rows)
+
+
+def _value(words: Words, key: str, value: CanonicalValue) -> _Html:
+    if not isinstance(value, list | dict) or not 0 < len(value) <= _ENTRIES_MAX:
+        return _element("dd", _marked(key, words.text(key, value)))
+    entries = []
+    for step, item in value.items() if isinstance(value, dict) else enumerate(value):
+        label = f"{words.field_label(key, step)}: " if isinstance(step, str) else None
+        marked = _marked(key, words.text(key, item, [step]), json.dumps([step]))
+        entries.append(_element("li", label and _element("span.missing", label), marked))
+    return _element("dd", _element("ul", *entries))
+
+
+def _origin(value: PublicValue) -> _Html | None:
+    if value.origin is None:
+        return None
+    companies = ", ".join(dict.fromkeys(map(member_of, value.origin.authors)))
+    observed_us, recorded_us = value.observed_at_us, value.origin.block_time_us
+    by = _element("span", companies, data_key=value.key, data_field="company")
+
+    def time(field: str, time_us: int) -> _Html:
+        return _element("span", phrases.moment(time_us), data_key=value.key, data_field=field)
+
+    # The last write to a series may have concerned an older sample, from another company.
+    is_series = value.key.startswith("telemetry/")
+    if observed_us is None or (not is_series and abs(observed_us - recorded_us) < MINUTE_US):
+        return _element("dd.note", "Recorded ", time("recorded", recorded_us), " by ", by)
+    written = "\nSeries last changed " if is_series else "\nRecorded "
+    times = time("observed", observed_us), written, time("recorded", recorded_us)
+    return _element("dd.note", "Observed ", *times, " by ", by)
+
+
+def _parts(edition: Edition, words: Words) -> Iterator[_Html]:
+    content = edition.content
+    for relationship, group in groupby(content.parts, lambda part: part.relationship):
+        parts = list(group)
+        heading = words.relationship(relationship.name)
+        if relationship.incoming:
+            heading = (
+                f"{Words(parts[0].twin, words.languages).relationship(relationship.name)} this"
+            )
+        cards = [_part(edition, each, words.languages) for each in parts]
+        yield _element("section", _element("h2", heading), _element("div.parts", *cards))
+    if content.more_parts:
+        yield _element("p.warning", "It has more published parts than fit on this page.")
+
+
+def _part(edition: Edition, part: PublicPart, languages: tuple[str, ...]) -> _Html:
+    words, own_id = Words(part.twin, languages), edition.content.twin.record.twin_id
+    part_id, notes = part.twin.record.twin_id, []
+    name = _element("bdi", words.name, data_field="id")
+    if part.leaf is None:
+        notes.append(_element("p.note", "Verify covers its values, but not that it belongs here."))
+    elif part.relationship.incoming:
+        target = _element("bdi", own_id, data_key=part.leaf.key.decode())
+        notes.append(_element("p.note", f"{words.relationship(part.relationship.name)} ", target))
+    else:
+        name = _element("bdi", words.name, data_twin=own_id, data_key=part.leaf.key.decode())
+    if part.twin.more_values:
+        more = phrases.plural(part.twin.more_values, "more value")
+        notes.append(_element("p.note", f"Its own page has {more}."))
+    link = _element("a", f"{words.kind} ", name, href=_link(edition, part_id))
+    values = _values(words, with_origins=False) if part.twin.values else None
+    heading = _element("h3", link)
+    return _element("article.card", heading, _retirement(words), values, *notes, data_twin=part_id)
+
+
+def _link(edition: Edition, twin_id: TwinId) -> str:
+    return _ROOT + edition.settings.path_of(twin_id)
+
+
+def _verify(edition: Edition) -> _Html:
+    twin_id, chain_id = edition.content.twin.record.twin_id, edition.settings.chain_id
+    proof = _link(edition, twin_id) + proof_suffix(edition)
+    groups = " ".join(chain_id[start : start + 8] for start in range(0, len(chain_id), 8))
+    return _element(
+        "section.card",
+        _element("h2", "Is this what the ledger says?"),
+        _element(
+            "p",
+            "These values are kept in a ledger that its member companies sign."
+            " Verify checks their signatures in your own browser.",
+        ),
+        _element(
+            "button",
+            "Verify",
+            id="verify-button",
+            type="button",
+            hidden="",
+            data_script=_ROOT + SCRIPT_PATH,
+        ),
+        _element("noscript", _element("p.warning", "Verify needs JavaScript.")),
+        _element("div", id="verify-result", role="status"),
+        _element(
+            "p.note", "The ledger's chain id. Compare it with a label's, or one from its members:"
+        ),
+        _element("code", groups, id="chain-id"),
+        _element(
+            "p.note",
+            "To check without this site, keep ",
+            _element("a", "the proof", href=proof),
+            " and ",
+            _element("a", "the offline verifier", href=_ROOT + verifier_page.PATH),
+            ".",
+        ),
+        id="verify",
+        data_proof=proof,
+        data_twin=twin_id,
+        data_height=str(edition.ticket.header.height),
+    )
+
+
+def _footer(edition: Edition) -> _Html:
+    twin = edition.content.twin
+    return _element(
+        "footer.note",
+        "The owner chose the values and parts on this page; there may be others."
+        " “Not recorded” means that the ledger has no public value. It does not mean “no”."
+        " A value may have replaced another, and a newer sample may have been withdrawn. ",
+        _element("a", "JSON", href=_link(edition, twin.record.twin_id) + JSON_SUFFIX),
+    )

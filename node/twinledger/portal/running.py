@@ -1,0 +1,200 @@
+"""Puts a mirror together, and runs it until a signal stops it."""
+
+import asyncio
+import logging
+import signal
+from collections.abc import Callable, Sequence
+from contextlib import AsyncExitStack
+from functools import partial
+from http import HTTPStatus
+from pathlib import Path
+from typing import Final, NoReturn
+
+from fastapi import FastAPI
+from fastapi.responses import PlainTextResponse
+
+from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.ledger.deferred import import_deferred
+from twinledger.ledger.errors import LedgerError
+from twinledger.metrics import plain_http
+from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.following.follower import Follower
+from twinledger.mirror.following.link import Source
+from twinledger.mirror.following.progress import OutputReport
+from twinledger.mirror.following.status_file import StatusFile
+from twinledger.mirror.past.replay.filling import GapFiller
+from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.triggers.sending import Triggers
+from twinledger.portal import explorer, tiles
+from twinledger.portal.aas import routes as aas
+from twinledger.portal.access_log import AccessLog
+from twinledger.portal.api import routes
+from twinledger.portal.explorer.mounting import PAGES
+from twinledger.portal.metrics import serving as metrics
+from twinledger.portal.public.supervising import PublicServer
+from twinledger.portal.request_log import RequestLog
+from twinledger.portal.signing.keys import Keys
+from twinledger.portal.signing.signer import Signer
+from twinledger.portal.web import guard, server, switch
+from twinledger.portal.web.entrance import OPEN_REQUESTS
+from twinledger.portal.web.settings import Settings
+from twinledger.portal.webhooks.dispatcher import Dispatcher
+
+_REPORT_SECONDS: Final = 0.5
+OWN_PATHS: Final = (
+    *("/aas", "/api", "/favicon.ico", "/metrics", "/readyz", "/switch", "/tiles"),
+    *(path for _, path in OPEN_REQUESTS),
+    *(page.path for page in PAGES),
+)
+"""The beginnings of all paths. The sub-path behind a proxy must differ from them."""
+
+_logger = logging.getLogger("twinledger.mirror.running")
+
+
+def whole_application(
+    mirror: Mirror,
+    settings: Settings,
+    triggers: Triggers | None = None,
+    signer: Signer | None = None,
+    outputs: Callable[[], OutputReport] = OutputReport,
+) -> FastAPI:
+    """Returns the web application with every part."""
+    app = guard.guarded_application(mirror, settings, signer)
+    metrics.mount(app, mirror, lambda: triggers.report if triggers else None, outputs)
+    app.add_middleware(RequestLog, settings=settings)
+
+    @app.api_route("/readyz", methods=["GET", "HEAD"], include_in_schema=False)
+    async def ready() -> PlainTextResponse:
+        await mirror.require_ready()
+        return PlainTextResponse("ok\n")
+
+    app.include_router(routes.router)
+    app.include_router(aas.router)
+    app.include_router(tiles.router)
+    app.include_router(switch.router)
+    explorer.mount(app)
+    return app
+
+
+async def run(
+    source: Source,
+    folder: Path,
+    database_url: str,
+    settings: Settings,
+    on_serving: Callable[[str], None],
+    probes: tuple[str, int] | None = None,
+    *,
+    sends_triggers: bool = True,
+    keys: Keys | None = None,
+    webhooks_file: Path | None = None,
+    access_file: Path | None = None,
+) -> None:
+    """Runs a mirror until SIGTERM or SIGINT; `on_serving` receives its address.
+
+    `probes` is the host and port at which it answers health probes without TLS or a login. With
+    `keys` it signs, and with `access_file` it logs every access.
+
+    Raises:
+        LedgerError: it cannot start, and waiting would not help.
+    """
+    if settings.public_url:
+        settings.public_url.require_unlike(OWN_PATHS)
+    import_deferred()
+    stop = _stop_on_signals()
+    async with AsyncExitStack() as stack:
+        port = stack.enter_context(server.Port(settings))
+        listener = probes and stack.enter_context(plain_http.listening_socket(*probes, "--probes"))
+        url = str(settings.public_url or port.url)
+        status = stack.enter_context(StatusFile(folder, url, source.identity.member))
+        access = stack.enter_context(AccessLog(access_file)) if access_file else None
+        mirror = await _open_mirror(stack, source, folder, database_url)
+        database, follower = mirror.database, mirror.follower
+        triggers = Triggers(database, follower) if sends_triggers else None
+        signer = Signer(mirror, keys, folder) if keys else None
+        webhooks = Dispatcher(mirror, folder, webhooks_file)
+        public = PublicServer(mirror, folder, database_url)
+        outputs = partial(_report_outputs, webhooks, access, public)
+        parts = [
+            follower.run(),
+            server.serve(whole_application(mirror, settings, triggers, signer, outputs), port),
+            webhooks.run(),
+            public.run(),
+            GapFiller(database, database_url, follower.store, follower.tracker).run(),
+            _keep_reporting(status, follower, triggers, outputs),
+            stop.wait(),
+        ]
+        if triggers:
+            stack.callback(triggers.close)
+            parts.append(triggers.run())
+        if signer:
+            stack.push_async_callback(signer.close)
+            parts.append(signer.run())
+        if listener:
+            parts.append(plain_http.serve(listener, partial(_answer_probe, mirror)))
+        tasks = [asyncio.create_task(part) for part in parts]
+        stack.push_async_callback(cancel_and_wait, *tasks)
+        on_serving(port.url)
+        await _until_one_ends(tasks)
+    _logger.info("stopped")
+
+
+async def _open_mirror(stack: AsyncExitStack, source: Source, folder: Path, url: str) -> Mirror:
+    database = Database.open(url)
+    stack.callback(database.close)
+    follower = Follower(database, source, folder)
+    stack.push_async_callback(follower.close)
+    await follower.open()
+    mirror = Mirror(database, follower)
+    stack.callback(mirror.close)
+    return mirror
+
+
+def _stop_on_signals() -> asyncio.Event:
+    stop = asyncio.Event()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    return stop
+
+
+async def _until_one_ends(tasks: Sequence[asyncio.Task[object]]) -> None:
+    ended, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    for task in ended:
+        task.result()
+
+
+async def _answer_probe(mirror: Mirror, path: str) -> plain_http.Answer:
+    """Names only the code of an error, because its text may name the database."""
+    if path not in ("/livez", "/readyz"):
+        return plain_http.Answer(HTTPStatus.NOT_FOUND, b"This port has /livez and /readyz.\n")
+    if path == "/readyz":
+        try:
+            await mirror.require_ready()
+        except LedgerError as error:
+            return plain_http.Answer(HTTPStatus.SERVICE_UNAVAILABLE, f"{error.code}\n".encode())
+    return plain_http.Answer(HTTPStatus.OK, b"ok\n")
+
+
+def _report_outputs(
+    webhooks: Dispatcher, access: AccessLog | None, public: PublicServer
+) -> OutputReport:
+    lost, problem = (access.lost, access.problem) if access else (0, None)
+    return OutputReport(
+        webhooks.reports, webhooks.problem, lost, problem, public.url, public.problem
+    )
+
+
+async def _keep_reporting(
+    status: StatusFile,
+    follower: Follower,
+    triggers: Triggers | None,
+    outputs: Callable[[], OutputReport],
+) -> NoReturn:
+    has_warned = False
+    while True:
+        try:
+            status.report(follower.progress, triggers.report if triggers else None, outputs())
+        except LedgerError as error:
+            if not has_warned:
+                _logger.warning("cannot report the mirror's status: %s", error.summary)
+            has_warned = True
+        await asyncio.sleep(_REPORT_SECONDS)

@@ -1,0 +1,243 @@
+"""The actions that change a twin. Ids and paths are in the ledger's form or own names."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import NamedTuple
+
+from twinledger.arguments.forms import Time
+from twinledger.client import operations
+from twinledger.client.content.private_paths import overlap
+from twinledger.client.correcting.corrector import Corrected
+from twinledger.client.ledger import Ledger, session_of, writer_of
+from twinledger.client.operations import Change, Operation
+from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.client.reading.twin_rules import in_order_for_rules
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.simulations import Simulation
+from twinledger.client.samples import Pairs, samples_by_series
+from twinledger.client.wire import PropertyValue, Value, from_message
+from twinledger.client.writing.enums import enum_values
+from twinledger.client.writing.relationships import RelationshipTypes
+from twinledger.ledger.canonical import CanonicalValue, encode
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.portal.signing.actions import Action
+from twinledger.twins.content.records import Content
+from twinledger.twins.operations.exposure import path_of
+
+
+def update(
+    twin_id: str,
+    changes: Sequence[Change],
+    *,
+    readers: Sequence[str] | None = None,
+    expected_version: int | None = None,
+    observed_at: Time | None = None,
+) -> Action:
+    """Changes properties, all or none. A private one stays so; with `readers` all are private."""
+    plain = partial(operations.update_twin, twin_id, observed_at=observed_at)
+
+    async def call(ledger: Ledger, is_draft: bool) -> TransactionReceipt:
+        paths = await ledger.content.private_paths(twin_id) if readers is None else []
+        public, private = list[Change](), list[Change]()
+        for each in changes:
+            is_private = readers is not None or any(overlap(path_of(each), it) for it in paths)
+            (private if is_private else public).append(each)
+        steps: list[Operation] = []
+        if public or not private:
+            steps.append(plain(public, expected_version=expected_version))
+        if private:
+            sections = _by_section(private)
+            steps += await ledger.content.stage(
+                twin_id,
+                sections["reported"],
+                desired=sections["desired"],
+                readers=readers or (),
+                expected_version=None if steps else expected_version,
+                observed_at=observed_at,
+                dry_run=is_draft,
+            )
+        return await ledger.submit(*steps)
+
+    return Action(call)
+
+
+def mark_of(
+    key: str, public: Mapping[str, CanonicalValue], contents: Iterable[Content]
+) -> frozenset[object]:
+    """Returns what a twin has at, above and below a key. Samples and other keys do not count."""
+    values = [(path, encode(each)) for path, each in public.items() if overlap(path, key)]
+    private = [(it.path, it.number, it.erased) for it in contents if overlap(it.path, key)]
+    return frozenset([*values, *private])
+
+
+def if_unchanged(action: Action, twin_id: str, key: str, mark: frozenset[object]) -> Action:
+    """Raises VALUE_CHANGED instead of acting unless a key still has its `mark_of`.
+
+    The ledger's own condition, the twin's version, would fail at each sample of a device. This one
+    is checked just before signing, so it misses a change that is on its way at that moment.
+    """
+
+    async def call(ledger: Ledger, is_draft: bool) -> TransactionReceipt:
+        await session_of(ledger).linearize(None)
+        twin = await PlainReads(session_of(ledger)).twin(twin_id, None)
+        public = {f"{each.section}/{each.path}": each.value for each in twin.properties}
+        if mark_of(key, public, twin.contents) != mark:
+            raise LedgerError(Code.VALUE_CHANGED, f"{key} of {twin_id}")
+        return await action.call(ledger, is_draft)
+
+    return replace(action, call=call)
+
+
+def _by_section(changes: Sequence[Change]) -> dict[str, dict[str, Value]]:
+    sections: dict[str, dict[str, Value]] = {"reported": {}, "desired": {}}
+    for each in changes:
+        if not each.HasField("set"):
+            detail = f"{path_of(each)} can only be set; erasing it needs the command line"
+            raise LedgerError(Code.PROPERTY_IS_PRIVATE, detail)
+        section, _, path = path_of(each).partition("/")
+        sections[section][path] = from_message(each.set)
+    return sections
+
+
+def relate(
+    source_id: str,
+    name: str,
+    target_id: str,
+    properties: Mapping[str, PropertyValue],
+    *,
+    expected_version: int | None = None,
+    observed_at: Time | None = None,
+) -> Action:
+    """Adds a relationship, whose name is in the ledger's form."""
+
+    async def call(ledger: Ledger, _is_draft: bool) -> TransactionReceipt:
+        typed, model = {**properties}, None
+        if properties:
+            with suppress_codes(Code.TWIN_NOT_FOUND):  # it may write what it may not read
+                source = await PlainReads(session_of(ledger)).twin(source_id, None)
+                model = await writer_of(ledger).model(source.model)
+        if model:  # the ledger checks them, but stores them as they are signed
+            types = RelationshipTypes(model.compiled, model.parts)
+            for key, value in properties.items():
+                named = enum_values(value, model.parts, f"{name}/{key}")
+                typed[key] = types.type_of(name, key).conform(named)
+        relating = partial(operations.relate, source_id, name, target_id, observed_at=observed_at)
+        return await ledger.submit(relating(properties=typed, expected_version=expected_version))
+
+    return Action(call)
+
+
+def record(
+    twin_id: str, samples: Mapping[str, Pairs], *, expected_version: int | None = None
+) -> Action:
+    """Records samples in one transaction, sorted by time if a rule needs that."""
+    given = samples_by_series(samples)
+
+    async def call(ledger: Ledger, _is_draft: bool) -> TransactionReceipt:
+        ordered = await in_order_for_rules(session_of(ledger), twin_id, given, None)
+        return await ledger.submit(
+            operations.record(twin_id, ordered, expected_version=expected_version)
+        )
+
+    return Action(call)
+
+
+def correct(
+    twin_id: str,
+    series: str,
+    time: Time,
+    value: Value = None,
+    *,
+    reason: str,
+    old: Value = None,
+    withdrawn: bool = False,
+) -> Action:
+    """Gives a sample another value, or withdraws it."""
+
+    async def run(ledger: Ledger, *, dry_run: bool) -> Corrected:
+        sample = twin_id, series, time
+        if withdrawn:
+            return await ledger.twins.withdraw(*sample, reason=reason, old=old, dry_run=dry_run)
+        return await ledger.twins.correct(*sample, value, reason=reason, old=old, dry_run=dry_run)
+
+    async def trial(ledger: Ledger) -> Simulation | None:
+        return (await run(ledger, dry_run=True)).simulation
+
+    async def call(ledger: Ledger, is_draft: bool) -> TransactionReceipt:
+        result = await run(ledger, dry_run=is_draft)
+        if is_draft:  # the first real transaction may be a recount
+            await ledger.submit(operations.correct_samples(twin_id, series, result.changes, reason))
+        return result.receipts[-1]
+
+    return Action(call, is_simulated=False, trial=trial)
+
+
+def command(
+    twin_id: str, name: str, value: Value = None, *, within_seconds: float = 30, device: str = ""
+) -> Action:
+    """Sends a request to a twin's devices. The version in the receipt's event is its number."""
+
+    async def call(ledger: Ledger, _is_draft: bool) -> TransactionReceipt:
+        request = operations.send_command(twin_id, name, value, deadline=0, device=device)
+        request.send_command.deadline_us = ledger.now_us + round(within_seconds * 1e6)
+        return await ledger.submit(request)
+
+    return Action(call)
+
+
+def attach(
+    twin_id: str,
+    content: bytes,
+    *,
+    name: str,
+    media_type: str = "",
+    readers: Sequence[str] = (),
+    expected_version: int | None = None,
+    then: Sequence[Operation] = (),
+) -> Action:
+    """Attaches a file. The operations of `then`, as to close an alarm, succeed or fail with it."""
+
+    async def call(ledger: Ledger, is_draft: bool) -> TransactionReceipt:
+        put = await ledger.content.stage_file(
+            twin_id,
+            content,
+            name=name,
+            media_type=media_type,
+            readers=readers,
+            expected_version=expected_version,
+            dry_run=is_draft,
+        )
+        return await ledger.submit(put, *then)
+
+    return Action(call)
+
+
+class File(NamedTuple):
+    """A file to attach."""
+
+    name: str
+    media_type: str
+    content: bytes
+
+
+def attach_all(
+    twin_id: str, files: Sequence[File], *, readers: Sequence[str], then: Sequence[Operation] = ()
+) -> Action:
+    """Attaches several files and makes the operations of `then`, all or none."""
+
+    async def call(ledger: Ledger, is_draft: bool) -> TransactionReceipt:
+        stage = partial(ledger.content.stage_file, twin_id, readers=readers, dry_run=is_draft)
+        puts = [await stage(it.content, name=it.name, media_type=it.media_type) for it in files]
+        return await ledger.submit(*puts, *then)
+
+    return Action(call)
+
+
+def transfer(twin_id: str, new_owner: str, *, expected_version: int | None = None) -> Action:
+    """Hands a twin over with the rules that follow it. It works only through `ask_approval`."""
+    return Action(
+        lambda ledger, _is_draft: ledger.access.transfer(
+            twin_id, new_owner, expected_version=expected_version
+        )
+    )

@@ -1,0 +1,69 @@
+"""A draft is what a person is shown and confirms. Nothing else is signed for that confirmation."""
+
+import secrets
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from twinledger.client.operations import Operation
+from twinledger.client.records.simulations import Simulation
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.names import IdentityName
+from twinledger.portal.signing.actions import Action
+
+
+@dataclass(frozen=True, slots=True)
+class Draft:
+    """An action that was checked, and neither signed nor sent.
+
+    Attributes:
+        identity: Who would sign.
+        operations: The operations that would be signed. Only a command's deadline and the salted
+            commitment of a private value or file are set later, and a correction gets its recounts.
+        simulation: Their effect; None if it could not be tried as this identity.
+        warnings: Why the action may not do what was meant.
+        action: The action.
+        meant: Its operations before they were given the form that their twins need.
+        key: Makes a second confirmation return the receipt of the first.
+    """
+
+    identity: IdentityName
+    operations: tuple[Operation, ...]
+    simulation: Simulation | None
+    warnings: tuple[str, ...]
+    action: Action = field(repr=False)
+    meant: tuple[Operation, ...] = field(repr=False)
+    key: str = field(default_factory=secrets.token_hex, repr=False)
+
+    def confirmed(self, transaction: Sequence[Operation]) -> list[Operation]:
+        """Returns a transaction of the action in the form that was confirmed.
+
+        Raises:
+            LedgerError: CONFIRMATION_OUTDATED if the action now comes to other operations.
+        """
+        given = deciding(transaction)
+        if [*map(_fixed, given)] == [*map(_fixed, self.operations)]:
+            return [*transaction]
+        if [*map(_fixed, given)] != [*map(_fixed, self.meant)]:
+            raise LedgerError(Code.CONFIRMATION_OUTDATED)
+        forms = zip(given, self.meant, self.operations, strict=True)
+        recounts = [each for each in transaction if each.HasField("recount_samples")]
+        return recounts + [
+            own if own != meant or meant == final else final for own, meant, final in forms
+        ]
+
+
+def deciding(transaction: Sequence[Operation]) -> list[Operation]:
+    """Returns all operations but recounts, which only prepare a correction and may be repeated."""
+    return [each for each in transaction if not each.HasField("recount_samples")]
+
+
+def _fixed(operation: Operation) -> Operation:
+    """Returns an operation without the fields that are new each time that it is built."""
+    copy = Operation()
+    copy.CopyFrom(operation)
+    for each in (copy, *copy.ask_approval.operations):
+        if each.HasField("put_content"):
+            each.put_content.ClearField("commitment")
+        if each.HasField("send_command"):
+            each.send_command.ClearField("deadline_us")
+    return copy

@@ -1,0 +1,270 @@
+"""The one gate that every request and every websocket passes before it reaches a route."""
+
+import asyncio
+import logging
+import re
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import Final
+from urllib.parse import unquote
+
+from fastapi import FastAPI
+from starlette.requests import ClientDisconnect, HTTPConnection, Request
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import escape_twin_id
+from twinledger.ledger.untrusted import excerpt
+from twinledger.mirror.reading.mirror import Mirror
+from twinledger.portal import access_log
+from twinledger.portal.signing.signer import Signer
+from twinledger.portal.web import entrance, headers, origins, pages
+from twinledger.portal.web.admission import Admission
+from twinledger.portal.web.errors import answer_errors, error_response
+from twinledger.portal.web.limits import TokenBucket
+from twinledger.portal.web.principals import Principal, admit
+from twinledger.portal.web.server import hang_up
+from twinledger.portal.web.settings import API_PREFIX, Settings
+
+REQUESTS_OF_AN_ACCOUNT: Final = (500, 0.01)
+"""The requests that are allowed at once, and the seconds after which there is one more."""
+OPEN_OF_AN_ACCOUNT_MAX: Final = 48
+"""The most requests, streams and websockets of one login at a time."""
+WRITES_OF_AN_ACCOUNT: Final = (2000, 0.0005)
+OPEN_WRITES_OF_AN_ACCOUNT_MAX: Final = 128
+"""The same for the writes to the API of a login that signs. They are counted apart."""
+BODY: Final = (4 << 20, 30.0)
+"""The most bytes in the body of a request, and the seconds in which they must arrive."""
+STRANGERS_BODY: Final = (16 << 10, 5.0)
+RECHECK_S: Final = 1.0
+"""How often the principal of an open stream or websocket is checked again."""
+
+logger = logging.getLogger("twinledger.mirror.web.guard")
+
+_SLASHED_TWIN: Final = re.compile(rf"((?:{API_PREFIX})?/twins/)([^/?]*%2[Ff][^/?]*)([^?]*)")
+
+
+class Guard:
+    """Admits or refuses each request, and ends it when its principal may no longer look."""
+
+    def __init__(
+        self, app: ASGIApp, mirror: Mirror, settings: Settings, signer: Signer | None
+    ) -> None:
+        self.app, self._mirror, self._signer = app, mirror, signer
+        self._admission = Admission(mirror, settings, signer)
+        self._entrance = entrance.Entrance(self._admission, settings)
+        self._requests = TokenBucket(*REQUESTS_OF_AN_ACCOUNT)
+        self._writes = TokenBucket(*WRITES_OF_AN_ACCOUNT)
+        self._messages = TokenBucket(*REQUESTS_OF_AN_ACCOUNT)
+        self._open: Counter[tuple[str, bool]] = Counter()
+        self._allowed_origins = settings.allowed_origins
+        self._public_url = settings.public_url
+        self._answer_with_cors = origins.with_cors(self._answer, settings.allowed_origins)
+        pages.guard_messages()
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Handles one request or websocket."""
+        if scope["type"] == "lifespan":
+            await self.app(scope, receive, send)
+            return
+        if self._public_url:
+            self._public_url.adopt(scope)
+        if origins.is_allowed_call(scope, self._allowed_origins):
+            # A session belongs to the explorer, but browsers send its cookie from other ports too.
+            scope["headers"] = [each for each in scope["headers"] if each[0] != b"cookie"]
+            await self._answer_with_cors(scope, receive, send)
+        else:
+            await self._answer(scope, receive, send)
+
+    async def _answer(self, scope: Scope, receive: Receive, send: Send) -> None:
+        answer = _Answer(scope, receive, send)
+        try:
+            await self._handle(scope, receive, answer)
+        except ClientDisconnect:
+            return
+        except LedgerError as error:
+            await answer.fail(error)
+        except Exception:
+            logger.exception("a request for %s failed", excerpt(scope["path"]))
+            await answer.fail(LedgerError(Code.INTERNAL, "see the mirror's log"))
+
+    async def _handle(self, scope: Scope, receive: Receive, answer: "_Answer") -> None:
+        request = HTTPConnection(scope)
+        if not self._admission.demands_login:
+            origins.require_local(request)
+        if not origins.is_allowed_call(scope, self._allowed_origins):
+            origins.require_same_origin(request)
+        if (scope.get("method"), scope["path"]) in entrance.OPEN_REQUESTS:
+            form = Request(scope, _bounded_body(request, receive, *STRANGERS_BODY))
+            await (await self._entrance.answer(form))(scope, receive, answer.send)
+            return
+        try:
+            principal = await self._admission.identify(request)
+        except LedgerError:
+            if not _is_browser_without_header(request):
+                raise
+            await entrance.to_login(Request(scope))(scope, receive, answer.send)
+            return
+        pages.require_own_socket(request, principal)
+        check = partial(self._admission.check, principal)
+        admit(scope, principal, self._mirror, check, self._signer)
+        pages.tell_prefix(request)
+        if scope["type"] == "http":
+            _escape_slashed_twin(scope)
+            receive = _bounded_body(request, receive, *BODY)
+        else:
+            receive = partial(self._paced, receive, principal)
+        with self._watched(scope, principal):
+            try:
+                if origins.is_for_api(scope) and scope["method"] == "HEAD":
+                    await self.app({**scope, "method": "GET"}, receive, answer.send_headers_only)
+                else:
+                    await self.app(scope, receive, answer.send)
+            finally:
+                pages.drop_surplus(scope, principal)
+
+    @contextmanager
+    def _watched(self, scope: Scope, principal: Principal) -> Iterator[None]:
+        """Counts a request for its account, and hangs up if its principal loses the right to it."""
+        if principal.credential is None:  # the machine's own user
+            yield
+            return
+        account, signs = principal.account, principal.may_sign and self._signer is not None
+        is_write = signs and origins.is_for_api(scope) and scope["method"] not in ("GET", "HEAD")
+        bucket, most = self._requests, OPEN_OF_AN_ACCOUNT_MAX
+        if is_write:
+            bucket, most = self._writes, OPEN_WRITES_OF_AN_ACCOUNT_MAX
+        if wait_s := bucket.wait_s(account):
+            _, interval_s = WRITES_OF_AN_ACCOUNT if is_write else REQUESTS_OF_AN_ACCOUNT
+            detail = f"more than {1 / interval_s:g} {'writes' if is_write else 'requests'} a second"
+            raise LedgerError(Code.LOGIN_OVER_LIMIT, detail, int(wait_s * 1e6))
+        if self._open[account, is_write] >= most:
+            detail = f"it has {most} {'writes' if is_write else 'pages, streams and requests'} open"
+            raise LedgerError(Code.LOGIN_OVER_LIMIT, detail)
+        bucket.take(account)
+        self._open[account, is_write] += 1
+        watching: list[asyncio.TimerHandle | asyncio.Task[None]] = []
+
+        def watch() -> None:  # most requests end sooner, and need no task
+            watching.append(asyncio.create_task(self._watch(scope, principal)))
+
+        watching.append(asyncio.get_running_loop().call_later(RECHECK_S, watch))
+        try:
+            yield
+        finally:
+            watching[-1].cancel()
+            self._open -= Counter([(account, is_write)])
+
+    async def _watch(self, scope: Scope, principal: Principal) -> None:
+        try:
+            while True:
+                await self._admission.confirm(principal)
+                await asyncio.sleep(RECHECK_S)
+        except LedgerError as error:
+            logger.info("ended an open request of %s: %s", principal.account, error.summary)
+        except Exception:
+            logger.exception("ended an open request of %s, as it is unchecked", principal.account)
+        hang_up(scope)
+
+    async def _paced(self, receive: Receive, principal: Principal) -> Message:
+        """Returns a websocket's next message, no sooner than the account's rate allows."""
+        message = await receive()
+        wait_s = self._messages.wait_s(principal.account)
+        self._messages.take(principal.account)
+        await asyncio.sleep(wait_s)
+        return message
+
+
+class _Answer:
+    """The answer to one request. It adds the headers, and knows whether it has begun."""
+
+    def __init__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        self._scope, self._receive, self._send = scope, receive, send
+        self._begun = False
+
+    async def send(self, message: Message) -> None:
+        """Sends a part of the answer."""
+        self._begun = True
+        if message["type"] == "http.response.start":
+            headers.secure(message, HTTPConnection(self._scope))
+        await self._send(message)
+
+    async def send_headers_only(self, start: Message) -> None:
+        """Sends an answer without its body, and stops the route before it streams one."""
+        await self.send(start)
+        await self.send({"type": "http.response.body"})
+        raise ClientDisconnect
+
+    async def fail(self, error: LedgerError) -> None:
+        """Reports an error. An answer that has begun is cut off, so that it cannot look whole."""
+        access_log.note(self._scope, code=error.code)
+        if self._begun:
+            logger.warning("cut off the answer to %s: %s", excerpt(self._scope["path"]), error.code)
+            hang_up(self._scope)
+        elif self._scope["type"] == "http":
+            response = error_response(error, self._scope["path"])
+            await response(self._scope, self._receive, self.send)
+        else:
+            await self._send({"type": "websocket.close"})  # before its acceptance that means 403
+
+
+def _is_browser_without_header(request: HTTPConnection) -> bool:
+    """Returns whether a person wants a page, and did not try HTTP's own authentication."""
+    wants_page = "text/html" in request.headers.get("accept", "")
+    is_get = request.scope.get("method") == "GET"
+    return is_get and wants_page and "authorization" not in request.headers
+
+
+def _escape_slashed_twin(scope: Scope) -> None:
+    """Puts a twin's id in place of a name with %2F, which routes would take for a separator."""
+    if parts := _SLASHED_TWIN.match(scope["raw_path"].decode("latin-1")):
+        before, name, after = map(unquote, parts.groups())
+        scope["path"] = before + escape_twin_id(name) + after
+
+
+def _bounded_body(
+    request: HTTPConnection, receive: Receive, bytes_max: int, seconds: float
+) -> Receive:
+    """Returns a `receive` that raises TOO_LARGE or REQUEST_TIMEOUT beyond the limits."""
+    too_large = LedgerError(Code.TOO_LARGE, f"a body has at most {bytes_max} bytes")
+    if int(request.headers.get("content-length", "0")) > bytes_max:
+        raise too_large
+    received, deadline_s, complete = 0, None, False
+
+    async def bounded() -> Message:
+        nonlocal received, deadline_s, complete
+        if complete:
+            return await receive()  # a stream waits here for its client to leave
+        deadline_s = deadline_s or asyncio.get_running_loop().time() + seconds
+        try:
+            async with asyncio.timeout_at(deadline_s):
+                message = await receive()
+        except TimeoutError:
+            raise LedgerError(Code.REQUEST_TIMEOUT, f"its body took over {seconds:g} s") from None
+        received += len(message.get("body", b""))
+        if received > bytes_max:
+            raise too_large
+        complete = not message.get("more_body")
+        return message
+
+    return bounded
+
+
+def guarded_application(
+    mirror: Mirror, settings: Settings, signer: Signer | None = None
+) -> FastAPI:
+    """Returns an application in which every route, also one added later, is behind the guard."""
+    # FastAPI's own pages of documentation load their scripts from the internet.
+    app = FastAPI(
+        title="twinledger mirror",
+        version="1",
+        openapi_url=None,
+        docs_url=None,
+        redoc_url=None,
+        redirect_slashes=False,
+    )
+    answer_errors(app)
+    app.add_middleware(Guard, mirror=mirror, settings=settings, signer=signer)
+    return app

@@ -1,0 +1,172 @@
+"""Keeps a running webhook's cursor: makes each change of it, and stores it."""
+
+import hashlib
+import logging
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from twinledger.files.user_files import errors_naming
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.portal.webhooks import cursors, orders
+from twinledger.portal.webhooks.cursors import SetAside, StoredCursor
+from twinledger.portal.webhooks.events import Delivery
+from twinledger.portal.webhooks.lost_rights import Loss
+from twinledger.portal.webhooks.settings import Hook
+from twinledger.portal.webhooks.spans import Debt, Early, Position, Selection, Span
+
+_logger = logging.getLogger("twinledger.mirror.webhooks.book")
+
+
+class Book:
+    """One webhook's cursor. A `number` names an entry that is set aside, and None the chain.
+
+    Attributes:
+        cursor: Any thread may read it.
+        problem: Why the disk refuses. Delivery goes on then, and a restart repeats more.
+    """
+
+    def __init__(self, folder: Path, hook: Hook, chain_id: bytes, added_at_us: int) -> None:
+        """Loads the cursor, or makes one. Raises CONFIG_INVALID."""
+        entry = hook.entry
+        self._name, self._path = entry.name, folder / f"{entry.name}.json"
+        self._address = hashlib.sha256(entry.url.encode()).hexdigest()
+        self._selection = Selection.of(hook)
+        self._saved: tuple[object, ...] = ()
+        self._saved_early: tuple[Early, ...] = ()
+        self._has_unsaved_entry = False
+        self.problem: str | None = None
+        self.cursor = self._resume(StoredCursor(chain_id.hex(), entry.after, added_at_us, None))
+        self.save()
+
+    def _resume(self, new: StoredCursor) -> StoredCursor:
+        """Returns the stored cursor. A new `after` moves it, and a new address lifts a stop."""
+        stored, after = cursors.load(self._path), new.after
+        moves = after is not None and (stored is None or stored.after != after)
+        if stored is not None and stored.chain_id != new.chain_id and not moves:
+            detail = f"{self._path} is of another ledger; delete it to begin anew"
+            raise LedgerError(Code.CONFIG_INVALID, detail)
+        cursor = new if stored is None or stored.chain_id != new.chain_id else stored
+        gone = cursor.gone if cursor.gone == self._address else None
+        cursor = replace(cursor, after=after, gone=gone)
+        if after is None or not moves:
+            return cursor
+        if cursor.position is not None:
+            before = cursor.position.whole_height
+            _logger.warning("webhook %s moves from block %d to %d", self._name, before, after)
+        return cursor.with_span(None, Span(Position(after)))
+
+    def begin_after(self, height: int) -> None:
+        """Gives a new webhook its position."""
+        _logger.info("webhook %s begins after block %d", self._name, height)
+        self.cursor = self.cursor.with_span(None, Span(Position(height)))
+        self.save()
+
+    def span(self, number: int | None) -> Span:
+        """Returns the events that are left, of which there must be some."""
+        span = self.cursor.span(number)
+        if span is None:
+            raise LedgerError(Code.INTERNAL, f"webhook {self._name} has nothing left to send")
+        return span
+
+    def change(self, number: int | None, **fields: Any) -> None:
+        """Changes fields of that `Span`."""
+        self.cursor = self.cursor.with_span(number, replace(self.span(number), **fields))
+
+    def note_offer(self, later: Delivery) -> None:
+        """Notes that the receiver may get an event before its turn."""
+        at = later.position
+        early = self.span(None).early_of(later.kind) or Early(later.kind, at, at)
+        self._put(replace(early, first=min(early.first, at), last=max(early.last, at)))
+
+    def note_accepted(self, delivery: Delivery, maybe_sent: Position) -> None:
+        """Notes an event of the chain that was accepted in its turn.
+
+        Those that have passed it must come again. So must their successors up to `maybe_sent`,
+        which the receiver may have from before a kill.
+        """
+        early = self.span(None).early_of(delivery.kind)
+        if early is not None and delivery.position < early.last:
+            self._put(replace(early, last=max(early.last, maybe_sent), passed=delivery.position))
+
+    def _put(self, early: Early) -> None:
+        others = (each for each in self.cursor.early if each.kind != early.kind)
+        self.change(None, early=(*others, early))
+
+    def set_aside(self, number: int | None, delivery: Delivery, reason: str, height: int) -> None:
+        """Lists an event that was read at a height, and moves past it.
+
+        The last event of an entry keeps its number.
+        """
+        span, is_notice = self.span(number), delivery.loss not in (None, Loss.UNWANTED)
+        debt = span.debt or Debt(self._selection, delivery.start, None if is_notice else height)
+        early = tuple(each for each in span.early if each.first <= delivery.position)
+        own = Span(delivery.start, delivery.position, span.split, debt=debt, early=early)
+        self._has_unsaved_entry = True
+        self.change(number, position=delivery.position)
+        if number is None or self.cursor.entry(number) is not None:
+            number = self.cursor.entries_made + 1
+        subject = {} if is_notice else delivery.subject
+        entry = SetAside(number, own, reason, subject.get("type"), subject.get("twin"))
+        self.cursor = self.cursor.with_entry(entry, joins=is_notice)
+        if self.cursor.entry(number) is not None:
+            _logger.warning(
+                "webhook %s sets aside entry %d, of block %d: %s",
+                *(self._name, number, delivery.position.height, reason),
+            )
+
+    def keep(self, numbers: set[int], reason: str) -> None:
+        """Leaves entries on the list that could not be sent again."""
+        entries = (
+            replace(it, reason=reason, is_due=False) if it.number in numbers else it
+            for it in self.cursor.set_aside
+        )
+        self.cursor = replace(self.cursor, set_aside=tuple(entries))
+        _logger.warning("webhook %s could not send again: %s", self._name, reason)
+
+    def stop(self) -> None:
+        """Stops the webhook until it is resumed, or gets another address."""
+        self.cursor = replace(self.cursor, gone=self._address)
+        self.save()
+        resume = Step.RESUME_WEBHOOK.inline(webhook=self._name, folder=self._path.parent.parent)
+        _logger.warning("webhook %s stops for 410 Gone; to go on, run %s", self._name, resume)
+
+    def follow_orders(self) -> bool:
+        """Carries out the operator's orders, and returns whether there were any."""
+        before = self.cursor
+        try:
+            for path, order in orders.waiting(self._path.parent, self._name).items():
+                with errors_naming(path):
+                    path.unlink()
+                _logger.info("webhook %s is told to %s", self._name, order.action)
+                self.cursor = self.cursor.after_order(order)
+                self.save()
+        except LedgerError as error:
+            self._note_problem(f"cannot take its orders: {error.detail}")
+        return self.cursor is not before
+
+    def save_order(self) -> None:
+        """Stores the cursor if a restart would otherwise send events in another order."""
+        if self._has_unsaved_entry or self.cursor.early != self._saved_early:
+            self.save()
+
+    def save(self) -> None:
+        """Stores the cursor if it has changed."""
+        cursor = self.cursor
+        self._has_unsaved_entry, self._saved_early = False, cursor.early
+        # Positions are equal whatever their blocks.
+        content = (cursor, cursor.position and cursor.position.block)
+        if content == self._saved:
+            return
+        try:
+            cursors.save(self._path, cursor)
+        except LedgerError as error:
+            self._note_problem(f"cannot store its position: {error.detail}")
+        else:
+            self._saved, self.problem = content, None
+
+    def _note_problem(self, problem: str) -> None:
+        if self.problem is None:
+            _logger.warning("webhook %s %s", self._name, problem)
+        self.problem = f"it {problem}"

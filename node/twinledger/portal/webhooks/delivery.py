@@ -1,0 +1,476 @@
+"""Delivers one webhook's events in order: reads a batch, posts it, and stores the position.
+
+The position never passes an event that is neither accepted nor set aside. It is stored every few
+seconds, so a kill repeats some events. A batch is dropped after a failure and when it is old: a
+webhook that waits holds no event, and one whose identity has lost a right sends nothing by it.
+
+A status such as 400 may be about one event, or come from a receiver that refuses everything. So the
+position stays, and each further try is followed by the offer of one later event, and by a pause.
+Only if an offer is accepted are the events before it set aside, as far as they are still refused.
+A receiver that is mended during a pause thus gets its events in order. One that is mended between a
+try and its offer gets that one event early. An event that has passed others of its kind is sent
+again at its place, under another id, so that no receiver ends on a stale value. For that, each
+offer and each entry is stored before the next request leaves.
+"""
+
+import asyncio
+import logging
+import random
+import time
+from collections.abc import Awaitable, Callable, Iterator
+from concurrent.futures import Executor
+from dataclasses import dataclass, field, replace
+from functools import partial
+from http import HTTPStatus
+from pathlib import Path
+from typing import Final, NoReturn, TypeVar
+
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.mirror.database.connecting import Database
+from twinledger.mirror.following.progress import Progress, WebhookReport
+from twinledger.mirror.reading import chain
+from twinledger.mirror.reading.view import View
+from twinledger.portal import access_log
+from twinledger.portal.webhooks.book import Book
+from twinledger.portal.webhooks.cursors import SetAside
+from twinledger.portal.webhooks.events import KINDS, Batch, Delivery, Message, batch_of
+from twinledger.portal.webhooks.lost_rights import Loss
+from twinledger.portal.webhooks.receiver import Failure, Receiver
+from twinledger.portal.webhooks.settings import Hook, Kind
+from twinledger.portal.webhooks.spans import Position, Span
+
+Answer = TypeVar("Answer")
+
+BACKOFF_S_MIN: Final = 1.0
+BACKOFF_S_MAX: Final = 300.0
+RETRY_AFTER_S_MAX: Final = 3_600.0
+BATCH_AGE_S_MAX: Final = 2.0
+BATCH_EVENTS_MAX: Final = 512
+SAVE_S: Final = 2.0
+REFUSALS_MIN: Final = 3
+"""An event is refused so often before later ones are offered."""
+OFFER_S_MAX: Final = 2.0
+"""The longest pause while later events are offered, of which the next may be an alarm."""
+_OFFERS_IN_TURN: Final = 4
+"""After so many offers, every second one leaps ahead, so that no backlog holds up an alarm."""
+_IMPATIENT_S: Final = 60.0
+"""For so long after an event was set aside, one refusal is enough."""
+_OWN_FAULT_S: Final = 2.0
+"""The pause after a failure of the mirror itself, whose retries trouble no receiver."""
+_POLL_S: Final = 0.1
+_SKIP: Final = "To go on after another height, set `after` to it."
+_ADVICE: Final = {
+    Code.CURSOR_CUT_OFF: f"Delivered events may be void. {_SKIP}",
+    Code.PRUNED: f"Events are missing. {_SKIP}",
+}
+
+_logger = logging.getLogger("twinledger.mirror.webhooks.delivery")
+
+
+@dataclass(frozen=True, slots=True)
+class Surroundings:
+    """The mirror as its webhooks use it.
+
+    Attributes:
+        folder: The folder of their cursors.
+        readers: Their own threads for queries.
+    """
+
+    database: Database
+    chain_id: bytes
+    progress: Callable[[], Progress]
+    now_us: Callable[[], int]
+    folder: Path
+    readers: Executor
+    clock_s: Callable[[], float] = time.monotonic
+    sleep: Callable[[float], Awaitable[None]] = asyncio.sleep
+
+
+@dataclass(slots=True)
+class _Doubt:
+    """The search for a later event that the receiver accepts.
+
+    Attributes:
+        refusals: How often the event after the position was refused.
+        offers: How many offers were due.
+        in_turn: The position up to which later events were offered one by one. It starts over at
+            the end, because the receiver may have been mended.
+        leapt: The same for the leaps to each kind of event.
+        last_leaps: The number of the last leap to each kind.
+        started_over: The kinds whose leaps have reached the end. They then skip no event.
+        types: The types that were offered.
+        accepted: The later event that was accepted.
+    """
+
+    refusals: int = 0
+    offers: int = 0
+    in_turn: Position | None = None
+    leapt: dict[Kind, Position] = field(default_factory=dict)
+    last_leaps: dict[Kind, int] = field(default_factory=dict)
+    started_over: set[Kind] = field(default_factory=set)
+    types: set[str] = field(default_factory=set)
+    accepted: Delivery | None = None
+
+
+def backoff_s(failures: int, retry_after_s: float) -> float:
+    """Returns the pause after so many failures in a row."""
+    longest_s: float = min(BACKOFF_S_MAX, BACKOFF_S_MIN * 2 ** min(failures - 1, 16))
+    jittered_s = random.uniform(longest_s / 2, longest_s)  # noqa: S311 - it is no secret
+    return max(jittered_s, min(retry_after_s, RETRY_AFTER_S_MAX))
+
+
+class Courier:
+    """One running webhook. Only `report` may be used by another thread."""
+
+    def __init__(self, hook: Hook, mirror: Surroundings, added_at_us: int) -> None:
+        """Without `after` and a stored cursor, it begins with the blocks after `added_at_us`."""
+        self.hook, self._mirror, self._added_at_us = hook, mirror, added_at_us
+        self._name = hook.entry.name
+        self._loaded: Book | None = None
+        self._receiver: Receiver | None = None
+        self._doubt = _Doubt()
+        self._saved_s, self._impatient_until_s = -SAVE_S, 0.0
+        self._limit = BATCH_EVENTS_MAX
+        """About as many events as its receiver takes before a batch is dropped."""
+        self._problem: str | None = None
+        self._posted = self._delivered = self._failures = self._failures_in_a_row = 0
+        self._logged = (0, 0)
+        """The posts and the deliveries that the log of access has."""
+        self._posted_height = 0
+        self._first_height = 0
+        """The mirror's height at the first read. No earlier run has sent anything beyond it."""
+
+    @property
+    def report(self) -> WebhookReport:
+        """Its state now."""
+        book, newest = self._loaded, self._mirror.progress().height
+        if book is None:
+            return WebhookReport(self._name, problem=self._problem)
+        cursor, problem = book.cursor, self._problem or book.problem
+        height = cursor.position.whole_height if cursor.position else None
+        lag = None if height is None or newest is None else max(0, newest - height)
+        return WebhookReport(
+            *(self._name, height, lag, self._delivered, self._failures, problem),
+            set_aside=sum(each.count for each in cursor.set_aside),
+            stopped=cursor.gone is not None,
+        )
+
+    @property
+    def _book(self) -> Book:
+        """It is loaded on demand, so that a damaged file stops only this webhook."""
+        if self._loaded is None:
+            mirror = self._mirror
+            self._loaded = Book(mirror.folder, self.hook, mirror.chain_id, self._added_at_us)
+        return self._loaded
+
+    async def run(self) -> NoReturn:
+        """Delivers until it is cancelled."""
+        _logger.info("webhook %s posts to %s", self._name, self.hook.entry.host)
+        try:
+            while True:
+                await self._pause(await self.step())
+        finally:
+            await self.aclose()
+
+    async def aclose(self) -> None:
+        """Stores the position, and closes the connection."""
+        self._save()
+        if self._receiver is not None:
+            await self._receiver.aclose()
+
+    async def step(self) -> float | None:
+        """Delivers a batch. Returns the seconds to wait, or None to wait for the next block."""
+        try:
+            return await self._deliver()
+        except LedgerError as error:
+            self._doubt = _Doubt()  # a recovery may have cut off what was offered
+            self._note_problem(f"{error.summary} {_ADVICE.get(error.code, '')}".strip())
+            return _OWN_FAULT_S
+        except Exception as error:  # noqa: BLE001 - it is logged, and stops only this webhook
+            self._note_problem("it failed unexpectedly; see the mirror's log", error)
+            return BACKOFF_S_MAX
+
+    async def _deliver(self) -> float | None:
+        book = self._book
+        if book.cursor.position is None:
+            if not self._mirror.progress().caught_up:  # it may lack the block to begin at
+                return _POLL_S
+            book.begin_after(await self._ask(partial(_height_at, time_us=book.cursor.added_at_us)))
+        book.follow_orders()
+        is_resending = await self._resend()
+        pause_s = SAVE_S if book.cursor.gone else await self._send()
+        if book.cursor.gone:
+            self._note_problem("410 Gone has stopped it until it gets another url, or is resumed")
+            return SAVE_S
+        return 0 if is_resending else pause_s
+
+    async def _send(self) -> float | None:
+        """Delivers the next batch of the chain."""
+        batch, count = await self._read(self._book.span(None), self._limit), 0
+        self._first_height = self._first_height or batch.height
+        for count, delivery in enumerate(self._while_fresh(batch), 1):
+            if failure := await self._settle(None, delivery, batch):
+                self._limit = count
+                return await self._after_failure(delivery, failure)
+            if self._book.cursor.position != delivery.position:  # it was split
+                return 0
+            accepted = self._doubt.accepted
+            if accepted is None or accepted.position <= delivery.position:
+                self._doubt = _Doubt()
+            self._note_success()
+        if count < len(batch.deliveries):
+            self._limit = count
+            return 0
+        self._limit = min(2 * self._limit, BATCH_EVENTS_MAX)
+        self._book.change(None, position=batch.end)
+        if batch.complete or not self._failures_in_a_row:  # else the refused event is yet to come
+            self._note_success()
+        return None if batch.complete else 0
+
+    async def _settle(self, number: int | None, delivery: Delivery, batch: Batch) -> Failure | None:
+        """Delivers an event of the chain or of an entry, or splits it, or sets it aside."""
+        book, loss = self._book, delivery.loss
+        accepted = self._doubt.accepted if number is None else None
+        may_pass = number is not None or (accepted and delivery.position < accepted.position)
+        is_noticed = delivery.position.height <= book.span(number).noticed_height
+        reason: str | None = loss
+        failure = None
+        if loss is None or (loss is Loss.UNREADABLE and not is_noticed):
+            failure = await self._post_in_turn(number, delivery)
+        if failure and failure.status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE and loss is None:
+            if delivery.split is not None:
+                book.change(number, split=delivery.split)
+                book.save()  # so that the pieces and their ids are the same after a kill
+                return None
+            reason, failure = failure.reason, await self._post(delivery, delivery.stand_in)
+        if failure:
+            if not (failure.is_refusal and may_pass):
+                return failure
+            reason = reason or failure.reason
+            self._impatient_until_s = self._mirror.clock_s() + _IMPATIENT_S
+        if loss is Loss.UNREADABLE and not is_noticed:
+            book.change(number, noticed_height=batch.height)
+        book.change(number, gap=delivery.gap)
+        if reason is not None:
+            book.set_aside(number, delivery, reason, batch.height)
+        elif delivery.notice:
+            return await self._settle(number, delivery.notice, batch)
+        else:
+            book.change(number, position=delivery.position)
+        return None
+
+    async def _post_in_turn(self, number: int | None, delivery: Delivery) -> Failure | None:
+        """Posts an event, unless it was accepted as an offer and has passed none of its kind."""
+        message, accepted = delivery.message_in(self._book.span(number)), self._doubt.accepted
+        is_known = accepted is not None and accepted.message.id == message.id
+        failure = None if is_known else await self._post(delivery, message)
+        if failure is None and number is None:
+            self._book.note_accepted(delivery, Position(self._first_height))
+        return failure
+
+    async def _after_failure(self, delivery: Delivery, failure: Failure) -> float:
+        """Returns the pause, after offering a later event if this one is refused repeatedly."""
+        doubt, pause_s = self._doubt, self._note_failure(failure)
+        doubt.refusals += failure.is_refusal
+        is_impatient = self._mirror.clock_s() < self._impatient_until_s
+        if not failure.is_refusal or (doubt.refusals < REFUSALS_MIN and not is_impatient):
+            return pause_s
+        later = await self._next_offer(delivery)
+        refusal = await self._offer(later) if later else failure
+        if refusal is None:
+            return 0
+        return self._note_failure(refusal) if refusal.retry_after_s else min(pause_s, OFFER_S_MAX)
+
+    async def _next_offer(self, held: Delivery) -> Delivery | None:
+        """Returns the next event in turn, or the target of a leap."""
+        doubt = self._doubt
+        doubt.offers += 1
+        is_leap = doubt.offers > _OFFERS_IN_TURN and doubt.offers % 2
+        later = await self._leap(held) if is_leap else None
+        if later is None:
+            events, end = await self._events_after(doubt.in_turn or held.position, self.hook)
+            later = events[0] if events else None
+            doubt.in_turn = later.position if later else None if self._is_end(end) else end
+        if later is not None:
+            doubt.types.add(later.subject["type"])
+        return later
+
+    async def _leap(self, held: Delivery) -> Delivery | None:
+        """Returns an event of the kind that has waited longest for a leap."""
+        doubt, entry, own = self._doubt, self.hook.entry, KINDS.get(held.kind)
+        for kind in sorted(entry.events, key=lambda it: (doubt.last_leaps.get(it, 0), it is own)):
+            hook = replace(self.hook, entry=entry.model_copy(update={"events": (kind,)}))
+            events, end = await self._events_after(doubt.leapt.get(kind, held.position), hook)
+            if not events and kind in doubt.last_leaps and self._is_end(end):
+                events, end = await self._events_after(held.position, hook)
+                doubt.started_over.add(kind)
+            doubt.leapt[kind] = end
+            if events:
+                # A first event passes none of its like, and so needs no repeat.
+                new = (each for each in events if each.subject["type"] not in doubt.types)
+                is_long = len(events) > _OFFERS_IN_TURN and kind not in doubt.started_over
+                is_backlog = kind is own or is_long
+                later = next(new, events[-1] if is_backlog else events[0])
+                doubt.leapt[kind], doubt.last_leaps[kind] = later.position, doubt.offers
+                return later
+        return None
+
+    def _is_end(self, position: Position) -> bool:
+        return position.whole_height >= (self._mirror.progress().height or 0)
+
+    async def _events_after(
+        self, position: Position, hook: Hook
+    ) -> tuple[list[Delivery], Position]:
+        """Looks for events, for a batch's time. Returns them, and how far it has looked."""
+        started_s = self._mirror.clock_s()
+        while True:
+            batch = await self._read(replace(self._book.span(None), position=position), hook=hook)
+            events, position = [it for it in batch.deliveries if not it.loss], batch.end
+            if events or batch.complete or self._mirror.clock_s() - started_s > BATCH_AGE_S_MAX:
+                return events, position
+
+    async def _offer(self, later: Delivery) -> Failure | None:
+        """Posts a later event or, if that is too large, the first thing that it would become."""
+        book, early = self._book, self._book.cursor.early
+        book.note_offer(later)
+        later = replace(later, message=later.message_in(book.span(None)))
+        failure = await self._post(later, later.message)
+        if failure and failure.is_refusal:  # after any other failure it may have been processed
+            book.change(None, early=early)
+        if failure and failure.status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE:
+            if later.split is not None:
+                span = Span(later.start, later.position, later.split)
+                pieces = [it for it in (await self._read(span)).deliveries if it.loss is None]
+                return await self._offer(pieces[0]) if pieces else failure
+            later = replace(later, message=later.stand_in)
+            failure = await self._post(later, later.stand_in)
+        if failure is None:
+            self._doubt = _Doubt(accepted=later)
+        return failure
+
+    async def _resend(self) -> bool:
+        """Sends entries that are due, each once, for a batch's time. Returns if more are due."""
+        book, started_s = self._book, self._mirror.clock_s()
+        while not book.cursor.gone and (due := [it for it in book.cursor.set_aside if it.is_due]):
+            if self._mirror.clock_s() - started_s > BATCH_AGE_S_MAX:
+                return True
+            if failure := await self._resend_batch(due[0]):  # the others would fare no better
+                book.keep({each.number for each in due}, failure.reason)
+        return False
+
+    async def _resend_batch(self, entry: SetAside) -> Failure | None:
+        book, number = self._book, entry.number
+        try:
+            batch = await self._read(entry.span)
+        except LedgerError as error:
+            if error.code not in _ADVICE:
+                raise
+            book.keep({number}, error.code)
+            return None
+        if entry.count == 1 and entry.type and batch.complete and not batch.deliveries:
+            book.keep({number}, Loss.UNREADABLE)
+            return None
+        position = entry.span.position
+        for delivery in self._while_fresh(batch):
+            if failure := await self._settle(number, delivery, batch):
+                return failure
+            left, position = book.cursor.entry(number), delivery.position
+            if left is None or not left.is_due or left.span.position != position:
+                return None
+        if not batch.deliveries or position == batch.deliveries[-1].position:
+            book.change(number, position=batch.end)
+        return None
+
+    async def _read(self, span: Span, limit: int | None = None, hook: Hook | None = None) -> Batch:
+        caught_up, limit = self._mirror.progress().lag == 0, limit or BATCH_EVENTS_MAX
+        query = partial(
+            batch_of, hook=hook or self.hook, span=span, limit=limit, caught_up=caught_up
+        )
+        return await self._ask(query)
+
+    def _while_fresh(self, batch: Batch) -> Iterator[Delivery]:
+        read_s = self._mirror.clock_s()
+        for delivery in batch.deliveries:
+            yield delivery
+            if self._mirror.clock_s() - read_s > BATCH_AGE_S_MAX:
+                return
+
+    async def _post(self, delivery: Delivery, message: Message) -> Failure | None:
+        receiver = self._receiver = self._receiver or Receiver(self.hook)
+        self._posted, self._posted_height = self._posted + 1, delivery.position.height
+        self._book.save_order()
+        failure = await receiver.post(message)
+        if failure is None:
+            self._delivered += 1
+            return None
+        self._failures += 1
+        if failure.status == HTTPStatus.GONE:
+            self._book.stop()
+        elif (delivery.loss or message is delivery.stand_in) and not failure.retry_after_s:
+            # A receiver may fail in any way on a type that it has never seen.
+            return replace(failure, is_refusal=True)
+        return failure
+
+    async def _pause(self, seconds: float | None) -> None:
+        self._save_if_due()
+        if seconds is not None:
+            if seconds > SAVE_S:
+                self._save()
+            while seconds > SAVE_S:
+                await self._mirror.sleep(SAVE_S)
+                seconds -= SAVE_S
+                if self._loaded is not None and self._loaded.follow_orders():
+                    return
+            await self._mirror.sleep(seconds)
+            return
+        # It also looks without a new block, to notice a recovery or a revocation.
+        for _ in range(round(SAVE_S / _POLL_S)):
+            await self._mirror.sleep(_POLL_S)
+            if self._mirror.progress().height != self.report.height:
+                return
+
+    async def _ask(self, query: Callable[[View], Answer]) -> Answer:
+        def answer() -> Answer:
+            with self._mirror.database.reading() as connection:
+                return query(View.open(connection, self.hook.entry.identity, self._mirror.now_us()))
+
+        return await asyncio.get_running_loop().run_in_executor(self._mirror.readers, answer)
+
+    def _note_success(self) -> None:
+        if self._problem:
+            _logger.info("webhook %s works again", self._name)
+        self._problem, self._failures_in_a_row = None, 0
+
+    def _note_failure(self, failure: Failure) -> float:
+        self._failures_in_a_row += 1
+        self._note_problem(f"{self.hook.entry.host} {failure.reason}")
+        return backoff_s(self._failures_in_a_row, failure.retry_after_s)
+
+    def _note_problem(self, problem: str, cause: Exception | None = None) -> None:
+        # Some errors name the newest height, and must not be logged again at every block.
+        if problem.partition(":")[0] != (self._problem or "").partition(":")[0]:
+            _logger.warning("webhook %s waits: %s", self._name, problem, exc_info=cause)
+        self._problem = problem
+
+    def _log_posts(self) -> None:
+        """Logs the posts since the last time. A receiver may have read those it refused."""
+        posted, delivered = self._posted - self._logged[0], self._delivered - self._logged[1]
+        self._logged, entry = (self._posted, self._delivered), self.hook.entry
+        if posted:
+            who = {"webhook": self._name, "identity": entry.identity, "address": entry.host}
+            counts = {"events": delivered, "unaccepted": posted - delivered or None}
+            access_log.record("notified", **who, **counts, height=self._posted_height)
+
+    def _save_if_due(self) -> None:
+        if self._mirror.clock_s() - self._saved_s >= SAVE_S:
+            self._save()
+
+    def _save(self) -> None:
+        self._saved_s = self._mirror.clock_s()
+        self._log_posts()
+        if self._loaded is not None:
+            self._loaded.save()
+
+
+def _height_at(view: View, time_us: int) -> int:
+    return 0 if time_us < chain.block(view, 0).time_us else chain.height_at(view, time_us)

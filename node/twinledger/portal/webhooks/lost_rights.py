@@ -1,0 +1,266 @@
+"""Finds the events that an identity could read at their block, and can no longer read in full.
+
+The node's own `Visibility` decides, on the state after that block. Most twins need no look at the
+past, because nothing that their rights depend on has changed since.
+"""
+
+import time
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from itertools import groupby
+from typing import Any, Final
+
+from sqlalchemy import BigInteger, Select, func, literal, or_, select, tuple_
+
+from twinledger.client.records.receipts import Cursor
+from twinledger.consortium.identities import find_identity, identity_key
+from twinledger.ledger.names import IdentityName, TwinId
+from twinledger.ledger.receipt import EventKind
+from twinledger.mirror.database import schema
+from twinledger.mirror.database.versions.lookups import AFTER_ALL_KEYS, PastState, covered_ranges
+from twinledger.mirror.reading import chain, history
+from twinledger.mirror.reading.view import View
+from twinledger.portal.webhooks import transfers
+from twinledger.portal.webhooks.settings import Hook
+from twinledger.twins.approvals import find_approval
+from twinledger.twins.fleets import FLEETS, fleet_key
+from twinledger.twins.operations.registry import disclose
+from twinledger.twins.policy import POLICIES, policy_key
+from twinledger.twins.reading import find_twin
+from twinledger.twins.visibility import Visibility
+from twinledger.v1 import twin_service_pb2 as pb
+
+UPDATES_EXAMINED = 1_000
+"""A batch ends with the transaction that takes it to so many updates, readable or not."""
+BATCH_S_MAX = 1.0
+"""It also ends with the transaction whose look at the past takes it over this time."""
+TRANSACTION_S_MAX = 4.0
+"""A transaction that takes longer counts as uncertain, so that its query ends in time."""
+
+_UPDATES: Final = schema.updates.c
+_TRANSACTION: Final = (_UPDATES.height, _UPDATES.transaction_index)
+_CHANGES_OF_RIGHTS: Final = [
+    each.value
+    for each in (EventKind.POLICY_CHANGED, EventKind.TWIN_TRANSFERRED, EventKind.TWIN_MIGRATED)
+]
+
+
+class Loss(StrEnum):
+    """Why the events of a transaction are not all sent. Of several, the first here counts."""
+
+    UNREADABLE = "no longer readable"
+    TRANSFERRED = "its twin was transferred"
+    """The event `twin.transferred` tells the receiver that events may be missing."""
+    UNCERTAIN = "perhaps no longer readable"
+    """The rights at its block are unknown. The receiver is not told, or it could learn of an event
+    that was always hidden."""
+    UNWANTED = "no longer asked for"
+    """The webhook's settings have ceased to select an event that is set aside."""
+
+
+@dataclass(frozen=True, slots=True)
+class Entitled:
+    """Whose past rights say what a receiver is owed.
+
+    Attributes:
+        identity: The webhook's identity; for events that are set aside, the one that it had then.
+        height: The rights after this block count too, because a refused event was read with them.
+        has_other_heights: Whether rights after unknown blocks count too.
+    """
+
+    identity: str
+    height: int | None = None
+    has_other_heights: bool = False
+
+
+def horizon(view: View, cursor: Cursor, kinds: Sequence[EventKind] | None) -> Cursor | None:
+    """Returns the last transaction that one batch can examine; None if it can examine all."""
+    if view.visibility.whole:
+        return None
+    row = view.row(_updates_after(cursor, view.height, kinds).offset(UPDATES_EXAMINED - 1).limit(1))
+    return row and Cursor(row.height, row.transaction_index)
+
+
+def of_updates(
+    view: View,
+    entitled: Entitled,
+    kinds: Sequence[EventKind] | None,
+    between: tuple[Cursor, Cursor],
+    is_owed: Callable[[Any], bool],
+) -> tuple[list[tuple[Cursor, Loss]], Cursor]:
+    """Returns the transactions between two cursors with a loss, and how far it has looked."""
+    cursor, end = between
+    if view.visibility.whole:
+        return [], end
+    query = _updates_after(cursor, end.height, kinds).where(tuple_(*_TRANSACTION) <= _pair(end))
+    rows = [each for each in view.rows(query) if is_owed(each)]
+    if not rows:
+        return [], end
+    changed = {each.twin_id for each in rows}
+    if entitled.identity == view.reader.identity:
+        changed = _with_changed_rights(view, changed, rows[0].height)
+    suspects = (each for each in rows if each.twin_id in changed)
+    losses, started_s = list[tuple[Cursor, Loss]](), time.monotonic()
+    for at, group in groupby(suspects, lambda row: Cursor(row.height, row.transaction_index)):
+        operations = {each.operation_index for each in group}
+        losses += [(at, each) for each in _of_transaction(view, entitled, at, operations)]
+        if time.monotonic() - started_s > BATCH_S_MAX:
+            return losses, at
+    return losses, end
+
+
+def _of_transaction(view: View, entitled: Entitled, at: Cursor, operations: set[int]) -> set[Loss]:
+    losses, started_s = set[Loss](), time.monotonic()
+    for update in history.updates_in(view, at.height, at.index)[0]:
+        if time.monotonic() - started_s > TRANSACTION_S_MAX:
+            return losses | {Loss.UNCERTAIN}
+        if update.operation_index in operations and (loss := _of_update(view, entitled, update)):
+            losses.add(loss)
+            if loss is Loss.UNREADABLE:
+                break
+    return losses
+
+
+def of_approval(
+    view: View, hook: Hook, entitled: Entitled, number: int, height: int
+) -> Loss | None:
+    """Returns whether an approval's event in a block is lost."""
+    record = None if view.visibility.whole else find_approval(view.state, number)
+    if record is None or view.visibility.reads_approval(record) or not hook.is_for(record.twins):
+        return None
+    for each in sorted({height, entitled.height or height}):
+        state = _state_after(view, each)
+        if state is None:
+            return Loss.UNCERTAIN
+        then, earlier = _rights(view, entitled, state, each), find_approval(state, number)
+        if then is not None and earlier is not None and then.reads_approval(earlier):
+            return _certain(view, earlier.twins, height)
+    return Loss.UNCERTAIN if entitled.has_other_heights else None
+
+
+def _certain(view: View, twin_ids: Iterable[str], height: int) -> Loss:
+    is_announced = any(transfers.is_announced(view, each, height) for each in twin_ids)
+    return Loss.TRANSFERRED if is_announced else Loss.UNREADABLE
+
+
+def _updates_after(cursor: Cursor, height: int, kinds: Sequence[EventKind] | None) -> Select[Any]:
+    query = select(*_TRANSACTION, _UPDATES.operation_index, _UPDATES.twin_id).where(
+        _UPDATES.height.between(cursor.height, height), tuple_(*_TRANSACTION) > _pair(cursor)
+    )
+    if kinds is not None:
+        query = query.where((_UPDATES.kind + "").in_([each.value for each in kinds]))
+    return query.order_by(*_TRANSACTION, _UPDATES.operation_index)
+
+
+def _pair(cursor: Cursor) -> Any:
+    return tuple_(literal(cursor.height, BigInteger), literal(cursor.index, BigInteger))
+
+
+def _with_changed_rights(view: View, twin_ids: set[str], height: int) -> set[str]:
+    """Returns those twins on which the reader's rights may have changed in or after a block."""
+    version, change = schema.record_versions.c, schema.changes.c
+    written = select(version.key).where(version.height >= height)
+    is_fleet = version.key.between(FLEETS, FLEETS + AFTER_ALL_KEYS)
+    is_own = version.key == identity_key(view.reader.identity)
+    times_us = chain.block(view, height).time_us, view.visibility.time_us
+    fleet_rule = schema.fleet_rules.c
+    if (
+        not any(height in each and view.newest_height in each for each in _covered(view))
+        or view.row(written.where(or_(is_fleet, is_own)).limit(1))
+        or view.row(select(fleet_rule.owner).where(fleet_rule.expires_at_us.between(*times_us)))
+    ):
+        return twin_ids
+    policies = written.where(version.key.in_([policy_key(TwinId(each)) for each in twin_ids]))
+    changed = {key.removeprefix(POLICIES).decode() for (key,) in view.rows(policies.distinct())}
+    queries = [
+        select(change.twin_id)
+        .where(change.twin_id.in_(twin_ids), change.key.in_(["owner", "model"]))
+        .where(change.height >= height, change.version > 1),
+        *(
+            select(it.twin_id).where(it.twin_id.in_(twin_ids), it.expires_at_us.between(*times_us))
+            for it in (schema.rules.c, schema.sign_offs.c)
+        ),
+    ]
+    return changed | {twin_id for each in queries for (twin_id,) in view.rows(each.distinct())}
+
+
+def _of_update(view: View, entitled: Entitled, update: pb.TwinUpdate) -> Loss | None:
+    readable = next(history.disclosed(view, [update]), None)
+    if readable is not None and not readable.withheld:
+        return None
+    height = update.origin.cursor.height
+    read_height = entitled.height or height
+    after, when_read = _state_after(view, height), _state_after(view, read_height)
+    if after is None or when_read is None:
+        return Loss.UNCERTAIN
+    for each, state in {height: after, read_height: when_read}.items():
+        if _has_lost(view, _rights(view, entitled, state, each), update):
+            return _certain(view, [update.twin_id], height)
+    loss = _within_block(view, entitled, update, after)
+    return loss or (Loss.UNCERTAIN if entitled.has_other_heights else None)
+
+
+def _within_block(
+    view: View, entitled: Entitled, update: pb.TwinUpdate, after: PastState
+) -> Loss | None:
+    """Returns whether the right to read an update has ended later in its own block."""
+    height, index = update.origin.cursor.height, update.origin.cursor.index
+    before = _state_after(view, height - 1)
+    first_change = _first_change(view, update.twin_id, height)
+    if first_change is not None and first_change <= index:
+        return None
+    if before is None:
+        return None if first_change is None else Loss.UNCERTAIN
+    twin = find_twin(before, TwinId(update.twin_id))
+    if twin is None or not _has_lost(view, _rights(view, entitled, before, height), update):
+        return None
+    fleet = fleet_key(twin.owner)
+    if before.get(fleet) != after.get(fleet):  # that may have happened before the update
+        return Loss.UNCERTAIN
+    return _certain(view, [update.twin_id], height)
+
+
+def _first_change(view: View, twin_id: str, height: int) -> int | None:
+    """Returns the first transaction of a block that changes the rights on a twin by its name."""
+    query = select(_UPDATES.twin_id, func.min(_UPDATES.transaction_index))
+    query = query.where(_UPDATES.height == height, _UPDATES.kind.in_(_CHANGES_OF_RIGHTS))
+    indexes: dict[str, int] = view.once(
+        (_first_change, height), lambda: dict(view.rows(query.group_by(_UPDATES.twin_id)))
+    )
+    return indexes.get(twin_id)
+
+
+def _has_lost(view: View, then: Visibility[PastState] | None, update: pb.TwinUpdate) -> bool:
+    twin_id, now = TwinId(update.twin_id), view.visibility
+    if then is None or not then.knows(twin_id):
+        return False
+    earlier = then.update(update)
+    if not earlier.HasField("operation"):
+        return False
+    return not now.knows(twin_id) or disclose(earlier.operation, now) != earlier.operation
+
+
+def _covered(view: View) -> list[range]:
+    return view.once(_covered, lambda: covered_ranges(view.connection))
+
+
+def _state_after(view: View, height: int) -> PastState | None:
+    """Returns the state after a block, or None if the mirror lacks it."""
+    states = (PastState(view.connection, it, height) for it in _covered(view) if height in it)
+    return view.once((_state_after, height), lambda: next(states, None))
+
+
+def _rights(
+    view: View, entitled: Entitled, state: PastState, height: int
+) -> Visibility[PastState] | None:
+    """Returns an identity's rights in a state at a block's time; None if it had none."""
+
+    def look() -> Visibility[PastState] | None:
+        reader = find_identity(state, IdentityName(entitled.identity))
+        time_us = chain.block(view, height).time_us
+        if reader is None or reader.revoked or not reader.valid_at(time_us):
+            return None
+        return Visibility(state, reader, time_us)
+
+    return view.once((_rights, entitled.identity, state, height), look)

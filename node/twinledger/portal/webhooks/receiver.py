@@ -1,0 +1,129 @@
+"""Signs one event and posts it.
+
+It uses httpx's transport without its client, which would log each address, keep cookies, and take
+proxies from the environment. No failure quotes the receiver, which could echo a secret.
+"""
+
+import asyncio
+import os
+import ssl
+from base64 import b64encode
+from contextlib import aclosing, suppress
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from email.utils import parsedate_to_datetime
+from http import HTTPStatus
+from typing import Final
+
+import httpx2
+from standardwebhooks.webhooks import Webhook
+
+from twinledger.portal.webhooks.events import Message
+from twinledger.portal.webhooks.settings import Hook
+
+DEADLINE_S = 15.0
+"""The time for a whole request, from looking up the host to the end of the answer."""
+ANSWER_BYTES_MAX: Final = 64 << 10
+_REFUSALS: Final = frozenset({400, 409, 413, 422})
+"""The statuses that may be about one event. All others are about the receiver."""
+
+
+@dataclass(frozen=True, slots=True)
+class Failure:
+    """Why an event was not delivered.
+
+    Attributes:
+        retry_after_s: How long its receiver asks to be left alone.
+        is_refusal: Whether the event itself may be the cause.
+    """
+
+    reason: str
+    retry_after_s: float = 0.0
+    status: int | None = None
+    is_refusal: bool = False
+
+
+class Receiver:
+    """The connection to one webhook's receiver, which is kept open between events."""
+
+    def __init__(self, hook: Hook) -> None:
+        entry, url = hook.entry, httpx2.URL(hook.entry.url)
+        self._url = url.copy_with(username=None, password=None, userinfo=b"")
+        self._signers = [Webhook(each) for each in hook.secrets]
+        self._headers = {"content-type": "application/json", "user-agent": "twinledger-mirror"}
+        if url.userinfo:
+            credentials = b64encode(f"{url.username}:{url.password}".encode()).decode()
+            self._headers["authorization"] = f"Basic {credentials}"
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        if hook.authority:
+            context.load_verify_locations(cadata=hook.authority)
+        elif entry.is_encrypted:
+            context.load_default_certs()
+        self._transport = httpx2.AsyncHTTPTransport(context, trust_env=False, proxy=entry.proxy)
+
+    async def aclose(self) -> None:
+        """Closes the connection."""
+        await self._transport.aclose()
+
+    async def post(self, message: Message) -> Failure | None:
+        """Returns None if the receiver has accepted the event."""
+        now = datetime.now(UTC)
+        signatures = (each.sign(message.id, now, message.body) for each in self._signers)
+        headers = self._headers | {
+            "webhook-id": message.id,
+            "webhook-timestamp": str(int(now.timestamp())),
+            "webhook-signature": " ".join(signatures),
+        }
+        request = httpx2.Request("POST", self._url, headers=headers, content=message.body)
+        deadline = asyncio.get_running_loop().time() + DEADLINE_S
+        try:
+            async with asyncio.timeout_at(deadline):
+                response = await self._transport.handle_async_request(request)
+        except TimeoutError:
+            return Failure(f"did not answer within {DEADLINE_S:g} s")
+        except (httpx2.TransportError, OSError) as error:
+            return Failure(f"cannot be reached: {_cause(error)}")
+        await _discard_body(response, deadline)
+        if response.is_success:
+            return None
+        remark = ", a redirect, which is not followed" if response.is_redirect else ""
+        if response.status_code == HTTPStatus.REQUEST_ENTITY_TOO_LARGE:
+            remark = f" to {len(message.body):,} bytes"
+        pause_s = retry_after_s(response.headers.get("retry-after", ""), datetime.now(UTC))
+        status = response.status_code
+        is_refusal = status in _REFUSALS and not pause_s
+        return Failure(f"answered {status}{remark}", pause_s, status, is_refusal)
+
+
+async def _discard_body(response: httpx2.Response, deadline: float) -> None:
+    """Reads a short body, so that the connection can be used again. Only the status counts."""
+    size = 0
+    with suppress(TimeoutError, httpx2.TransportError, OSError):
+        async with aclosing(response), asyncio.timeout_at(deadline):
+            async for part in response.aiter_raw():
+                if (size := size + len(part)) > ANSWER_BYTES_MAX:
+                    break
+
+
+def retry_after_s(header: str, now: datetime) -> float:
+    """Returns the seconds that a Retry-After header asks for; 0 if it is malformed."""
+    if header.isascii() and header.isdecimal():
+        return float(header)
+    with suppress(ValueError, TypeError, OverflowError):
+        return max(0.0, (parsedate_to_datetime(header) - now).total_seconds())
+    return 0.0
+
+
+def _cause(error: BaseException) -> str:
+    """Returns the operating system's or TLS's own words for a failure, or else its kind."""
+    cause: BaseException | None = error
+    while cause is not None:
+        if isinstance(cause, ssl.SSLCertVerificationError):
+            return f"its certificate is refused ({cause.verify_message}); see ca_file"
+        if isinstance(cause, ssl.SSLError):
+            return f"TLS failed ({cause.reason})"
+        if isinstance(cause, OSError) and cause.errno:
+            return os.strerror(cause.errno) if cause.errno > 0 else "its name is not resolved"
+        first = cause.exceptions[0] if isinstance(cause, ExceptionGroup) else None
+        cause = first or cause.__cause__ or cause.__context__
+    return type(error).__name__

@@ -1,0 +1,194 @@
+"""The file of webhooks. Its errors repeat no secret and no address, which may hold one."""
+
+import os
+import re
+import ssl
+from base64 import b64decode
+from collections import Counter
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from enum import StrEnum
+from pathlib import Path
+from typing import Annotated, Final, Self
+from urllib.parse import urlsplit
+
+import httpx2
+from pydantic import AfterValidator, Field, model_validator
+
+from twinledger.files.settings import Section, read_settings
+from twinledger.files.text import plain_text
+from twinledger.files.user_files import read_file
+from twinledger.ledger import names
+from twinledger.ledger.canonical import INT_MAX
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import escape_prefix, watched_id
+from twinledger.mirror.reading.history import WATCHED_MAX
+from twinledger.portal.web.operator_files import secret_text, settings_text
+from twinledger.portal.web.public_url import is_loopback_name
+
+WEBHOOKS_FILE: Final = "webhooks.toml"
+"""The default name of the file, in the mirror's folder."""
+WEBHOOKS_MAX: Final = 32
+_SECRET_PREFIX: Final = "whsec_"  # noqa: S105 - every secret begins with it
+_SECRET_BYTES: Final = range(24, 65)
+_SECRETS_MAX: Final = 2
+_HOW_TO_MAKE: Final = 'make one with (umask 077; echo "whsec_$(openssl rand -base64 32)" > FILE)'
+
+
+class Kind(StrEnum):
+    """The kinds of events that a webhook can ask for."""
+
+    UPDATES = "updates"
+    ALARMS = "alarms"
+    APPROVALS = "approvals"
+    PROPOSALS = "proposals"
+
+
+def _name(text: str) -> str:
+    if not re.fullmatch("[a-z0-9][a-z0-9_-]{0,39}", text):
+        raise ValueError("a name has up to 40 lowercase letters, digits, - and _")
+    return text
+
+
+def _url(text: str) -> str:
+    with suppress(ValueError, httpx2.InvalidURL):
+        parts = urlsplit(text)
+        is_plain = re.fullmatch("[!-~]{1,2000}", text) and not {"#", "\\"} & set(text)
+        # After a raw / or ? in a password, a part of the credentials would count as the host.
+        is_misread = "@" in parts.path + parts.query and "@" not in parts.netloc
+        is_whole = parts.scheme in ("http", "https") and parts.port != 0 and httpx2.URL(text).host
+        if is_plain and is_whole and not is_misread:
+            return text
+    raise ValueError("write it like https://erp.example/path, special characters percent-encoded")
+
+
+def _not_the_secret(text: str) -> str:
+    if text.startswith(_SECRET_PREFIX):
+        raise ValueError("it names where the secret is, and must not be the secret itself")
+    return text
+
+
+_Url = Annotated[str, AfterValidator(_url)]
+_SecretSource = Annotated[str, Field(pattern="^[^\0]+$"), AfterValidator(_not_the_secret)]
+
+
+class Entry(Section):
+    """One `[[webhook]]`. docs/webhooks.md describes its keys."""
+
+    name: Annotated[str, AfterValidator(_name)]
+    url: _Url = Field(repr=False)
+    identity: str
+    events: tuple[Kind, ...]
+    secret_file: _SecretSource | None = None
+    secret_variable: _SecretSource | None = None
+    twins: tuple[str, ...] | None = Field(default=None, max_length=WATCHED_MAX)
+    prefix: str = ""
+    after: int | None = Field(default=None, ge=0, lt=INT_MAX, strict=True)
+    ca_file: str | None = Field(default=None, pattern="^[^\0]+$")
+    proxy: _Url | None = Field(default=None, repr=False)
+    allow_plain_http: bool = False
+
+    @model_validator(mode="after")
+    def _check(self) -> Self:
+        if (self.secret_file is None) == (self.secret_variable is None):
+            raise ValueError(f"it needs either secret_file or secret_variable; {_HOW_TO_MAKE}")
+        if not self.events:
+            raise ValueError(f"events needs some of {', '.join(Kind)}")
+        if self.twins == ():
+            raise ValueError("twins is empty; leave it out to get every twin")
+        hosts = (urlsplit(each).hostname or "" for each in (self.url, self.proxy) if each)
+        is_local = all(map(is_loopback_name, hosts))
+        if not (self.is_encrypted or is_local or self.allow_plain_http):
+            raise ValueError("others could read http; use https, or set allow_plain_http = true")
+        if self.ca_file and not self.is_encrypted:
+            raise ValueError("ca_file needs a url with https")
+        return self
+
+    @property
+    def is_encrypted(self) -> bool:
+        """Whether the receiver is reached with TLS."""
+        return urlsplit(self.url).scheme == "https"
+
+    @property
+    def host(self) -> str:
+        """The receiver's host and port: the only part of its address that may be logged."""
+        return urlsplit(self.url).netloc.rpartition("@")[2]
+
+
+class _File(Section):
+    webhook: tuple[Entry, ...] = Field(default=(), max_length=WEBHOOKS_MAX)
+
+    @model_validator(mode="after")
+    def _check(self) -> Self:
+        for name, count in Counter(each.name for each in self.webhook).items():
+            if count > 1:
+                raise ValueError(f"two webhooks have the name {name}")
+        return self
+
+
+@dataclass(frozen=True, slots=True)
+class Hook:
+    """An entry with the content of the files that it names, so a change of those makes it unequal.
+
+    Attributes:
+        twin_ids: Its twins in the ledger's form.
+        prefix: Its prefix in the ledger's form.
+        secrets: Each signs every request. There are two while one replaces the other.
+        authority: The certificates that the receiver's must come from; None for the system's.
+    """
+
+    entry: Entry
+    twin_ids: tuple[str, ...]
+    prefix: str
+    secrets: tuple[bytes, ...] = field(repr=False)
+    authority: str | None = field(repr=False)
+
+    def is_for(self, twin_ids: Sequence[str]) -> bool:
+        """Returns whether its filter lets an event about these twins pass."""
+        is_named = not {*self.twin_ids}.isdisjoint(twin_ids)
+        has_prefix = bool(self.prefix) and any(each.startswith(self.prefix) for each in twin_ids)
+        return is_named or has_prefix or not (self.twin_ids or self.prefix)
+
+
+def read_hooks(path: Path) -> dict[str, Hook]:
+    """Returns a file's webhooks by name, or raises CONFIG_INVALID."""
+    hooks = {}
+    for entry in read_settings(path, _File, text=settings_text(path)).webhook:
+        try:
+            names.identity(entry.identity)
+            twin_ids = tuple(names.twin_id(watched_id(each)) for each in entry.twins or ())
+            prefix = names.twin_id_prefix(escape_prefix(entry.prefix))
+            authority = _authority(path.parent / entry.ca_file) if entry.ca_file else None
+            secrets = _secrets(entry, path.parent)
+        except LedgerError as error:
+            reason = error.detail if error.code is Code.CONFIG_INVALID else error.message
+            detail = f"{path}: webhook {entry.name}: {reason}"
+            raise LedgerError(Code.CONFIG_INVALID, detail) from None
+        hooks[entry.name] = Hook(entry, twin_ids, prefix, secrets, authority)
+    return hooks
+
+
+def _authority(path: Path) -> str:
+    text = plain_text(read_file(path, Code.CONFIG_INVALID)).decode("ascii", "ignore")
+    try:
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=text)
+    except (ssl.SSLError, ValueError):
+        raise LedgerError(Code.CONFIG_INVALID, f"{path} has no certificate in PEM") from None
+    return text
+
+
+def _secrets(entry: Entry, folder: Path) -> tuple[bytes, ...]:
+    file = None if entry.secret_file is None else folder / entry.secret_file
+    source = entry.secret_file or f"the variable {entry.secret_variable}"
+    if file is not None and not os.path.lexists(file):
+        raise LedgerError(Code.CONFIG_INVALID, f"{file}: No such file; {_HOW_TO_MAKE}")
+    words = secret_text(file, entry.secret_variable).split()
+    with suppress(ValueError):
+        keys = tuple(b64decode(each.removeprefix(_SECRET_PREFIX), validate=True) for each in words)
+        are_marked = all(each.startswith(_SECRET_PREFIX) for each in words)
+        are_long = all(len(each) in _SECRET_BYTES for each in keys)
+        if are_marked and are_long and 0 < len(keys) <= _SECRETS_MAX:
+            return keys
+    detail = f"{source} must hold one or two secrets, whsec_ and 24 to 64 bytes in base64"
+    raise LedgerError(Code.CONFIG_INVALID, f"{detail}; {_HOW_TO_MAKE}")
