@@ -7,17 +7,10 @@ from datetime import timedelta
 import pytest
 
 from tests.support.ledger.refusals import refused
-from twinledger.client import (
-    Code,
-    Identity,
-    LedgerWarning,
-    Permission,
-    Role,
-    SyncLedger,
-    needed_parties,
-)
+from twinledger.client import Code, Identity, LedgerWarning, Permission, Role, SyncLedger
 from twinledger.client.ledger import session_of
 from twinledger.client.operations import revoke_identity
+from twinledger.client.plans.consequences import needed_parties
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.testing import TestLedger
 

@@ -23,12 +23,13 @@ from twinledger.client import (
     connect_sync,
 )
 from twinledger.client import operations as ops
+from twinledger.client.connection.failures import rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.ledger import writer_of
+from twinledger.client.plans import time_checks
+from twinledger.client.plans.planner import Writer
 from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.client.sending.sender import Sender, rejected
-from twinledger.client.writing import time_checks
-from twinledger.client.writing.writer import Writer
+from twinledger.client.sending.sender import Sender
 from twinledger.connectors import Kind, Reading
 from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.receipt import Outcome

@@ -38,8 +38,8 @@ from twinledger.client import (
 )
 from twinledger.client.approvals.asker import buyers_by_admin
 from twinledger.client.connection.warning import warn
+from twinledger.client.plans.consequences.terms import coming_with
 from twinledger.client.records.approvals import SIGNATURES_MISSING
-from twinledger.client.rule_warnings.terms import coming_with
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.json_form import to_json

@@ -3,6 +3,7 @@
 from twinledger.client import operations as operations
 from twinledger.client import proofs as proofs
 from twinledger.client import typed as typed
+from twinledger.client.alarms import ClosedAlarms as ClosedAlarms
 from twinledger.client.blocking.generated import SyncBatcher as SyncBatcher
 from twinledger.client.blocking.generated import SyncLedger as SyncLedger
 from twinledger.client.blocking.generated import SyncOperatedNode as SyncOperatedNode
@@ -15,6 +16,10 @@ from twinledger.client.connection.failures import Rejected as Rejected
 from twinledger.client.connection.failures import RuleLacksRight as RuleLacksRight
 from twinledger.client.connection.warning import LedgerWarning as LedgerWarning
 from twinledger.client.correcting.corrector import Corrected as Corrected
+from twinledger.client.delivery.batcher import Batcher as Batcher
+from twinledger.client.delivery.recording import RecordingError as RecordingError
+from twinledger.client.delivery.recording import Unrecorded as Unrecorded
+from twinledger.client.delivery.window import TransactionResult as TransactionResult
 from twinledger.client.exporting.result import Export as Export
 from twinledger.client.importing.plan import ImportCounts as ImportCounts
 from twinledger.client.importing.plan import ImportPlan as ImportPlan
@@ -30,6 +35,8 @@ from twinledger.client.operated_node import OperatedNode as OperatedNode
 from twinledger.client.operated_node import ShutOut as ShutOut
 from twinledger.client.operations import Change as Change
 from twinledger.client.operations import Operation as Operation
+from twinledger.client.plans.consequences.rule_rights import MissingRight as MissingRight
+from twinledger.client.plans.consequences.rule_rights import RuleRights as RuleRights
 from twinledger.client.predictions import InputSamples as InputSamples
 from twinledger.client.proofs import Proof as Proof
 from twinledger.client.proofs import Question as Question
@@ -79,19 +86,12 @@ from twinledger.client.records.twins import TracedTwin as TracedTwin
 from twinledger.client.records.twins import Twin as Twin
 from twinledger.client.records.twins import TwinSummary as TwinSummary
 from twinledger.client.records.twins import TwinUpdate as TwinUpdate
-from twinledger.client.rule_rights import MissingRight as MissingRight
-from twinledger.client.rule_rights import RuleRights as RuleRights
 from twinledger.client.rules import AddedRule as AddedRule
 from twinledger.client.samples import Samples as Samples
-from twinledger.client.sending.batcher import Batcher as Batcher
-from twinledger.client.sending.recording import RecordingError as RecordingError
-from twinledger.client.sending.recording import Unrecorded as Unrecorded
 from twinledger.client.sending.transactions import OutcomeUnknown as OutcomeUnknown
 from twinledger.client.sending.transactions import SignedTransaction as SignedTransaction
-from twinledger.client.sending.window import TransactionResult as TransactionResult
 from twinledger.client.wire import PropertyValue as PropertyValue
 from twinledger.client.wire import Value as Value
-from twinledger.client.writing.alarms import ClosedAlarms as ClosedAlarms
 from twinledger.consortium.identities import IdentityRecord as IdentityRecord
 from twinledger.consortium.members import Consortium as Consortium
 from twinledger.consortium.members import Member as Member

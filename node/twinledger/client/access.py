@@ -10,12 +10,12 @@ from twinledger.client.approvals.kept_policy import kept_content_warnings
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.models import Models
+from twinledger.client.plans.consequences.rule_rights import lineage
+from twinledger.client.plans.consequences.terms import sale_warning
 from twinledger.client.reading.twin_rules import following
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.rule_rights import lineage
-from twinledger.client.rule_warnings.terms import sale_warning
 from twinledger.client.sending.sender import Sender
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.errors import Code, LedgerError

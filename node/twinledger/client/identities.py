@@ -7,8 +7,8 @@ from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Seconds, Time
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
-from twinledger.client.needed_parties import check_revocation, settled
 from twinledger.client.operations import rotate_key
+from twinledger.client.plans.consequences.needed_parties import check_revocation, settled
 from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt

@@ -12,9 +12,14 @@ from twinledger.arguments.names import TwinPrefix
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.content.opening import Opener, opened_proof
+from twinledger.client.delivery.pipeline import Pipeline, Source, results_of
+from twinledger.client.delivery.window import TransactionResult
 from twinledger.client.exporting.result import Export, ExportProgress
 from twinledger.client.models import Models
 from twinledger.client.operations import Operation
+from twinledger.client.plans.consequences.lookout import Lookout
+from twinledger.client.plans.planner import Writer
+from twinledger.client.plans.rehearsing.history_guard import HistoryGuard
 from twinledger.client.proofs import (
     Proof,
     Question,
@@ -35,10 +40,7 @@ from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import TwinUpdate
-from twinledger.client.rehearsing.history_guard import HistoryGuard
-from twinledger.client.rule_warnings.lookout import Lookout
 from twinledger.client.sending.consent import consenting
-from twinledger.client.sending.pipeline import Pipeline, Source, results_of
 from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.client.sending.signing import sign_together
 from twinledger.client.sending.transactions import (
@@ -46,8 +48,6 @@ from twinledger.client.sending.transactions import (
     TransactionInput,
     unsent_operations,
 )
-from twinledger.client.sending.window import TransactionResult
-from twinledger.client.writing.writer import Writer
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.proposals import Proposal
 from twinledger.credentials.identity import Identity
@@ -103,10 +103,10 @@ class Ledger:
         self._session = session
         self._sender = sender = Sender(session)
         self._reads = reads
-        sender.rule_warnings = lookout = Lookout(session, sender)
+        sender.rule_warnings = lookout = Lookout(session)
         self._lookout: Lookout | None = lookout
         self._opener = Opener(session, reads)
-        sender.writer = self._writer = Writer(session, reads, self.models)
+        sender.writer = self._writer = Writer(session, reads)
         history = HistoryGuard(session, reads, lookout.cache, self._writer.model)
         sender.history = self._history = history
         sender.asker = lambda: self._asker

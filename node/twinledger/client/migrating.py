@@ -13,16 +13,16 @@ from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.models import Models
 from twinledger.client.operations import Change, Operation
+from twinledger.client.plans.fitting import may_have_names, with_enum_values
+from twinledger.client.plans.objects import reshaped
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import ChangedProperty, Twin
 from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import PropertyValue
-from twinledger.client.writing.enums import may_have_names, with_enum_values
-from twinledger.client.writing.objects import reshaped
-from twinledger.client.writing.relationships import RelationshipTypes
 from twinledger.credentials.identity import Identity
+from twinledger.inputs.fitting import RelationshipTypes
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.frozen import frozen

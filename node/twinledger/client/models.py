@@ -4,7 +4,6 @@ import asyncio
 import json
 import os
 from collections.abc import AsyncGenerator, Container, Iterable, Mapping, Sequence
-from graphlib import TopologicalSorter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
@@ -13,6 +12,7 @@ from twinledger.arguments.forms import Seconds
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Operation, register_model
+from twinledger.client.reading.model_records import completed, resolve, with_needed
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.asking import refuse_if_asking
@@ -27,7 +27,7 @@ from twinledger.ledger.frozen import frozen
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
-from twinledger.twins.models import ModelRecord, read_model
+from twinledger.twins.models import ModelRecord
 from twinledger.twins.models.describing import difference
 from twinledger.v1 import consortium_service_pb2
 from twinledger.v1.model_pb2 import Model
@@ -147,10 +147,7 @@ class Models:
         Raises:
             LedgerError: as `get` does.
         """
-        records = await with_needed(self._reads, [names.model(model_id)], timeout_seconds)
-        if model_id not in records:
-            raise LedgerError(Code.MODEL_NOT_FOUND, model_id)
-        return records
+        return await resolve(self._reads, model_id, timeout_seconds)
 
     async def export(
         self, *model_ids: str, prefix: str | None = None, timeout_seconds: Seconds | None = None
@@ -172,7 +169,7 @@ class Models:
         named = await self._reads.models(wanted, timeout_seconds)
         if absent := [each for each in wanted if each not in named]:
             raise LedgerError(Code.MODEL_NOT_FOUND, _first_of(absent, ". "))
-        records = await _completed(self._reads, listed | named, timeout_seconds)
+        records = await completed(self._reads, listed | named, timeout_seconds)
         documents, inexact = await asyncio.to_thread(_documents, records.values())
         warn(inexact)
         if len(documents) > parser.MODELS_MAX:
@@ -225,26 +222,6 @@ async def parse_documents(
         state = await reads.consortium(timeout_seconds, allow_uncertified=True)
         warn(parsed.protocol_1_omissions if state.protocol_in_force == 1 else ())
     return parsed.models
-
-
-async def with_needed(
-    reads: Reads, model_ids: Sequence[str], timeout_seconds: float | None
-) -> dict[str, ModelRecord]:
-    """Returns the registered ones of some models with all that they need, the needed first."""
-    return await _completed(reads, await reads.models(model_ids, timeout_seconds), timeout_seconds)
-
-
-async def _completed(
-    reads: Reads, records: dict[str, ModelRecord], timeout_seconds: float | None
-) -> dict[str, ModelRecord]:
-    needs: dict[str, tuple[str, ...]] = {}
-    while unread := [each for each in records if each not in needs]:
-        needs |= {each: read_model(records[each].model).needs for each in unread}
-        wanted = sorted({need for each in unread for need in needs[each]} - records.keys())
-        records |= await reads.models(wanted, timeout_seconds)
-        if absent := [each for each in wanted if each not in records]:
-            raise LedgerError(Code.ANSWER_UNPROVEN, f"the model {absent[0]} was withheld")
-    return {each: records[each] for each in TopologicalSorter(needs).static_order()}
 
 
 async def new_models(

@@ -21,7 +21,6 @@ from twinledger.client.samples import (
 from twinledger.client.wire import (
     Value,
     check_stated_times,
-    microseconds,
     request,
     stated_microseconds,
     to_message,
@@ -34,6 +33,7 @@ from twinledger.consortium.governance.changes import (
     RemoveMember,
 )
 from twinledger.consortium.governance.changes import Change as ProposedChange
+from twinledger.inputs.times import microseconds
 from twinledger.ledger import json_form
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import escape_key, escape_path, escape_relationship, escape_twin_id

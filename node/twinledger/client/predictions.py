@@ -13,7 +13,8 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Pairs, samples_by_series
 from twinledger.client.sending.sender import Sender
-from twinledger.client.wire import Value, microseconds
+from twinledger.client.wire import Value
+from twinledger.inputs.times import microseconds
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.predictions import form

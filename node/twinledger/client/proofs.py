@@ -14,9 +14,10 @@ from typing import TYPE_CHECKING, Any, Final
 from twinledger.arguments.checking import checked, checked_methods
 from twinledger.arguments.forms import Count, Time
 from twinledger.arguments.names import KeyName, PathName, TwinName
-from twinledger.client.wire import microseconds, request
+from twinledger.client.wire import request
 from twinledger.files import durable
 from twinledger.files.text import as_written
+from twinledger.inputs.times import microseconds
 from twinledger.ledger.content.reference import content_path
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError

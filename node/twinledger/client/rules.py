@@ -18,14 +18,19 @@ from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.models import Models
+from twinledger.client.plans.consequences import rule_checking
+from twinledger.client.plans.consequences.firings import REFUSED_TWINS, failures
+from twinledger.client.plans.consequences.lookout import Lookout
+from twinledger.client.plans.consequences.rule_rights import (
+    RuleRights,
+    missing_rights,
+    sampled_twins,
+    visible_policy,
+)
 from twinledger.client.reading import twin_rules
 from twinledger.client.reading.verified_reads import Reads, VerifiedReads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.rules import FanOutProgress, RuleRecord, TriggeredRule, TwinRule
-from twinledger.client.rule_rights import RuleRights, missing_rights, sampled_twins, visible_policy
-from twinledger.client.rule_warnings import rule_checking
-from twinledger.client.rule_warnings.firings import REFUSED_TWINS, failures
-from twinledger.client.rule_warnings.lookout import Lookout
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
@@ -83,7 +88,7 @@ class RuleRegistry:
     """
 
     def __init__(self, session: Session, sender: Sender, reads: Reads, models: Models) -> None:
-        self._lookout = Lookout(session, sender)
+        self._lookout = Lookout(session)
         self._session = session
         self._sender = sender
         self._reads = reads
@@ -333,7 +338,7 @@ class RuleRegistry:
         self, text: str, timeout_seconds: float | None, standing: RuleDefinition | None = None
     ) -> Checked:
         """Checks a text for the ledger's protocol, or in the first edition if it is `standing`."""
-        check = partial(rule_checking.check, self._reads, self._models, text, timeout_seconds)
+        check = partial(rule_checking.check, self._reads, text, timeout_seconds)
         state = await self._reads.consortium(timeout_seconds, allow_uncertified=True)
         if state.protocol_in_force > 1 and standing is not None and not standing.HasField("second"):
             with suppress(InvalidRule):

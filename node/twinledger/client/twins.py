@@ -27,8 +27,9 @@ from twinledger.client.samples import Pairs, Samples, samples_by_series
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.consent import Consent, consenting
 from twinledger.client.sending.sender import Sender
-from twinledger.client.wire import Value, microseconds
+from twinledger.client.wire import Value
 from twinledger.credentials.identity import Identity
+from twinledger.inputs.times import microseconds
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
@@ -39,14 +40,13 @@ from twinledger.twins.series.corrections import Correction, SampleChange
 from twinledger.twins.series.range_totals import Totals
 
 if TYPE_CHECKING:
-    from twinledger.client import commands, migrating
+    from twinledger.client import alarms, commands, migrating
     from twinledger.client.content import staging
     from twinledger.client.correcting import corrector as corrector_module
+    from twinledger.client.delivery import batcher as batcher_module
+    from twinledger.client.delivery import recording
     from twinledger.client.reading import streams, twin_rules
     from twinledger.client.reading.series import recorded_samples
-    from twinledger.client.sending import batcher as batcher_module
-    from twinledger.client.sending import recording
-    from twinledger.client.writing import alarms
 else:
     commands = deferred("twinledger.client.commands")
     staging = deferred("twinledger.client.content.staging")
@@ -55,9 +55,9 @@ else:
     recorded_samples = deferred("twinledger.client.reading.series.recorded_samples")
     streams = deferred("twinledger.client.reading.streams")
     twin_rules = deferred("twinledger.client.reading.twin_rules")
-    batcher_module = deferred("twinledger.client.sending.batcher")
-    recording = deferred("twinledger.client.sending.recording")
-    alarms = deferred("twinledger.client.writing.alarms")
+    batcher_module = deferred("twinledger.client.delivery.batcher")
+    recording = deferred("twinledger.client.delivery.recording")
+    alarms = deferred("twinledger.client.alarms")
 
 _update_twin: Final = unchecked(operations.update_twin)
 """`Twins.update` has the same parameters, and checking twice costs a tenth of the call."""

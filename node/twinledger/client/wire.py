@@ -9,7 +9,7 @@ becomes a LedgerError.
 
 import math
 from collections.abc import Mapping, Sequence
-from datetime import date, datetime, timedelta
+from datetime import date, datetime
 from decimal import Decimal
 from enum import Enum
 from typing import Annotated, Any, Final, TypeAlias, TypeVar
@@ -17,8 +17,9 @@ from typing import Annotated, Any, Final, TypeAlias, TypeVar
 from google.protobuf.message import Message
 
 from twinledger.arguments.forms import UNCHECKED
+from twinledger.inputs.times import microseconds
 from twinledger.ledger import values
-from twinledger.ledger.canonical import EPOCH, MAX_DEPTH, CanonicalValue, Timestamp
+from twinledger.ledger.canonical import MAX_DEPTH, CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.v1 import operation_pb2, telemetry_pb2, value_pb2
@@ -40,22 +41,6 @@ SECONDS_OR_MILLISECONDS: Final = range(10**9, 10**13)
 
 _READING: Final = Limits(max_value_depth=MAX_DEPTH)
 """A reader accepts any depth that a consortium's limit could have allowed."""
-
-
-def microseconds(time: datetime | Timestamp | int) -> int:
-    """Returns a point in time as microseconds since 1970.
-
-    Raises:
-        LedgerError: BAD_VALUE for a datetime without a time zone, which is ambiguous.
-    """
-    if isinstance(time, int):
-        return time
-    if isinstance(time, Timestamp):
-        return time.us
-    if time.tzinfo is None:
-        detail = f"{time.isoformat()} has no time zone; give it one, as datetime.now(UTC) does"
-        raise LedgerError(Code.BAD_VALUE, detail)
-    return (time - EPOCH) // timedelta(microseconds=1)
 
 
 def stated_microseconds(time: datetime | Timestamp | int) -> int:

@@ -17,15 +17,14 @@ from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from twinledger.client import Expired, Ledger, Rejected, Samples
 from twinledger.client.connection.warning import redirected
+from twinledger.client.delivery import recording
+from twinledger.client.delivery.dividing import Divider, Part, Series, is_violation
+from twinledger.client.delivery.recording import PER_BLOCK
 from twinledger.client.ledger import session_of, writer_of
 from twinledger.client.operations import Operation
+from twinledger.client.plans.times import SERIES
 from twinledger.client.samples import check_not_ahead
-from twinledger.client.sending import recording
-from twinledger.client.sending.dividing import Divider, Part, Series, is_violation
-from twinledger.client.sending.guards import check_positions
 from twinledger.client.sending.packing import Cost, Room
-from twinledger.client.sending.recording import PER_BLOCK
-from twinledger.client.writing.times import SERIES
 from twinledger.connectors.lateness import in_order_of_time, keeps_newer, late_rows
 from twinledger.connectors.outcomes import settle
 from twinledger.connectors.problems import Problems
@@ -34,6 +33,7 @@ from twinledger.connectors.screening import Screening
 from twinledger.connectors.store import Pending, Store
 from twinledger.connectors.turns import Group, Turns, by_subject, in_order, in_step
 from twinledger.connectors.units import ModelUnits, converted
+from twinledger.inputs.positions import check_positions
 from twinledger.ledger.canonical import Timestamp, decode, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits

@@ -7,7 +7,7 @@ order of their times, and those that are older than its stored values are not se
 from collections.abc import Mapping, Sequence
 
 from twinledger.client import Ledger, Section, Twin
-from twinledger.client.writing.times import replaced_times
+from twinledger.client.plans.times import replaced_times
 from twinledger.connectors.readings import Kind, Row
 
 

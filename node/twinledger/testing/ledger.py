@@ -17,13 +17,13 @@ from twinledger.client.blocking.loop_thread import LoopThread
 from twinledger.client.connecting import TEST_LEDGERS
 from twinledger.client.ledger import relay_only
 from twinledger.client.operations import withdraw
-from twinledger.client.wire import microseconds
 from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.consortium.identities import find_identity
 from twinledger.consortium.members import load_consortium
 from twinledger.devnet.creation import check_members
 from twinledger.devnet.layout import DEFAULT_IDENTITY, key_path
 from twinledger.files import platform
+from twinledger.inputs.times import microseconds
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.names import IdentityName, MemberName

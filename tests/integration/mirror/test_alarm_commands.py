@@ -9,9 +9,8 @@ from tests.support.cli.user import User
 from tests.support.mirror.followed import Followed
 from tests.support.nodes.previewing import Site
 from tests.support.nodes.single_node import SingleNode
-from twinledger.client import Effect, Identity, LedgerWarning, Permission, Role
+from twinledger.client import Effect, Identity, LedgerWarning, Permission, Role, alarms
 from twinledger.client import operations as op
-from twinledger.client.writing import alarms
 from twinledger.ledger.catalogue.steps import Step
 
 

@@ -173,7 +173,7 @@ def test_whoever_removes_a_member_or_an_identity_learns_what_needs_it(
         def connected():
             return {it.node_id for it in ledger.status().peers if it.connected}
 
-        monkeypatch.setattr("twinledger.client.consequences._ANSWER_SECONDS", -1.0)
+        monkeypatch.setattr("twinledger.client.plans.consequences.governance._ANSWER_SECONDS", -1.0)
         # With sensors-1 the removal itself would be certified, but nothing after it.
         for node, left in (("maintenance-1", {"sensors-1"}), ("sensors-1", set())):
             user.type("devnet", "kill", node, "--dir", devnet)

@@ -21,8 +21,8 @@ from twinledger.client import (
     RuleFirings,
 )
 from twinledger.client import operations as op
-from twinledger.client.rehearsing.casting import Cast
-from twinledger.client.rule_warnings.cache import RuleCache
+from twinledger.client.plans.consequences.cache import RuleCache
+from twinledger.client.plans.rehearsing.casting import Cast
 from twinledger.ledger.json_form import to_json
 from twinledger.rule_text.parser import parse_rule
 

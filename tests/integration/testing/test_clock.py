@@ -23,7 +23,7 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.sending.sender import Sender
-from twinledger.client.wire import microseconds
+from twinledger.inputs.times import microseconds
 from twinledger.ledger.limits import DAY_US, HOUR_US, MINUTE_US, SECOND_US
 from twinledger.testing import TestLedger, triggers
 

@@ -6,8 +6,8 @@ import pytest
 
 from twinledger.client import Timestamp
 from twinledger.client import operations as ops
-from twinledger.client.writing.doubts import doubts
-from twinledger.client.writing.times import time_warning
+from twinledger.client.plans.doubts import doubts
+from twinledger.client.plans.times import time_warning
 
 NOW_US = 1_767_225_600 * 10**6
 SECONDS = Timestamp(1_767_225_600)

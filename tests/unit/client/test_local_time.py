@@ -6,7 +6,9 @@ from itertools import pairwise
 import pytest
 
 from twinledger.client import LedgerError
-from twinledger.client.local_time import (
+from twinledger.exchange.tables.dates import parse_date_and_clock
+from twinledger.inputs.times import microseconds, parse_time, rfc_3339
+from twinledger.inputs.zones import (
     Steps,
     iso_time,
     local_microseconds,
@@ -14,9 +16,6 @@ from twinledger.client.local_time import (
     zone_name,
     zone_named,
 )
-from twinledger.client.typed_times import parse_time, rfc_3339
-from twinledger.client.wire import microseconds
-from twinledger.exchange.tables.dates import parse_date_and_clock
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.limits import HOUR_US
 

@@ -9,10 +9,10 @@ from tests.support.client.looped import looped
 from tests.support.consortium.governed import World
 from tests.support.ledger.refusals import refused
 from twinledger.cli.consortium.voting import _way_back
-from twinledger.client.consequences import with_node_changed
 from twinledger.client.governing.moves import check_move
 from twinledger.client.node_addresses import node_faults
 from twinledger.client.operations import update_node
+from twinledger.client.plans.consequences.governance import with_node_changed
 from twinledger.consortium.members import Consortium
 from twinledger.ledger.errors import Code
 

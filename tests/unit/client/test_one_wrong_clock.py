@@ -14,7 +14,7 @@ from tests.support.proofs.histories import grown
 from tests.unit.client.sessions import watch
 from twinledger.client import Code, Identity, Ledger, connect, operations, proofs
 from twinledger.client.connection import attempts
-from twinledger.client.sending import pipeline
+from twinledger.client.delivery import pipeline
 
 CLOCK = Refusal("TOKEN_EXPIRED", detail="by this node's clock it was made 3600 s ago")
 REFUSALS = [

@@ -8,8 +8,9 @@ import pytest
 from tests.support.client.looped import looped
 from tests.support.consortium.governed import World
 from tests.support.ledger.refusals import refused
-from twinledger.client import Identity, consequences, operated_node
+from twinledger.client import Identity, operated_node
 from twinledger.client.connection.failures import NotSigned
+from twinledger.client.plans.consequences import governance as consequences
 from twinledger.consortium.governance.changes import RemoveMember
 from twinledger.consortium.governance.plan import plan
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL

@@ -7,7 +7,12 @@ from typing import Any
 from tests.support.execution.ruling import definition
 from twinledger.client import Permission, TwinPolicy
 from twinledger.client.operations import rule as access_rule
-from twinledger.client.rule_rights import MissingRight, implied_rights, missing_rights, needs_of
+from twinledger.client.plans.consequences.rule_rights import (
+    MissingRight,
+    implied_rights,
+    missing_rights,
+    needs_of,
+)
 from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.twins.access_rules import read_rule
 from twinledger.twins.records import Origin

@@ -26,7 +26,7 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
-from twinledger.client.sending import pipeline
+from twinledger.client.delivery import pipeline
 
 TIMEOUT_S = 60.0
 

@@ -32,7 +32,7 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.connection import attempts
-from twinledger.client.sending import pipeline
+from twinledger.client.delivery import pipeline
 from twinledger.v1 import ledger_service_pb2 as pb
 
 NOT_LET_IN = Refusal("TOKEN_REFUSED")

@@ -24,11 +24,11 @@ from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.client import Ledger, TransactionReceipt
-from twinledger.client.consequences import check_removal
 from twinledger.client.governing.review import Review, review
 from twinledger.client.governing.upgrades import suggest_height
 from twinledger.client.ledger import session_of
 from twinledger.client.operations import propose as propose_operation
+from twinledger.client.plans.consequences.governance import check_removal
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.wire import request
 from twinledger.consortium.governance.changes import (

@@ -35,12 +35,12 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.client import Ledger, TransactionReceipt, operations
 from twinledger.client.connection.warning import warn
-from twinledger.client.consequences import with_join_file, with_node_changed
 from twinledger.client.governing.moves import check_move
 from twinledger.client.governing.removals import answering_nodes, replaced_content_warnings
 from twinledger.client.governing.review import check_approval, proposal_to_vote_on, review
 from twinledger.client.ledger import session_of
 from twinledger.client.node_addresses import node_faults
+from twinledger.client.plans.consequences.governance import with_join_file, with_node_changed
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.records.consortium import ConsortiumState

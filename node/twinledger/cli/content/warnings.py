@@ -24,9 +24,9 @@ from twinledger.ledger.names import IdentityName
 from twinledger.twins.content.rights import holders_of
 
 if TYPE_CHECKING:
-    from twinledger.client import rule_rights
+    from twinledger.client.plans.consequences import rule_rights
 else:
-    rule_rights = deferred("twinledger.client.rule_rights")
+    rule_rights = deferred("twinledger.client.plans.consequences.rule_rights")
 
 _SEARCH_SECONDS: Final = 5.0
 """How long a warning about a policy may hold up a command."""

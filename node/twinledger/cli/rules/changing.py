@@ -34,7 +34,7 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.connection.warning import warn
-from twinledger.client.rule_warnings.terms import commitments
+from twinledger.client.plans.consequences.terms import commitments
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.rules.printing import print_rule

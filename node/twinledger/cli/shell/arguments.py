@@ -16,9 +16,9 @@ from twinledger.ledger.escapes import escape_path
 from twinledger.ledger.limits import SECOND_US, UNITS_US
 
 if TYPE_CHECKING:
-    from twinledger.client import typed_times
+    from twinledger.inputs import times as typed_times
 else:
-    typed_times = deferred("twinledger.client.typed_times")
+    typed_times = deferred("twinledger.inputs.times")
 
 _DURATION: Final = re.compile(r"(?P<count>[1-9][0-9]{0,4})(?P<unit>[smhd])")
 _ASSIGNMENT: Final = re.compile(r"[^=+:-][^=:]*=")

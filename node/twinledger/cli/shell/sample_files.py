@@ -21,7 +21,6 @@ from typing import Final
 from twinledger.cli.shell.arguments import value_of
 from twinledger.cli.shell.numerals import doubtful_numerals
 from twinledger.client.samples import Samples, sample_of
-from twinledger.client.typed_times import parse_time
 from twinledger.client.wire import PropertyValue
 from twinledger.exchange.records import Gaps, Loss, Note, Refusal, SampleRun
 from twinledger.exchange.tables import times, values
@@ -41,6 +40,7 @@ from twinledger.exchange.tables.samples import SampleReader
 from twinledger.exchange.tables.table import WRONG_WIDTH, Table, quoted
 from twinledger.files.text import as_utf8
 from twinledger.files.user_files import errors_naming, read_file
+from twinledger.inputs.times import parse_time
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError

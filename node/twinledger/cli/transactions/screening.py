@@ -11,8 +11,8 @@ from twinledger.cli.transactions.lines import errors_in_line, groups_of
 from twinledger.client import Code, Ledger, LedgerError, Operation
 from twinledger.client.content.private_paths import TWINS_MAX, overlap
 from twinledger.client.ledger import WINDOW, history_guard_of, session_of
-from twinledger.client.rehearsing.history_guard import has_acceptance, old_series, stop
-from twinledger.client.rehearsing.rehearsal import Rehearsal
+from twinledger.client.plans.rehearsing.history_guard import has_acceptance, old_series, stop
+from twinledger.client.plans.rehearsing.rehearsal import Rehearsal
 from twinledger.client.sending.consent import OLD_US, current_consent
 from twinledger.client.sending.disclosure import SERIES, Disclosure, PlainValues, TwinPath
 from twinledger.client.sending.guards import check_operations

@@ -40,8 +40,8 @@ from twinledger.client import (
 from twinledger.client.approvals.kept_policy import kept_content_warnings
 from twinledger.client.connection.warning import warn
 from twinledger.client.ledger import session_of
+from twinledger.client.plans.consequences.terms import sale_warning
 from twinledger.client.reading.twin_rules import following
-from twinledger.client.rule_warnings.terms import sale_warning
 from twinledger.ledger.escapes import escape_key, with_own_names
 from twinledger.ledger.json_form import record_to_json, to_json
 from twinledger.proofs.wording.phrases import listing

@@ -17,8 +17,7 @@ from twinledger.client import (
     Twin,
 )
 from twinledger.client.connection.warning import warn
-from twinledger.client.writing.enums import enum_values
-from twinledger.client.writing.relationships import RelationshipTypes
+from twinledger.inputs.fitting import RelationshipTypes, enum_values
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import suppress_codes
 from twinledger.ledger.json_form import value_to_json
@@ -28,10 +27,10 @@ from twinledger.twins.models.records import CHECKED_PREFIX
 
 if TYPE_CHECKING:
     from twinledger.cli.shell import sample_files
-    from twinledger.client import typed_times
+    from twinledger.inputs import times as typed_times
 else:
     sample_files = deferred("twinledger.cli.shell.sample_files")
-    typed_times = deferred("twinledger.client.typed_times")
+    typed_times = deferred("twinledger.inputs.times")
 
 _SECTIONS: Final = {"values": Section.REPORTED, "desired": Section.DESIRED}
 """The arguments that hold texts of the form PATH=VALUE."""

@@ -10,8 +10,8 @@ from twinledger.cli.shell.sample_files import SampleFile, SampleSource
 from twinledger.cli.twins.model_values import fitted_to_model
 from twinledger.client import Ledger, PropertyValue, Samples
 from twinledger.client.wire import from_message
-from twinledger.client.writing.enums import enum_values
 from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS
+from twinledger.inputs.fitting import enum_values
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.twins.models.describing import Part, part_at, parts_by_path
 from twinledger.twins.models.records import CHECKED_PREFIX

@@ -53,14 +53,14 @@ from twinledger.client import (
     TransactionReceipt,
     operations,
 )
+from twinledger.client.delivery.dividing import refused_row
+from twinledger.client.delivery.recording import operations_of, pack, readings
 from twinledger.client.ledger import sender_of, session_of
 from twinledger.client.reading.series.corrected_hours import FormerSamples
 from twinledger.client.reading.twin_rules import in_order_for_rules
 from twinledger.client.records.receipts import possible_notices, without_notices
 from twinledger.client.samples import check_not_ahead
 from twinledger.client.sending.asking import asking_terms, refuse_if_asking
-from twinledger.client.sending.dividing import refused_row
-from twinledger.client.sending.recording import operations_of, pack, readings
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import escape_path, path_name, twin_name

@@ -21,7 +21,8 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.cli.shell.proving import write_proof
 from twinledger.client import Ledger, Totals, proofs
-from twinledger.client.local_time import (
+from twinledger.inputs.times import hour_bound
+from twinledger.inputs.zones import (
     check_hours,
     iso_time,
     local_microseconds,
@@ -29,7 +30,6 @@ from twinledger.client.local_time import (
     zone_name,
     zone_named,
 )
-from twinledger.client.typed_times import hour_bound
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import escape_path
 from twinledger.proofs.wording.phrases import rounded

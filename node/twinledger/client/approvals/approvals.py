@@ -10,13 +10,14 @@ from twinledger.client import operations
 from twinledger.client.approvals.asker import Asker
 from twinledger.client.approvals.kept_policy import kept_policy_warnings
 from twinledger.client.approvals.reading import ApprovalReads
-from twinledger.client.connection.failures import Rejected
+from twinledger.client.connection.failures import Rejected, rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.correcting.approving import approve_with, lacks_recount, recountings_for
 from twinledger.client.correcting.recounting import RECOUNT_NEEDED, Recounting
-from twinledger.client.needed_parties import check_revocation, settled
 from twinledger.client.operations import Operation
+from twinledger.client.plans.consequences.needed_parties import check_revocation, settled
+from twinledger.client.plans.consequences.terms import sale_warning
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.verified_reads import Reads, VerifiedReads
 from twinledger.client.records.approvals import (
@@ -27,7 +28,6 @@ from twinledger.client.records.approvals import (
     AskedApproval,
 )
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.rule_warnings.terms import sale_warning
 from twinledger.client.sending.asking import (
     EXPIRES_SECONDS,
     Asked,
@@ -37,7 +37,7 @@ from twinledger.client.sending.asking import (
     refuse_if_asking,
 )
 from twinledger.client.sending.consent import consenting
-from twinledger.client.sending.sender import Sender, rejected
+from twinledger.client.sending.sender import Sender
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import member_of
 from twinledger.ledger.receipt import EventKind
@@ -185,7 +185,7 @@ class Approvals:
         if lookout := self._sender.rule_warnings:
             with settled(revoked):
                 asker = member_of(approval.asked.identity)
-                await lookout.before(approval.operations, asker, timeout_seconds)
+                warn(await lookout.before(approval.operations, asker, timeout_seconds))
         operation = operations.approve(number, approval.hash)
         trial = await self._try(operation, timeout_seconds)
         if dry_run and recountings:

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 from twinledger.client import operations
 from twinledger.client.connection.attempts import Deadline
+from twinledger.client.connection.failures import rejected
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
@@ -20,7 +21,7 @@ from twinledger.client.sending.asking import AskingTerms, asking
 from twinledger.client.sending.disclosure import PlainValues
 from twinledger.client.sending.guards import check_operations
 from twinledger.client.sending.packing import Cost, Room
-from twinledger.client.sending.sender import Sender, rejected
+from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import request
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import SECOND_US

@@ -31,6 +31,7 @@ from twinledger.arguments.forms import (
 )
 from twinledger.arguments.names import KeyName, LinkName, PathName, TwinName, TwinPrefix
 from twinledger.client.access import AccessControl
+from twinledger.client.alarms import ClosedAlarms
 from twinledger.client.approvals.approvals import Approvals
 from twinledger.client.blocking.loop_thread import BlockingConnector, LoopThread
 from twinledger.client.commands import CommandOutcome
@@ -38,6 +39,9 @@ from twinledger.client.connecting import connect
 from twinledger.client.connection.session import TIMEOUT_SECONDS
 from twinledger.client.content.contents import Contents
 from twinledger.client.correcting.corrector import Corrected
+from twinledger.client.delivery.batcher import Batcher
+from twinledger.client.delivery.pipeline import Source
+from twinledger.client.delivery.window import TransactionResult
 from twinledger.client.exporting.result import Export, ExportProgress
 from twinledger.client.identities import Identities
 from twinledger.client.importing.imports import Imports
@@ -46,6 +50,7 @@ from twinledger.client.ledger import WINDOW, Ledger
 from twinledger.client.models import AddedModels, Document, Interfaces, Models
 from twinledger.client.operated_node import Leadership, OperatedNode, ShutOut
 from twinledger.client.operations import Change, Operation
+from twinledger.client.plans.consequences.rule_rights import RuleRights
 from twinledger.client.predictions import InputSamples, Predictions
 from twinledger.client.proofs import Proof, Question, TrustedHead
 from twinledger.client.reading.past import Moment
@@ -65,14 +70,10 @@ from twinledger.client.records.receipts import Cursor, TransactionReceipt, Trans
 from twinledger.client.records.rules import FanOutProgress, RuleRecord, TriggeredRule, TwinRule
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
-from twinledger.client.rule_rights import RuleRights
 from twinledger.client.rules import AddedRule, RuleRegistry, RuleSource
 from twinledger.client.samples import Pairs, Samples
 from twinledger.client.sending.asking import EXPIRES_SECONDS, AskingTerms, asked_by
-from twinledger.client.sending.batcher import Batcher
-from twinledger.client.sending.pipeline import Source
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
-from twinledger.client.sending.window import TransactionResult
 from twinledger.client.twins import Twins
 from twinledger.client.typed.calls import Payload, Shape, TypedTwins
 from twinledger.client.typed.parts import (
@@ -85,7 +86,6 @@ from twinledger.client.typed.parts import (
     TypedTwin,
 )
 from twinledger.client.wire import PropertyValue, Value
-from twinledger.client.writing.alarms import ClosedAlarms
 from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.credentials.identity import Identity

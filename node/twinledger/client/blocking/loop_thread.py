@@ -12,10 +12,10 @@ from typing import Any, Final, Generic, NoReturn, Self, TypeVar, cast
 
 from twinledger.client.connection.failures import cancel_and_wait, client_closed
 from twinledger.client.connection.warning import LedgerWarning, from_this_line
-from twinledger.client.sending.pipeline import Pipeline
+from twinledger.client.delivery.pipeline import Pipeline
+from twinledger.client.delivery.window import TransactionResult
 from twinledger.client.sending.signing import Draft, sign_together
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
-from twinledger.client.sending.window import TransactionResult
 from twinledger.files import platform
 
 Result = TypeVar("Result")

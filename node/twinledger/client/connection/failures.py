@@ -18,7 +18,8 @@ import asyncio
 import re
 from collections.abc import Coroutine, Iterable
 from contextlib import suppress
-from typing import Any, Final, Self, TypeVar, cast
+from functools import cache
+from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, cast
 
 import grpc
 import grpc.aio
@@ -28,11 +29,17 @@ from google.rpc import error_details_pb2, status_pb2
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.catalogue.steps import Step, fill_in
+from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import Outcome
 from twinledger.ledger.untrusted import from_node
 from twinledger.twins.operations.exposure import kept_out_operation
 from twinledger.v1 import ledger_service_pb2
+
+if TYPE_CHECKING:
+    from twinledger.twins.rules import deciding
+else:
+    deciding = deferred("twinledger.twins.rules.deciding")
 
 Answer = TypeVar("Answer")
 Call = TypeVar("Call", bound=grpc.aio.Call)
@@ -385,3 +392,24 @@ def _build(code: str, message: str, retry_after_us: int) -> LedgerError:
     detail = message.removeprefix(sentence).removeprefix(": ").removesuffix(".")
     kind = LedgerError if code in _MAYBE_ACCEPTED else NotAccepted
     return kind(Code(code), detail, retry_after_us)
+
+
+def rejected(receipt: TransactionReceipt) -> Rejected:
+    """Returns the error of a receipt that had no effect."""
+    detail = receipt.detail or f"block {receipt.height}, transaction {receipt.index}"
+    if receipt.failed_operation:
+        detail += f" (operation {receipt.failed_operation}, counted from 0)"
+    if receipt.code is None or receipt.code not in Code.__members__:
+        return Rejected(Code.INTERNAL, f"unknown code {receipt.code}: {detail}", receipt)
+    if receipt.code == Code.RULE_VIOLATED and (lack := _lacking_right().match(detail)):
+        return RuleLacksRight(detail, receipt, *lack.groups(""))
+    return Rejected(Code(receipt.code), detail, receipt)
+
+
+@cache
+def _lacking_right() -> re.Pattern[str]:
+    return re.compile(
+        rf"([\w.-]+/[\w-]+@\d+) on (\w[\w.:-]*), {deciding.UNREADABLE} (\w[\w./-]*)"
+        r"(?: at the target of (\w[\w.-]*))?",
+        re.ASCII,
+    )

@@ -33,10 +33,10 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import Phase, Progress
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.asking import refuse_if_asking
-from twinledger.client.sending.guards import check_positions
 from twinledger.client.sending.sender import Sender
 from twinledger.consortium.identities import IdentityRecord, identity_key
 from twinledger.files import durable, platform
+from twinledger.inputs.positions import check_positions
 from twinledger.ledger import canonical, names, values
 from twinledger.ledger.content.header import (
     CHUNK_BYTES,

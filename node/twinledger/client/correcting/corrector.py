@@ -26,8 +26,8 @@ from twinledger.client.sending.asking import asking_terms, refuse_if_asking
 from twinledger.client.sending.packing import Cost
 from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import Value
-from twinledger.client.writing.enums import enum_values
 from twinledger.credentials.identity import Identity
+from twinledger.inputs.fitting import enum_values
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen

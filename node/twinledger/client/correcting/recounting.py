@@ -13,12 +13,12 @@ from typing import Final
 from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.correcting.hours import Hour, SeriesHours
+from twinledger.client.delivery.recording import PER_BLOCK
 from twinledger.client.operations import Operation
 from twinledger.client.reading.series.corrected_hours import hour_of, hours_where
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Samples
 from twinledger.client.sending.packing import Cost, Room
-from twinledger.client.sending.recording import PER_BLOCK
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits

@@ -5,14 +5,13 @@ from collections.abc import Iterator
 from contextlib import aclosing
 from typing import Final
 
-from twinledger.client.consequences import answering_in
-from twinledger.client.ledger import Ledger, sender_of, session_of
-from twinledger.client.models import Models
-from twinledger.client.needed_parties import losses_without
+from twinledger.client.ledger import Ledger, session_of
+from twinledger.client.plans.consequences.cache import RuleCache
+from twinledger.client.plans.consequences.governance import answering_in
+from twinledger.client.plans.consequences.needed_parties import losses_without
+from twinledger.client.plans.consequences.rule_changes import of_removal
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.client.rule_warnings.cache import RuleCache
-from twinledger.client.rule_warnings.rule_changes import of_removal
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import Change, RemoveMember
 from twinledger.ledger.errors import LedgerError
@@ -35,7 +34,7 @@ async def removal_warnings(ledger: Ledger, change: Change) -> list[str]:
     warnings = (await losses_without(session, [member])).warnings()
     async with best_effort(session, None):
         reads = PlainReads(session)
-        rules = RuleCache(session, reads, Models(sender_of(ledger), reads))
+        rules = RuleCache(session, reads)
         await rules.refresh(0.0)
         warnings += map(printable, await of_removal(rules, member))
     alone, shared, unchecked = await _held_by(ledger, member)

@@ -2,11 +2,11 @@
 
 from collections.abc import Collection
 
-from twinledger.client.consequences import check_removal
 from twinledger.client.governing.removals import answering_nodes, removal_warnings
 from twinledger.client.governing.risks import plan_warnings
 from twinledger.client.governing.upgrades import Readiness, ask_readiness, upgrade_warnings
 from twinledger.client.ledger import Ledger, session_of
+from twinledger.client.plans.consequences.governance import check_removal
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import ChangeProtocol

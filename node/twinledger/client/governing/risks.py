@@ -2,8 +2,8 @@
 
 from collections.abc import Collection
 
-from twinledger.client.consequences import limit_warnings
 from twinledger.client.node_addresses import node_warnings
+from twinledger.client.plans.consequences.governance import limit_warnings
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import GrantNamespaces
 from twinledger.consortium.governance.plan import Plan, Quorums

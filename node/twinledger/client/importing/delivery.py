@@ -17,6 +17,7 @@ from typing import Final
 from twinledger.client.connection.attempts import LATE_SECONDS
 from twinledger.client.connection.failures import Expired, NoEffect, Rejected, cancel_and_wait
 from twinledger.client.connection.session import Session
+from twinledger.client.delivery.dividing import ABOUT_SAMPLES, Divider, is_violation, refused_row
 from twinledger.client.importing.comparison import Comparison, Write
 from twinledger.client.importing.findings import TWIN_REFUSED, Problems, cause_of
 from twinledger.client.importing.journal import Journal
@@ -37,7 +38,6 @@ from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.receipts import TransactionReceipt, without_notices
 from twinledger.client.records.rules import RuleFirings
 from twinledger.client.records.twins import Twin
-from twinledger.client.sending.dividing import ABOUT_SAMPLES, Divider, is_violation, refused_row
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.exchange.records import Position, Refusal

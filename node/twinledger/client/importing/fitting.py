@@ -3,8 +3,7 @@
 from collections.abc import Hashable, Iterator, Mapping
 from typing import Any, NamedTuple
 
-from twinledger.client.writing.enums import enum_values
-from twinledger.client.writing.relationships import RelationshipTypes
+from twinledger.inputs.fitting import RelationshipTypes, enum_values
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import LedgerError
 from twinledger.twins.models import CompiledModel, ValueType

@@ -31,9 +31,9 @@ from twinledger.client.importing.plan import (
 from twinledger.client.importing.planning import Planner, Request, Work, counter
 from twinledger.client.importing.sample_writes import SamplePacker
 from twinledger.client.importing.staging import Staging
+from twinledger.client.plans.rehearsing.history_guard import HistoryGuard
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
-from twinledger.client.rehearsing.history_guard import HistoryGuard
 from twinledger.client.sending.consent import consenting
 from twinledger.client.sending.sender import Sender
 from twinledger.exchange.sources import read_source

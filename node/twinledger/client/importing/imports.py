@@ -14,8 +14,8 @@ from twinledger.client.importing.plan import (
     OnConflict,
     ProgressCallback,
 )
+from twinledger.client.plans.rehearsing.history_guard import HistoryGuard
 from twinledger.client.reading.verified_reads import Reads
-from twinledger.client.rehearsing.history_guard import HistoryGuard
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.sender import Sender
 from twinledger.consortium.operations.kind import read_reason

@@ -9,13 +9,13 @@ from typing import Final, TypeVar
 
 from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.importing.fitting import KnownModel
-from twinledger.client.models import with_needed
 from twinledger.client.reading import twin_requests
+from twinledger.client.reading.model_records import with_needed
 from twinledger.client.reading.twin_lists import READ_AHEAD
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin, TwinSummary
 from twinledger.client.wire import PAGE_SIZE
-from twinledger.client.writing.relationships import RelationshipTypes
+from twinledger.inputs.fitting import RelationshipTypes
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.twins.models import CompiledModel, compile_model, read_model
 from twinledger.twins.models.describing import all_parts

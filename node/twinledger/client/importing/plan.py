@@ -7,8 +7,8 @@ from enum import StrEnum
 from pathlib import Path
 from typing import Any, Final, NamedTuple, TypeAlias
 
+from twinledger.client.plans.rehearsing.tally import refusal
 from twinledger.client.records.rules import RuleFirings
-from twinledger.client.rehearsing.tally import refusal
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural

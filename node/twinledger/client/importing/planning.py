@@ -37,14 +37,14 @@ from twinledger.client.importing.sample_writes import SamplePacker, SampleWrite
 from twinledger.client.importing.staging import Staging
 from twinledger.client.importing.twin_comparison import TwinComparison, bare_entry
 from twinledger.client.models import packed, parse_documents
+from twinledger.client.plans.doubts import doubts
+from twinledger.client.plans.labels import label_warning
 from twinledger.client.reading.best_effort import best_effort, some
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.twin_lists import model_parents
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.sending.packing import Cost
 from twinledger.client.sending.sender import Sender
-from twinledger.client.writing.doubts import doubts
-from twinledger.client.writing.labels import label_warning
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.namespaces import require_namespaces
 from twinledger.exchange.records import Position, TwinEntry

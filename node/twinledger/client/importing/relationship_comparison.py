@@ -13,10 +13,10 @@ from twinledger.client.operations import Operation
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.client.sending.guards import check_positions
 from twinledger.client.sending.packing import Cost
 from twinledger.client.wire import to_message
 from twinledger.exchange.records import Position
+from twinledger.inputs.positions import check_positions
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import relationship_name, twin_name
 from twinledger.ledger.untrusted import excerpt

@@ -6,13 +6,13 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain, groupby, repeat, zip_longest
 from typing import Final, NamedTuple
 
+from twinledger.client.delivery.dividing import Part, Series
+from twinledger.client.delivery.recording import in_rows
 from twinledger.client.importing.routes import PRESENT
 from twinledger.client.importing.spool import Hour
 from twinledger.client.importing.staging import StagedSeries, Staging, selected
 from twinledger.client.samples import checked_samples
-from twinledger.client.sending.dividing import Part, Series
 from twinledger.client.sending.packing import Cost, Room, total
-from twinledger.client.sending.recording import in_rows
 from twinledger.exchange.records import Position
 from twinledger.ledger.limits import HOUR_US, Limits
 from twinledger.v1 import telemetry_pb2

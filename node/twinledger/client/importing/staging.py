@@ -11,7 +11,6 @@ from twinledger.client.importing.findings import Problems, cause_of, value_text
 from twinledger.client.importing.routes import Route
 from twinledger.client.importing.spool import Hour, Spool
 from twinledger.client.samples import are_plain, sample_of
-from twinledger.client.sending.guards import check_positions
 from twinledger.client.wire import to_message
 from twinledger.exchange.records import (
     EarlierModels,
@@ -26,6 +25,7 @@ from twinledger.exchange.records import (
     SampleRun,
     TwinEntry,
 )
+from twinledger.inputs.positions import check_positions
 from twinledger.ledger import escapes, names
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError

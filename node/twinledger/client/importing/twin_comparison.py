@@ -9,12 +9,12 @@ from twinledger.client.importing.fitting import identity
 from twinledger.client.importing.lateness import date_update
 from twinledger.client.importing.lookups import whole
 from twinledger.client.operations import Change, Operation
+from twinledger.client.plans.objects import reshaped
 from twinledger.client.records.twins import Twin
-from twinledger.client.sending.guards import check_positions
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.wire import to_message
-from twinledger.client.writing.objects import reshaped
 from twinledger.exchange.records import Position, TwinEntry
+from twinledger.inputs.positions import check_positions
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import path_name, segment_name, twin_name
 from twinledger.ledger.names import Section

@@ -14,7 +14,8 @@ from twinledger.client.connection.session import Session
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin, TwinUpdate
-from twinledger.client.wire import PAGE_SIZE, microseconds
+from twinledger.client.wire import PAGE_SIZE
+from twinledger.inputs.times import microseconds
 from twinledger.ledger import names
 from twinledger.ledger.canonical import INT_MAX, Timestamp
 from twinledger.ledger.deferred import deferred

@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING, Final
 
 from twinledger.arguments.forms import Time
 from twinledger.client.records.twins import TwinSummary
-from twinledger.client.wire import PAGE_SIZE, microseconds
+from twinledger.client.wire import PAGE_SIZE
+from twinledger.inputs.times import microseconds
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.limits import HOUR_US
@@ -16,9 +17,9 @@ from twinledger.twins.series.range_totals import check_range
 from twinledger.v1 import twin_service_pb2
 
 if TYPE_CHECKING:
-    from twinledger.client import local_time
+    from twinledger.inputs import zones as local_time
 else:
-    local_time = deferred("twinledger.client.local_time")
+    local_time = deferred("twinledger.inputs.zones")
 
 _DIRECTIONS: Final = {
     Direction.DOWNSTREAM: twin_service_pb2.DIRECTION_DOWNSTREAM,

@@ -4,13 +4,13 @@ Every transaction passes `check_operations` before it is signed or simulated.
 """
 
 from collections.abc import Iterable
-from typing import Any, Final
+from typing import Final
 
 from twinledger.client.operations import Operation
-from twinledger.client.wire import PropertyValue, from_message
+from twinledger.client.wire import from_message
+from twinledger.inputs.positions import check_positions
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import UNITS_US
-from twinledger.twins.models.standard import STANDARD
 from twinledger.v1.value_pb2 import Value
 
 _OBSERVED: Final = frozenset(
@@ -20,8 +20,6 @@ _OBSERVED: Final = frozenset(
 )
 LEAD_US_MAX: Final = 366 * UNITS_US["d"]
 """A wrong unit or year lies beyond. Less only warns: a device with a fast clock keeps writing."""
-LONGITUDE_MAX: Final = 180
-LATITUDE_MAX: Final = 90
 
 
 def check_operations(operations: Iterable[Operation], now_us: int) -> None:
@@ -66,34 +64,3 @@ def named_values(operation: Operation) -> list[tuple[str, Value]]:
         case "answer_command":
             return [(operation.answer_command.name, operation.answer_command.result)]
     return []
-
-
-def check_positions(value: PropertyValue) -> None:
-    """Raises BAD_VALUE if a value holds a GeoJSON geometry that lies outside the globe.
-
-    A map with the member `crs`, and a geometry whose `unit` is not degrees, are left alone.
-    """
-    if isinstance(value, dict) and "crs" not in value:
-        name = value.get("type")
-        schema = STANDARD.get(name[:1].lower() + name[1:]) if isinstance(name, str) else None
-        if schema and schema.fit({"type": name, "coordinates": value.get("coordinates")}):
-            if str(value.get("unit", "degrees")).lower().startswith(("deg", "°")):
-                _check_coordinates(value["coordinates"])
-        else:
-            check_positions([*value.values()])
-    elif isinstance(value, list):
-        for item in value:
-            check_positions(item)
-
-
-def _check_coordinates(coordinates: Any) -> None:
-    if not coordinates or isinstance(coordinates[0], list):
-        for each in coordinates:
-            _check_coordinates(each)
-    elif abs(coordinates[0]) > LONGITUDE_MAX or abs(coordinates[1]) > LATITUDE_MAX:
-        detail = (
-            f"the position {coordinates[:2]} is outside the globe. The longitude comes first"
-            " (-180 to 180), then the latitude (-90 to 90). For other coordinates, add the"
-            " member crs or unit"
-        )
-        raise LedgerError(Code.BAD_VALUE, detail)

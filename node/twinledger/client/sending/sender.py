@@ -1,12 +1,11 @@
 """Signs transactions, and sends each until a node reports its outcome."""
 
 import asyncio
-import re
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
-from functools import cache, partial
-from typing import TYPE_CHECKING, Final, Protocol, TypeAlias, TypeVar
+from functools import partial
+from typing import Final, Protocol, TypeAlias, TypeVar
 
 import grpc
 
@@ -15,12 +14,13 @@ from twinledger.client.connection.failures import (
     Expired,
     NotAccepted,
     Rejected,
-    RuleLacksRight,
     from_answer,
+    rejected,
 )
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.shared_streams import CHECK_SECONDS, SLOW_SECONDS, Streamed
+from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Operation
 from twinledger.client.records.approvals import AskedApproval
 from twinledger.client.records.receipts import (
@@ -41,15 +41,9 @@ from twinledger.client.sending.transactions import SignedTransaction, Transactio
 from twinledger.client.wire import PropertyValue
 from twinledger.credentials.identity import Identity
 from twinledger.ledger import names
-from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import Signer
 from twinledger.v1 import ledger_service_pb2
-
-if TYPE_CHECKING:
-    from twinledger.twins.rules import deciding
-else:
-    deciding = deferred("twinledger.twins.rules.deciding")
 
 Result = TypeVar("Result")
 Attempt: TypeAlias = Callable[[Sequence[Operation]], Awaitable[Result]]
@@ -66,7 +60,7 @@ class RuleWarnings(Protocol):
 
     async def before(
         self, operations: Sequence[Operation], member: str, timeout_seconds: float | None, /
-    ) -> None:
+    ) -> Sequence[str]:
         """Warns about a member's transaction that is about to be signed or simulated."""
 
     async def before_item(
@@ -255,7 +249,7 @@ class Sender:
         """Warns of the rules that a transaction would end, pass by or keep from working."""
         author = authors[0] if authors else self._session.identity
         if self.rule_warnings and author:
-            await self.rule_warnings.before(operations, author.member, timeout_seconds)
+            warn(await self.rule_warnings.before(operations, author.member, timeout_seconds))
 
     async def warn_after(self, receipt: TransactionReceipt) -> TransactionReceipt:
         """Warns of the rules that failed or are not finished, and returns the receipt."""
@@ -565,24 +559,3 @@ def receipt_of(status: TransactionStatus) -> TransactionReceipt:
     if status.receipt.committed:
         return status.receipt
     raise rejected(status.receipt)
-
-
-def rejected(receipt: TransactionReceipt) -> Rejected:
-    """Returns the error of a receipt that had no effect."""
-    detail = receipt.detail or f"block {receipt.height}, transaction {receipt.index}"
-    if receipt.failed_operation:
-        detail += f" (operation {receipt.failed_operation}, counted from 0)"
-    if receipt.code is None or receipt.code not in Code.__members__:
-        return Rejected(Code.INTERNAL, f"unknown code {receipt.code}: {detail}", receipt)
-    if receipt.code == Code.RULE_VIOLATED and (lack := _lacking_right().match(detail)):
-        return RuleLacksRight(detail, receipt, *lack.groups(""))
-    return Rejected(Code(receipt.code), detail, receipt)
-
-
-@cache
-def _lacking_right() -> re.Pattern[str]:
-    return re.compile(
-        rf"([\w.-]+/[\w-]+@\d+) on (\w[\w.:-]*), {deciding.UNREADABLE} (\w[\w./-]*)"
-        r"(?: at the target of (\w[\w.-]*))?",
-        re.ASCII,
-    )

@@ -3,7 +3,7 @@
 from datetime import UTC, datetime, tzinfo
 from typing import Final
 
-from twinledger.client.wire import microseconds
+from twinledger.inputs.times import microseconds
 from twinledger.ledger.errors import Code, LedgerError
 
 Series = tuple[str, str]

@@ -6,11 +6,11 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from twinledger.arguments.iso_times import read_iso
-from twinledger.client.wire import microseconds
 from twinledger.connectors import Answer, Kind, Reading
 from twinledger.connectors.mqtt.clocks import Clocks, Series
 from twinledger.connectors.mqtt.settings import ReadingMapping
 from twinledger.connectors.mqtt.topics import fill
+from twinledger.inputs.times import microseconds
 from twinledger.ledger import json_form
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt

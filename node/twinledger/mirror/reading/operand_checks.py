@@ -10,8 +10,8 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
-from twinledger.client.local_time import Steps
 from twinledger.dtdl.conversion import SAME, conversion
+from twinledger.inputs.zones import Steps
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt, printable

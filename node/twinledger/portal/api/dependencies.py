@@ -11,7 +11,7 @@ from fastapi import Depends, Path, Query, Request
 from fastapi.dependencies.models import Dependant
 from starlette.requests import ClientDisconnect
 
-from twinledger.client.typed_times import block_time
+from twinledger.inputs.times import block_time
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path, escape_twin_id
 from twinledger.ledger.names import IdentityName

@@ -7,7 +7,8 @@ from typing import Annotated, Final, Literal
 
 from fastapi import APIRouter, Path, Query, Response
 
-from twinledger.client.local_time import (
+from twinledger.inputs.times import hour_bound, relative_time
+from twinledger.inputs.zones import (
     Steps,
     check_hours,
     iso_time,
@@ -17,7 +18,6 @@ from twinledger.client.local_time import (
     zone_name,
     zone_named,
 )
-from twinledger.client.typed_times import hour_bound, relative_time
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path, escape_twin_id, twin_name
 from twinledger.ledger.limits import DAY_US, HOUR_US

@@ -9,20 +9,19 @@ from typing import Annotated, Any, Final
 
 from fastapi import APIRouter, Query, Response
 
-from twinledger.client.connection.failures import KeptOut, Rejected
+from twinledger.client.connection.failures import KeptOut, Rejected, rejected
 from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
 from twinledger.client.ledger import Ledger, relay_only
 from twinledger.client.operations import Operation
+from twinledger.client.plans.doubts import doubts
 from twinledger.client.records.receipts import Stage, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.sending.guards import check_operations
-from twinledger.client.sending.sender import rejected
 from twinledger.client.sending.transactions import (
     Deliveries,
     SignedTransaction,
     check_size,
 )
 from twinledger.client.wire import check_stated_times
-from twinledger.client.writing.doubts import doubts
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger import json_form
 from twinledger.ledger.errors import Code, LedgerError

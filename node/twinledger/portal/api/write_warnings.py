@@ -6,9 +6,9 @@ from itertools import islice
 from typing import Final
 
 from twinledger.client.operations import Operation
-from twinledger.client.rule_warnings.twin_changes import Standing, ended_and_started
-from twinledger.client.writing.labels import label_warning, labels_of
-from twinledger.client.writing.times import SERIES, replaced_times, stated_times, time_warning
+from twinledger.client.plans.consequences.twin_changes import Standing, ended_and_started
+from twinledger.client.plans.labels import label_warning, labels_of
+from twinledger.client.plans.times import SERIES, replaced_times, stated_times, time_warning
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.reading import details, rules

@@ -10,7 +10,7 @@ from tests.support.client.fake_node import FakeNode, Loss, Refusal, Silence
 from tests.support.client.looped import looped, until
 from tests.unit.client.recording.recorded import EIGHT_US, RecordingLedger, connected, counting
 from twinledger.client import Code, Identity, LedgerError, RecordingError, connect_sync
-from twinledger.client.sending import batcher as batcher_module
+from twinledger.client.delivery import batcher as batcher_module
 from twinledger.files import platform
 
 

@@ -6,8 +6,8 @@ from enum import Enum
 import pytest
 
 from twinledger.client import LedgerError, operations
-from twinledger.client.sending.guards import check_positions
 from twinledger.client.wire import from_message, to_message
+from twinledger.inputs.positions import check_positions
 
 
 def test_a_decimal_keeps_its_digits_or_is_refused():

@@ -10,11 +10,11 @@ import pytest
 
 from tests.unit.connectors.mqtt.outbox_in_memory import OutboxInMemory
 from twinledger.client import Code, Twin
-from twinledger.client.wire import microseconds
 from twinledger.connectors.mqtt import publishing
 from twinledger.connectors.mqtt.intake import Intake
 from twinledger.connectors.mqtt.session import Message
 from twinledger.connectors.mqtt.settings import Settings
+from twinledger.inputs.times import microseconds
 from twinledger.v1 import twin_service_pb2
 
 DATED = {"value_at": "v", "time_at": "t"}

@@ -16,9 +16,9 @@ from tests.support.servers.postgres import DATABASES, empty_database
 from tests.support.twins.build import model, prop, telemetry
 from tests.unit.mirror.reading.world import walk
 from twinledger.client import operations
-from twinledger.client.local_time import Steps
 from twinledger.client.records.chain import NodeStatus
 from twinledger.client.records.receipts import Cursor
+from twinledger.inputs.zones import Steps
 from twinledger.ledger.canonical import INT_MAX, INT_MIN, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import to_json

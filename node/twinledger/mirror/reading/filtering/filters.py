@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final, NamedTuple
 
-from twinledger.client.typed_times import parse_time, relative_time
+from twinledger.inputs.times import parse_time, relative_time
 from twinledger.ledger import json_form, names
 from twinledger.ledger.canonical import INT_MAX, INT_MIN, Timestamp
 from twinledger.ledger.errors import Code, LedgerError

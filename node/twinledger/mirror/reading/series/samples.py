@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from sqlalchemy import BigInteger, Row, Select, func, literal, null, select, tuple_
 
-from twinledger.client.local_time import Steps, zone_name
+from twinledger.inputs.zones import Steps, zone_name
 from twinledger.ledger.canonical import INT_MAX, CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, UNITS_US

@@ -9,8 +9,8 @@ from functools import cache
 from types import NoneType, UnionType
 from typing import Any, Final, TypeAlias, get_args, get_origin, get_type_hints
 
-from twinledger.client.typed_times import parse_time, relative_time
 from twinledger.client.wire import stated_microseconds
+from twinledger.inputs.times import parse_time, relative_time
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import INT_MAX, CanonicalValue, Timestamp
 from twinledger.ledger.json_form import join, refuse, value_from_json

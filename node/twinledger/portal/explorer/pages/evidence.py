@@ -6,8 +6,8 @@ from typing import Final
 
 from nicegui import ui
 
-from twinledger.client.local_time import iso_time, local_microseconds
 from twinledger.files import html_verifier
+from twinledger.inputs.zones import iso_time, local_microseconds
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.cases.assembling import assemble

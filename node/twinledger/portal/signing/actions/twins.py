@@ -17,8 +17,7 @@ from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.samples import Pairs, samples_by_series
 from twinledger.client.wire import PropertyValue, Value, from_message
-from twinledger.client.writing.enums import enum_values
-from twinledger.client.writing.relationships import RelationshipTypes
+from twinledger.inputs.fitting import RelationshipTypes, enum_values
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.portal.signing.actions import Action

@@ -1,0 +1,1 @@
+"""Sends many operations: packs them, sends them, and divides what is rejected."""

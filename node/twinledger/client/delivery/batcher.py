@@ -1,0 +1,201 @@
+"""`Batcher` collects the samples of many twins and series, and records them in the background.
+
+There are two buffers: callers fill one while a task sends the other. A caller's samples are in the
+buffer before it waits for room or hears of an earlier failure. So every sample that passed the
+checks is either recorded or named by a `RecordingError`.
+"""
+
+import asyncio
+import math
+import time
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import Self
+
+from twinledger.arguments.checking import checked_methods
+from twinledger.arguments.forms import Time
+from twinledger.arguments.names import PathName, TwinName
+from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import LedgerWarning
+from twinledger.client.delivery.recording import Recorder, Unrecorded
+from twinledger.client.samples import Pairs, Samples, sample_of, samples_by_series
+from twinledger.client.sending.asking import refuse_if_asking
+from twinledger.client.sending.consent import NO_CONSENT, OLD_US, Consent, consenting
+from twinledger.client.sending.sender import Sender
+from twinledger.client.wire import Value
+from twinledger.files import platform
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import HOUR_US
+
+
+@checked_methods
+class Batcher:
+    """Records samples in batches, each series in its order; made by `ledger.twins.batcher`.
+
+    Use it as a context manager, which flushes on exit. Each of its calls, and the exit, raises
+    `RecordingError` with the samples that have failed since the previous call. A rejected sample,
+    series or twin does not stop the others. Any other failure stops the batcher: it then hands back
+    whatever it gets, since sending that would break the order.
+    """
+
+    def __init__(
+        self,
+        session: Session,
+        sender: Sender,
+        max_samples: int,
+        max_age_seconds: float,
+        timeout_seconds: float | None,
+        consent: Consent = NO_CONSENT,
+    ) -> None:
+        self._consent, self._time = consent, session.time
+        self._begun_us = 0
+        """When the first sample of the buffer was added, by the ledger's time."""
+        self._recorder = Recorder(session, sender, timeout_seconds)
+        self._skipped_us = session.time.skipped_us
+        self._max_samples = max_samples
+        self._max_age_seconds = max_age_seconds
+        self._buffer: dict[str, dict[str, Samples]] = {}
+        self._due_at = math.inf
+        """When the buffer is sent at the latest, by the monotonic clock."""
+        self._added = self._taken = self._settled = 0
+        """Counts of samples: given by callers, taken from the buffer, and recorded or rejected."""
+        self._wake_sender, self._wake_callers = asyncio.Event(), asyncio.Event()
+        self._task: asyncio.Task[None] | None = None
+        self._is_open = False
+        self._stopped: LedgerError | None = None
+
+    async def __aenter__(self) -> Self:
+        if self._task is not None:
+            raise LedgerError(Code.BAD_REQUEST, "a batcher is used for one `with` block only")
+        with consenting(*self._consent):
+            self._task = asyncio.create_task(self._run())
+        self._task.add_done_callback(self._note_end)
+        self._is_open = True
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self._is_open = False
+        try:
+            await self.flush()
+        finally:
+            await cancel_and_wait(*filter(None, [self._task]))
+
+    async def add(
+        self, twin_id: TwinName, series: PathName, value: Value, at: Time | None = None
+    ) -> None:
+        """Adds one sample, by default dated now; waits while the buffer is full.
+
+        Raises:
+            RecordingError: earlier samples have failed. This one was added all the same.
+            LedgerError: this sample is not valid, and was not added.
+        """
+        self._require_open()
+        try:
+            time_us, checked = sample_of(self._now_us() if at is None else at, value)
+        except LedgerError as error:
+            raise LedgerError(error.code, f"value of {series}: {error.detail}") from None
+        self._recorder.check_samples(series, time_us, (checked,))
+        samples = self._samples_of(twin_id, series)
+        samples.times_us.append(time_us)
+        samples.values.append(checked)
+        await self._after_adding(1)
+
+    async def record(self, twin_id: TwinName, samples: Mapping[PathName, Pairs]) -> None:
+        """Adds many samples, given as for `twins.record`, all or none. Otherwise it is as `add`."""
+        self._require_open()
+        by_series = samples_by_series(samples)
+        self._recorder.check(twin_id, by_series)
+        for series, more in by_series.items():
+            buffered = self._samples_of(twin_id, series)
+            buffered.times_us += more.times_us
+            buffered.values += more.values
+        await self._after_adding(sum(map(len, by_series.values())))
+
+    async def flush(self) -> None:
+        """Returns once all samples added so far are in a block.
+
+        Raises:
+            RecordingError: some of them are not.
+        """
+        added = self._added
+        if added > self._taken:
+            self._send_by(-math.inf)
+        await self._wait_until(lambda: self._settled >= added)
+
+    def _require_open(self) -> None:
+        refuse_if_asking("a batcher sends many transactions")
+        if not self._is_open:
+            detail = "a batcher takes samples only within its `with` or `async with` block"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+
+    def _samples_of(self, twin_id: str, series: str) -> Samples:
+        if series not in self._buffer.get(twin_id, ()):
+            self._recorder.check_names(twin_id, series)
+            self._buffer.setdefault(twin_id, {})[series] = Samples()
+        return self._buffer[twin_id][series]
+
+    async def _after_adding(self, count: int) -> None:
+        if self._added == self._taken:
+            self._begun_us = self._time.now_us
+            to_full_hour = (HOUR_US - self._now_us() % HOUR_US) / 1e6
+            self._send_by(time.monotonic() + min(self._max_age_seconds, to_full_hour))
+        self._added += count
+        if not self._has_room():
+            self._send_by(-math.inf)
+        await self._wait_until(self._has_room)
+
+    def _now_us(self) -> int:
+        return platform.now_us() + self._skipped_us()
+
+    def _has_room(self) -> bool:
+        return self._added - self._taken < self._max_samples
+
+    def _send_by(self, due_at: float) -> None:
+        self._due_at = min(self._due_at, due_at)
+        self._wake_sender.set()
+
+    async def _wait_until(self, condition: Callable[[], bool]) -> None:
+        """Waits for a condition, and then raises for any samples that have failed."""
+        while not (self._stopped or condition()):
+            self._wake_callers.clear()
+            await self._wake_callers.wait()
+        if self._stopped and self._settled < self._added:
+            unsent = [
+                Unrecorded(twin_id, series, samples, self._stopped)
+                for twin_id, of_twin in self._buffer.items()
+                for series, samples in of_twin.items()
+                if samples
+            ]
+            self._buffer, self._taken, self._settled = {}, self._added, self._added
+            raise self._recorder.give_up(self._stopped, unsent) from self._stopped
+        if error := self._recorder.rejections():
+            raise error
+
+    async def _run(self) -> None:
+        while True:
+            while (seconds := self._due_at - time.monotonic()) > 0:
+                self._wake_sender.clear()
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(min(seconds, HOUR_US / 1e6)):
+                        await self._wake_sender.wait()
+            self._recorder.enqueue(self._buffer)
+            self._buffer, self._taken, self._due_at = {}, self._added, math.inf
+            self._wake_callers.set()
+            await self._recorder.hold_back_history(self._begun_us - OLD_US)
+            await self._recorder.send_around_rejections()
+            self._settled = self._taken
+            self._wake_callers.set()
+
+    def _note_end(self, task: asyncio.Task[None]) -> None:
+        error = None if task.cancelled() else task.exception()
+        if error is None:
+            self._stopped = LedgerError(Code.BAD_REQUEST, "the batcher's last flush was cancelled")
+        elif isinstance(error, LedgerError):
+            self._stopped = error
+        elif isinstance(error, LedgerWarning):  # the program makes warnings errors
+            self._stopped = LedgerError(Code.BAD_REQUEST, str(error))
+        else:
+            self._stopped = LedgerError(Code.INTERNAL, repr(error))
+            self._stopped.__cause__ = error
+        self._wake_callers.set()

@@ -1,0 +1,521 @@
+"""Sends many transactions at once: a bounded window over the client's stream to one node.
+
+`add` puts transactions in, and `take` returns their results, in any order. When the stream is lost,
+every transaction without a result is sent to the next node, in order and byte for byte. After a
+temporary refusal a transaction is sent again when its delay has passed.
+
+A transaction that the node may not get without a question (``disclosure``) waits for the answer,
+and so do those behind it.
+"""
+
+import asyncio
+import time
+from collections.abc import (
+    AsyncGenerator,
+    AsyncIterable,
+    Coroutine,
+    Iterable,
+    Sequence,
+)
+from dataclasses import replace
+from functools import partial
+from typing import Annotated, Final, Self, TypeAlias
+
+from twinledger.arguments.checking import checked
+from twinledger.arguments.forms import READ_LATER
+from twinledger.client.connection.attempts import ATTEMPT_SECONDS, LATE_SECONDS, Pauses, Refusals
+from twinledger.client.connection.failures import RETRYABLE, Rejected, cancel_and_wait, from_answer
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.session import Session
+from twinledger.client.connection.shared_streams import status_in
+from twinledger.client.delivery.window import Item, TransactionResult, Window
+from twinledger.client.operations import Operation
+from twinledger.client.records.receipts import ProveReceipt, Stage, TransactionStatus, Wait
+from twinledger.client.sending.asking import refuse_if_asking
+from twinledger.client.sending.sender import RuleWarnings, Sender, Writing, receipt_of, status_of
+from twinledger.client.sending.signing import Draft, sign_together
+from twinledger.client.sending.transactions import (
+    SignedTransaction,
+    TransactionInput,
+    read_body,
+    unsent_operations,
+)
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.trees.signed_group import TRANSACTIONS_MAX
+from twinledger.v1 import ledger_service_pb2
+
+_CHECK_SECONDS: Final = 0.25
+"""How often deadlines and late nodes are checked, and so how late they may be noticed."""
+
+_GRACE_SECONDS: Final = 1.0
+"""How much later than another node the stream's node may report an outcome."""
+
+_SEND_AGAIN_SECONDS_MIN: Final = 0.05
+
+_NODE_UNAVAILABLE: Final = frozenset({Code.STOPPING, Code.DRAINING, Code.DISK_LOW})
+"""Refusals that concern only this node, so that another may accept the transaction at once."""
+
+_PROVEN_AT_ONCE: Final = 8
+"""How many receipts are proven concurrently, each with its own call."""
+
+_AMENDED_AT_ONCE: Final = 32
+
+_ASKED_AT_ONCE: Final = 512
+"""How many transactions share one question for private paths."""
+
+Source: TypeAlias = Annotated[Iterable[TransactionInput], READ_LATER]
+"""The items of `submit_many`, which may be endless."""
+
+
+class Pipeline:
+    """One run of many transactions; used from one event loop, as an async context manager."""
+
+    def __init__(
+        self,
+        session: Session,
+        prove_receipt: ProveReceipt,
+        *,
+        window: int,
+        wait: Wait,
+        timeout_seconds: float | None,
+        rule_warnings: RuleWarnings | None = None,
+        writer: Writing | None = None,
+    ) -> None:
+        """The timeout applies to each transaction; `prove_receipt` is used only with CERTIFIED."""
+        refuse_if_asking("it sends many transactions")
+        self._session = session
+        self._sender = Sender(session)
+        self._sender.rule_warnings = rule_warnings
+        self._writer = writer
+        self._drafted: set[bytes] = set()
+        """The ids of the transactions from `draft`. Only they may be signed in another form."""
+        self._prove_receipt = prove_receipt if wait is Wait.CERTIFIED else None
+        self._refusals = Refusals(session.nodes)
+        self._settling: set[asyncio.Task[None]] = set()
+        self._window = Window(window)
+        self._at_once = asyncio.Semaphore(_PROVEN_AT_ONCE if self._prove_receipt else window)
+        self._amending = asyncio.Semaphore(_AMENDED_AT_ONCE)
+        self._wait = wait
+        self._wait_for = wait.to_message()
+        self._timeout_seconds = session.seconds(timeout_seconds)
+        self._ended = False
+        self._broken: BaseException | None = None
+        self._last_failure = LedgerError(Code.CONNECTION_LOST, "no node answered")
+        self._probing = False
+        self._node: RemoteNode | None = None
+        """The node that transactions are sent to; None between two nodes."""
+        self._node_left = asyncio.Event()
+        self._unasked: list[Item] = []
+        """The items that wait, in order, for the answer whether that node may get them."""
+        self._changed = asyncio.Event()
+        self._tasks: list[asyncio.Task[None]] = []
+
+    async def __aenter__(self) -> Self:
+        self._tasks = [asyncio.create_task(each()) for each in (self._run, self._watch_deadlines)]
+        for task in self._tasks:
+            task.add_done_callback(self._note_end)
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self._withdraw_all()
+        # `_wait_for_change` has already raised any task's error to the caller.
+        await cancel_and_wait(*self._tasks)
+        for task in self._settling:
+            task.cancel()
+
+    @property
+    def room(self) -> int:
+        """How many transactions may be added now."""
+        return self._window.room
+
+    @checked
+    def draft(self, item: TransactionInput) -> Draft | SignedTransaction:
+        """Checks an item of `submit_many`, and returns it ready for `sign_together`."""
+        draft = self._sender.draft_of(item)
+        if isinstance(draft, Draft):
+            self._drafted.add(draft.id)
+        return draft
+
+    async def warn_before(self, items: Sequence[TransactionInput]) -> None:
+        """Warns of the traps of items that are about to be added. They share their reads."""
+        if lookout := self._sender.rule_warnings:
+            for item in items:
+                await lookout.before_item(item, self._timeout_seconds, pipelined=True)
+        if self._writer:
+            operations = [each for item in items for each in unsent_operations(item)]
+            await self._writer.warn_of(operations, self._timeout_seconds)
+
+    async def finished(self, results: list[TransactionResult]) -> list[TransactionResult]:
+        """Sends again what needs another form, warns of failed rules, and returns the results."""
+        failed = [each for each in results if each.error]
+        if failed:
+            again = {
+                each.position: each for each in await asyncio.gather(*map(self._amend, failed))
+            }
+            results = [again.get(each.position, each) for each in results]
+        for each in results:
+            if each.status and each.status.receipt:
+                await self._sender.warn_after(each.status.receipt)
+        return results
+
+    async def _amend(self, result: TransactionResult) -> TransactionResult:
+        is_own = result.transaction.id in self._drafted
+        self._drafted.discard(result.transaction.id)
+        if self._writer is None:
+            return result
+        operations, seconds = read_body(result.transaction).operations, self._timeout_seconds
+        self._writer.forget(operations)
+        if not is_own or not isinstance(rejection := result.error, Rejected):
+            return result
+
+        async def attempt(sent: Sequence[Operation]) -> TransactionStatus:
+            nonlocal result
+            result = replace(result, transaction=self._sender.draft(sent).signed())
+            return await self._sender.submit(
+                result.transaction, self._wait, seconds, prove_receipt=self._prove_receipt
+            )
+
+        try:
+            async with self._amending:
+                status = await self._writer.send_again(operations, attempt, seconds, rejection)
+        except Rejected as error:
+            status = TransactionStatus(result.transaction.id, Stage.REJECTED, error.receipt)
+            return replace(result, status=status, error=error)
+        except LedgerError as error:
+            return replace(result, status=None, error=error)
+        return replace(result, status=status, error=None)
+
+    def add(self, transactions: Sequence[SignedTransaction]) -> None:
+        """Adds transactions; the caller must not add more than `room`."""
+        for item in self._window.add(transactions, time.monotonic() + self._timeout_seconds):
+            self._send(item)
+        if self._window.ready:
+            self._changed.set()
+
+    def end(self) -> None:
+        """Declares that nothing more will be added."""
+        self._ended = True
+        self._changed.set()
+
+    async def wait_room(self) -> None:
+        """Waits until there is room for another transaction.
+
+        Raises:
+            LedgerError: nothing can be sent any more.
+        """
+        while self._broken or not self._window.room:
+            await self._wait_for_change()
+
+    async def take(self) -> list[TransactionResult]:
+        """Waits for at least one result and returns all that are ready; empty once all are taken.
+
+        Raises:
+            LedgerError: nothing can be sent any more. Every added transaction has had its result.
+        """
+        while not self._window.ready and (self._window.unsettled or not self._ended):
+            await self._wait_for_change()
+        return self.take_ready()
+
+    def take_ready(self) -> list[TransactionResult]:
+        """Returns the results that are ready, without waiting."""
+        results = self._window.take()
+        self._drafted.difference_update(each.transaction.id for each in results if not each.error)
+        self._changed.set()
+        return results
+
+    async def _wait_for_change(self) -> None:
+        if self._broken is not None:
+            raise self._broken
+        self._changed.clear()
+        await self._changed.wait()
+
+    def _note_end(self, task: asyncio.Task[None]) -> None:
+        if not task.cancelled() and (broken := task.exception()) is not None:
+            self._broken = broken
+            # Nodes may have some of them, so each gets a result: a caller that saw only the error
+            # would sign them again.
+            reason = broken if isinstance(broken, LedgerError) else None
+            self._window.break_off(reason or LedgerError(Code.INTERNAL, repr(broken)))
+            self._changed.set()
+
+    async def _watch_deadlines(self) -> None:
+        """Gives up on transactions whose deadline has passed, and probes a node that is late."""
+        while True:
+            await asyncio.sleep(_CHECK_SECONDS)
+            now = time.monotonic()
+            self._window.give_up(now, self._last_failure)
+            if self._window.ready:
+                self._changed.set()
+            oldest = self._window.oldest_sent
+            if oldest and now - oldest.sent_at > LATE_SECONDS and not self._probing:
+                self._probing = True
+                self._spawn(self._probe(oldest))
+
+    async def _probe(self, item: Item) -> None:
+        """Leaves the stream's node if it withholds an outcome that is available.
+
+        To find out, one transaction is sent on its own. If it is pending elsewhere too, moving all
+        transactions to another node would only add load.
+        """
+        sent_at = item.sent_at
+        try:
+            await self._sender.submit(
+                item.transaction, self._wait, item.seconds_left(time.monotonic())
+            )
+            await asyncio.sleep(_GRACE_SECONDS)
+        except LedgerError as failure:
+            if failure.code in RETRYABLE:
+                return
+        finally:
+            self._probing = False
+        if item.sent_at == sent_at:
+            self._leave_node()
+
+    async def _run(self) -> None:
+        """Sends everything without a result to one node, and to the next when that one is left."""
+        pauses = Pauses(self._session.nodes)
+        while True:
+            node = self._node = self._refusals.next()
+            settled = self._window.settled
+            self._node_left.clear()
+            for item in self._window.unsettled.values():
+                self._send(item)
+            await self._node_left.wait()
+            self._withdraw_all()
+            self._refusals.note(node, self._last_failure)
+            if self._window.settled > settled:
+                pauses.reset()
+            self._session.nodes.demote(node)
+            await asyncio.sleep(pauses.next(self._last_failure))
+
+    def _leave_node(self, failure: LedgerError | None = None) -> None:
+        """Stops sending to the current node; `failure` is that of its stream, if it failed."""
+        if self._node is not None:
+            detail = "was abandoned: it accepts no transactions, or withholds outcomes"
+            self._last_failure = failure or LedgerError(
+                Code.CONNECTION_LOST, f"{self._node.address} {detail}"
+            )
+            self._node = None
+            self._node_left.set()
+
+    def _withdraw_all(self) -> None:
+        self._node, self._unasked = None, []
+        for item in self._window.unsettled.values():
+            item.withdraw()
+
+    def _send(self, item: Item) -> None:
+        """Sends an item, unless it is settled, is in flight, or must wait for the next node."""
+        node = self._node
+        if node is None or not self._is_due(item):
+            return
+        if self._unasked or not self._sender.disclosure.is_allowed(node, item.transaction):
+            if not self._unasked:
+                self._spawn(self._send_allowed(node, self._unasked))
+            self._unasked.append(item)
+        else:
+            self._write(item, node)
+
+    def _is_due(self, item: Item) -> bool:
+        return not item.streamed and item.position in self._window.unsettled
+
+    async def _send_allowed(self, node: RemoteNode, unasked: list[Item]) -> None:
+        """Empties `unasked`, unless the node is left. `Sender` settles what it may not get."""
+        while unasked and unasked is self._unasked:
+            items = unasked[:_ASKED_AT_ONCE]
+            transactions = [item.transaction for item in items]
+            try:
+                allowed = await self._sender.disclosure.allowed(node, transactions, ATTEMPT_SECONDS)
+            except LedgerError as failure:
+                if unasked is self._unasked:
+                    self._leave_node(failure)
+                return
+            if unasked is not self._unasked or self._node is None:
+                return
+            del unasked[: len(items)]
+            for item, is_allowed in zip(items, allowed, strict=True):
+                if self._is_due(item) and is_allowed:
+                    self._write(item, node)
+                elif self._is_due(item):
+                    self._spawn(self._submit_alone(item))
+
+    def _write(self, item: Item, node: RemoteNode) -> None:
+        item.transaction.deliveries.begin()
+        item.sent_at = item.sent_at or time.monotonic()
+        item.streamed = self._session.streams.send(node, item.transaction.raw, self._wait_for)
+        item.streamed.on_answer = partial(self._take_answer, item, node)
+
+    def _take_answer(
+        self, item: Item, node: RemoteNode, answer: ledger_service_pb2.SubmitResult | LedgerError
+    ) -> None:
+        item.streamed = None
+        if isinstance(answer, LedgerError):
+            item.transaction.deliveries.end(answer)
+            self._leave_node(answer)
+            return
+        self._refusals.overrule(node)
+        try:
+            status = status_of(item.transaction, status_in(answer), self._wait)
+        except Exception as error:  # noqa: BLE001 - a bad answer may raise anything
+            failure = from_answer(error, node.address)
+            if failure.code in RETRYABLE:
+                item.transaction.deliveries.end(failure)
+                self._send_again(item, failure)
+            else:
+                self._spawn(self._ask_others(item, node, failure, ends_delivery=True))
+            return
+        if self._prove_receipt is not None:
+            self._spawn(self._prove(item, node, status, self._prove_receipt))
+        else:
+            self._take_status(item, node, status)
+
+    def _take_status(self, item: Item, node: RemoteNode, status: TransactionStatus) -> None:
+        self._session.note(status.receipt, node)
+        try:
+            if status.receipt is not None:
+                receipt_of(status)
+            self._settle(item, status, None)
+        except LedgerError as rejection:
+            self._spawn(self._ask_others(item, node, rejection))
+
+    def _spawn(self, settling: Coroutine[None, None, None]) -> None:
+        task = asyncio.create_task(settling)
+        self._settling.add(task)
+        task.add_done_callback(self._settling.discard)
+
+    async def _prove(
+        self, item: Item, node: RemoteNode, status: TransactionStatus, prove_receipt: ProveReceipt
+    ) -> None:
+        """Settles a transaction by its receipt's proof or, failing that, by asking other nodes."""
+        try:
+            async with self._at_once:
+                status = await prove_receipt(status, item.seconds_left(time.monotonic()))
+        except LedgerError as failure:
+            await self._ask_others(item, node, failure)
+            return
+        self._take_status(item, node, status)
+
+    async def _ask_others(
+        self, item: Item, node: RemoteNode, refusal: LedgerError, *, ends_delivery: bool = False
+    ) -> None:
+        """Settles a transaction that one node refused, by asking other nodes.
+
+        `ends_delivery` means that the transaction itself was refused, not its proof. The refusal
+        counts only once the others are being asked: a deadline or cancellation before then leaves
+        the outcome open.
+        """
+        item.note_refusal(refusal)
+        item.sent_at = 0.0
+        await self._submit_alone(item, (node, refusal), refusal if ends_delivery else None)
+
+    async def _submit_alone(
+        self,
+        item: Item,
+        refused: tuple[RemoteNode, LedgerError] | None = None,
+        delivery_end: LedgerError | None = None,
+    ) -> None:
+        """Settles a transaction as a single call would, and leaves a node that wrongly refused."""
+        try:
+            async with self._at_once:
+                if delivery_end is not None:
+                    item.transaction.deliveries.end(delivery_end)
+                status = await self._sender.submit(
+                    item.transaction,
+                    self._wait,
+                    item.seconds_left(time.monotonic()),
+                    prove_receipt=self._prove_receipt,
+                    refused=refused,
+                )
+            self._settle(item, status, None)
+            if refused and refused[0] is self._node and refused[1].code not in RETRYABLE:
+                self._leave_node()
+        except Rejected as error:
+            status = TransactionStatus(item.transaction.id, Stage.REJECTED, error.receipt)
+            self._settle(item, status, error)
+        except LedgerError as error:
+            self._settle(item, None, error)
+
+    def _settle(
+        self, item: Item, status: TransactionStatus | None, error: LedgerError | None
+    ) -> None:
+        self._window.settle(item, status, error)
+        self._changed.set()
+
+    def _send_again(self, item: Item, refusal: LedgerError) -> None:
+        item.note_refusal(refusal)
+        if refusal.code in _NODE_UNAVAILABLE:
+            self._leave_node()
+        delay = max(refusal.retry_after_us / 1e6, _SEND_AGAIN_SECONDS_MIN)
+        asyncio.get_running_loop().call_later(delay, self._send, item)
+
+
+# Feeds a pipeline from the items of `submit_many`, which are signed in groups as they come.
+
+Items = Iterable[TransactionInput] | AsyncIterable[TransactionInput]
+
+
+async def results_of(pipeline: Pipeline, items: Items) -> AsyncGenerator[TransactionResult, None]:
+    """Feeds `items` into the pipeline, and yields each result when known, in any order.
+
+    An error of the source or of a key is raised after the results of all that was sent.
+
+    Raises:
+        LedgerError: nothing can be sent at all.
+    """
+    async with pipeline:
+        feeder = _Feeder(pipeline, items)
+        try:
+            while results := await pipeline.take():
+                for result in await pipeline.finished(results):
+                    yield result
+            if feeder.signing_error is not None:
+                raise feeder.signing_error
+            await feeder.task
+        finally:
+            # Its error has been raised above, or the caller has gone away.
+            await cancel_and_wait(*filter(None, (feeder.task, feeder.adding)))
+
+
+class _Feeder:
+    """Reads items until they fill a group or the source makes it wait, and then adds them."""
+
+    def __init__(self, pipeline: Pipeline, items: Items) -> None:
+        self._pipeline = pipeline
+        self._waiting: list[tuple[TransactionInput, Draft | SignedTransaction]] = []
+        self._room = 0
+        self.signing_error: Exception | None = None
+        self.adding: asyncio.Task[None] | None = None
+        """Adds the waiting items as soon as `task` pauses. It pauses itself only to read."""
+        self.task = asyncio.create_task(self._read(items))
+        self.task.add_done_callback(lambda _: pipeline.end())
+
+    async def _read(self, items: Items) -> None:
+        try:
+            if isinstance(items, AsyncIterable):
+                async for item in items:
+                    await self._take(item)
+            else:
+                for item in items:
+                    await self._take(item)
+        finally:
+            if self.adding:
+                await self.adding
+
+    async def _take(self, item: TransactionInput) -> None:
+        if not self._waiting:
+            if self.adding:
+                await self.adding
+            await self._pipeline.wait_room()
+            self._room = min(self._pipeline.room, TRANSACTIONS_MAX)
+            self.adding = asyncio.create_task(self._add_waiting())
+        self._waiting.append((item, self._pipeline.draft(item)))
+        if len(self._waiting) == self._room:
+            await asyncio.sleep(0)
+
+    async def _add_waiting(self) -> None:
+        waiting, self._waiting = self._waiting, []
+        try:
+            await self._pipeline.warn_before([item for item, _ in waiting])
+            self._pipeline.add(sign_together([draft for _, draft in waiting]))
+        except Exception as error:  # noqa: BLE001 - a key may fail, or a warning be an error
+            self.signing_error = error
+            self.task.cancel()

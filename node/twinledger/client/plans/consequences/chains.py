@@ -1,0 +1,119 @@
+"""Warnings for two rules of which one sets what the other waits for: an effect fires no rule."""
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from typing import Final
+
+from twinledger.client.plans.consequences.cache import RuleCache, harmless
+from twinledger.client.plans.consequences.rights import first_few
+from twinledger.client.reading.model_records import resolve
+from twinledger.client.records.rules import RuleRecord
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.rule_text.model_types import TwinModel
+from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.twins.rules.deciding import Budget, holds
+from twinledger.twins.rules.definitions import Definition, overlap
+from twinledger.twins.rules.evaluating import MAX_STEPS, MISSING, Meter, evaluate
+from twinledger.twins.rules.expressions import BEFORE, own_paths, read_expression
+from twinledger.twins.rules.printing import print_read, print_relationship
+from twinledger.twins.rules.well_formed import read_definition
+from twinledger.v1.rule_pb2 import Assignment, RuleAction
+
+_EXAMINED_MAX: Final = 32
+"""For how many effects the models and twins of both rules are read."""
+
+
+async def of_rule(cache: RuleCache, rule: RuleRecord, along: Sequence[RuleRecord]) -> list[str]:
+    """Returns the warnings for a version, whichever of the two it is, given those sent with it."""
+    if rule.kind != "when":
+        return []
+    known = {each.id: each for each in (*cache.offered, *along)}.values()
+    others = [each for each in known if each.name != rule.name and each.kind == "when"]
+    pairs = [(rule, rule), *((rule, it) for it in others), *((it, rule) for it in others)]
+    effects = [(*pair, *each) for pair in pairs for each in _awaited(*pair)]
+    return first_few(
+        [
+            _text(setter, waiter, action, path)
+            for setter, waiter, action, path in effects[:_EXAMINED_MAX]
+            if await _reaches(cache, setter, action, waiter)
+        ]
+    )
+
+
+def _awaited(setter: RuleRecord, waiter: RuleRecord) -> Iterator[tuple[RuleAction, str]]:
+    """Yields each action, with a path, that may make a condition true which no trigger tests."""
+    actions = [it for it in setter.definition.when.actions if _assignments(it)]
+    if not actions or setter.edition == waiter.edition == 1:
+        return
+    definition = read_definition(waiter.definition)
+    if definition.second and definition.second.is_timed and not definition.second.reads_before:
+        return
+    for action in actions:
+        paths = (each.path for each in _assignments(action) if _may_satisfy(each, definition))
+        if path := next(paths, ""):
+            yield action, path
+
+
+def _assignments(action: RuleAction) -> list[Assignment]:
+    return [*action.set.assignments, *action.create.assignments]
+
+
+def _may_satisfy(assignment: Assignment, waiter: Definition) -> bool:
+    condition = waiter.expression
+    if {*condition.paths} == {assignment.path} and assignment.value.HasField("literal"):
+        with suppress(LedgerError):  # it is too costly to tell
+            meter = Meter(MAX_STEPS)
+            value = evaluate(read_expression(assignment.value), lambda _: MISSING, 0, meter)
+            return holds(condition, lambda _: value, 0, Budget(MAX_STEPS))
+    return any(overlap(assignment.path, each) for each in own_paths(condition.paths))
+
+
+async def _reaches(
+    cache: RuleCache, setter: RuleRecord, action: RuleAction, waiter: RuleRecord
+) -> bool:
+    """Returns whether an action may change a twin that another rule is for."""
+    own_id, awaited_id = setter.definition.twin_id, waiter.definition.twin_id
+    if action.HasField("create"):
+        return await cache.is_for(waiter, "", action.create.model)
+    if not (relationship := action.set.relationship):
+        return setter is not waiter and (
+            await cache.is_for(waiter, own_id, await _model(cache, setter))
+            or await cache.is_for(setter, awaited_id, await _model(cache, waiter))
+        )
+    if own_id and own_id == awaited_id:
+        return False
+    if not (target := await _target(cache, await _model(cache, setter), relationship)):
+        return True
+    model = await _model(cache, waiter)
+    is_subtype = model.startswith(CHECKED_PREFIX) and target in await cache.ancestry([model])
+    return is_subtype or not model or await cache.is_for(waiter, "", target)
+
+
+async def _model(cache: RuleCache, rule: RuleRecord) -> str:
+    """Returns the model or label of a rule's twins; nothing if that is not known."""
+    twin = await cache.twin(rule.definition.twin_id) if rule.definition.twin_id else None
+    return twin.model if twin else rule.definition.model
+
+
+async def _target(cache: RuleCache, model: str, relationship: str) -> str:
+    """Returns the model that a relationship's targets must have; nothing if any will do."""
+    if model.startswith(CHECKED_PREFIX):
+        with suppress_codes(Code.MODEL_NOT_FOUND):
+            records = await resolve(cache.reads, model)
+            models = {key: each.model for key, each in records.items()}
+            return TwinModel(model, models).target_id(relationship)
+    return ""
+
+
+def _text(setter: RuleRecord, waiter: RuleRecord, action: RuleAction, path: str) -> str:
+    twin = "a new twin" if action.HasField("create") else "its own twin"
+    if name := action.set.relationship:
+        twin = f"{'each' if action.set.each else 'the'} twin related by {print_relationship(name)}"
+    effect = "does not fire" if waiter.edition == 1 else "fails instead of firing"
+    remedy = f'Give {waiter.name} a duration, as in "when ... for 1s"'
+    if any(each.startswith(BEFORE) for each in read_definition(waiter.definition).expression.paths):
+        remedy += ", and a condition without before"
+    return harmless(f"{setter.id} sets {print_read(path)} on {twin}") + (
+        f", and {waiter.id} waits for that value. An effect fires no rule, so on such a twin"
+        f" {waiter.id} {effect}. {remedy}: the members' mirrors then trigger it."
+    )

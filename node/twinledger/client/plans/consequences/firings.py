@@ -1,0 +1,87 @@
+"""Warnings after a transaction: rules that failed, and actions that have not reached each twin."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+from twinledger.client.connection.session import Session
+from twinledger.client.plans.consequences.cache import harmless
+from twinledger.client.reading import twin_rules
+from twinledger.client.reading.best_effort import best_effort, some
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.ledger.receipt import EventKind, Firing
+from twinledger.ledger.untrusted import printable
+from twinledger.proofs.wording.phrases import plural
+
+_TWINS_READ_MAX: Final = 8
+_SPELLED_OUT_MAX: Final = 5
+"""A rule that fails on more twins with one code gets one warning for all of them."""
+_FULL_PARTS_MIN: Final = 50
+"""A transaction that reached fewer related twins is unlikely to have run out of work."""
+_CONTINUED: Final = "The members' mirrors continue it. An admin or auditor can do that too"
+REFUSED_TWINS: Final = (
+    "The refused twins are listed on the twin's page in a mirror's explorer, and by its REST API at"
+    " /firings?failed=true. They are not tried again, also not after a grant. To repeat the action,"
+    " make the condition false and then true again, which acts on every related twin anew"
+)
+
+
+def failures(firings: Iterable[Firing], *, simulated: bool = False) -> Iterator[str]:
+    """Yields a warning for each rule that failed, with like failures taken together."""
+    groups: dict[tuple[str, str, str], list[Firing]] = {}
+    for each in firings:
+        if each.failed:
+            origin = each.twin_id if each.related_id else ""
+            groups.setdefault((each.rule, each.code, origin), []).append(each)
+    fails, takes = ("would fail", "would take") if simulated else ("failed", "took")
+    for (rule, _, origin), alike in groups.items():
+        by_twin = {each.related_id or each.twin_id: each for each in alike}
+        if origin:
+            twins = f"{plural(len(by_twin), 'twin')} related to {origin}: {some(by_twin)}"
+            by_twin = {twins: alike[0]}
+        elif len(by_twin) > _SPELLED_OUT_MAX:
+            by_twin = {some(by_twin): alike[0]}
+        for twins, each in by_twin.items():
+            reason = ": ".join(filter(None, (each.code, each.detail))) or "no reason given"
+            text = f"The rule {rule} {fails} on {twins} ({reason})."
+            text += f" The transaction itself {takes} effect."
+            advice = f" {REFUSED_TWINS}." if origin and not simulated else ""
+            yield printable(text.replace("`", "'")) + advice
+
+
+async def unfinished(session: Session, receipt: TransactionReceipt, known: set[str]) -> list[str]:
+    """Returns a warning for each action on each related twin that a transaction has only begun.
+
+    A receipt does not say whether twins are left, so a node is asked. `known` has versions with
+    such an action, since one that reached no twin can look like any other firing.
+    """
+    begun = _begun(receipt.firings, known)
+    if not begun or any(each.kind is EventKind.RULE_TRIGGERED for each in receipt.events):
+        return []
+    warnings, unread = [], {*begun}
+    async with best_effort(session, None):
+        for twin_id in [*dict.fromkeys(twin_id for _, twin_id in begun)][:_TWINS_READ_MAX]:
+            with suppress_codes(Code.TWIN_NOT_FOUND):
+                for rule in await twin_rules.reported(session, twin_id, None):
+                    if (rule.id, twin_id) in begun and (progress := rule.progress):
+                        unread.discard((rule.id, twin_id))
+                        if not progress.finished:
+                            text = f"is not finished with {harmless(twin_id)}: {progress}"
+                            warnings.append(_advice(rule.id, twin_id, text))
+    if unread and sum(bool(each.related_id) for each in receipt.firings) >= _FULL_PARTS_MIN:
+        twins = some({twin_id for _, twin_id in unread})
+        warnings.append(_advice(*min(unread), f"may not have reached each twin related to {twins}"))
+    return warnings
+
+
+def _begun(firings: Sequence[Firing], known: set[str]) -> list[tuple[str, str]]:
+    fired = [each for each in firings if not each.failed and not each.related_id]
+    rules = known | {each.rule for each in firings if each.related_id}
+    return [(each.rule, each.twin_id) for each in fired if each.rule in rules or not each.events]
+
+
+def _advice(version: str, twin_id: str, text: str) -> str:
+    name = harmless(version)
+    trigger = Step.TRIGGER_RULE.inline(rule=name.partition("@")[0], twin=harmless(twin_id))
+    return f"The rule {name} {text}. {_CONTINUED}: {trigger}"

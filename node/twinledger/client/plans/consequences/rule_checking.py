@@ -1,0 +1,93 @@
+"""Checks the text of a rule against the models, twins and other rules of a ledger."""
+
+import asyncio
+from collections.abc import Collection, Iterable
+from functools import partial
+
+from twinledger import rule_text
+from twinledger.client.plans.consequences.rule_rights import sampled_twins
+from twinledger.client.reading.model_records import resolve
+from twinledger.client.reading.twin_lists import model_parents
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.rules import RuleRecord
+from twinledger.rule_text import Checked
+from twinledger.rule_text.parser import SECOND
+from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.v1.consortium_service_pb2 import ListRulesRequest
+from twinledger.v1.model_pb2 import Model
+
+
+async def check(
+    reads: Reads,
+    text: str,
+    timeout_seconds: float | None,
+    *,
+    others: Iterable[RuleRecord] | None = None,
+    twin_model: str | None = None,
+    members: Collection[str] | None = None,
+    default_edition: int | None = None,
+) -> Checked:
+    """Returns the result of a rule's check, which may have problems.
+
+    Args:
+        reads: Reads twins and lists.
+        text: The rule.
+        timeout_seconds: The timeout of each read.
+        others: The rules that count as its copies for other models; by default all that are added.
+        twin_model: For a rule for one twin, the model that the twin is about to get.
+        members: The consortium's members, if the rule's parties are to be checked.
+        default_edition: As in `check_rule`. None is right for the text of a stored version.
+
+    Raises:
+        InvalidRule: for an error of syntax or form.
+        LedgerError: MODEL_NOT_FOUND or TWIN_NOT_FOUND for those that the rule names.
+    """
+    parsed = await asyncio.to_thread(rule_text.outline, text)
+    is_second = parsed.HasField("second") or default_edition == SECOND
+    names_models = parsed.model or any(each.create.model for each in parsed.when.actions)
+    twins, parents = [], await model_parents(reads) if names_models or is_second else {}
+    if parsed.twin_id:
+        twins = [await reads.twin(parsed.twin_id, timeout_seconds)]
+    elif not parsed.model.startswith(CHECKED_PREFIX):
+        twins = await sampled_twins(reads, parsed, "", timeout_seconds)
+    if others is None and (is_second or parsed.model.startswith(CHECKED_PREFIX)):
+        others = await all_rules(reads, timeout_seconds)
+    if twin_model is None:
+        twin_model = twins[0].model if parsed.twin_id else ""
+    needed: dict[str, Model] = {}
+    read_models = partial(_read_models, reads, needed, timeout_seconds)
+    await read_models(sorted({twin_model, *rule_text.models_named(parsed)}))
+    await read_models(rule_text.further_models(parsed, needed, twin_model, parents))
+    return await asyncio.to_thread(
+        rule_text.check_rule,
+        text,
+        models=needed,
+        twin_model=twin_model,
+        series={each.name for twin in twins for each in twin.series},
+        parents=parents,
+        others=[each.definition for each in others or () if not each.disabled],
+        properties={name for twin in twins for name in twin.reported},
+        members=members,
+        default_edition=default_edition,
+        is_stored=default_edition is None,
+    )
+
+
+async def all_rules(reads: Reads, timeout_seconds: float | None) -> list[RuleRecord]:
+    """Returns the newest version and the accepted versions of every rule."""
+    request, rules = ListRulesRequest(), list[RuleRecord]()
+    while True:
+        versions, request.after_name = await reads.rule_page(request, timeout_seconds)
+        rules += versions
+        if not request.after_name:
+            return rules
+
+
+async def _read_models(
+    reads: Reads, known: dict[str, Model], timeout_seconds: float | None, model_ids: Iterable[str]
+) -> None:
+    """Adds models to the known ones, with all that they need."""
+    for model_id in model_ids:
+        if model_id.startswith(CHECKED_PREFIX) and model_id not in known:
+            records = await resolve(reads, model_id, timeout_seconds)
+            known.update({key: each.model for key, each in records.items()})

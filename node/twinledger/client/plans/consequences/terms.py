@@ -1,0 +1,64 @@
+"""Says what an owner agrees to with a rule of the second edition, by accepting or buying."""
+
+from collections.abc import Iterator, Sequence
+
+from twinledger.client.plans.consequences.cache import harmless
+from twinledger.client.reading.best_effort import some
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.proofs.wording.phrases import listing
+from twinledger.twins.rules.well_formed import read_definition
+from twinledger.v1.rule_pb2 import RuleDefinition
+
+
+def coming_with(twin_id: str, count: int) -> str:
+    """Returns `One rule comes with pack-7` or `2 rules come with pack-7`."""
+    return f"{'One rule comes' if count == 1 else f'{count} rules come'} with {harmless(twin_id)}"
+
+
+def sale_warning(twin_id: str, new_owner: str, versions: Sequence[str]) -> str:
+    """Returns the warning for a transfer that some rules follow."""
+    show = Step.SHOW_RULE.inline(rule=harmless(versions[0]))
+    return (
+        f"{coming_with(twin_id, len(versions))}, and {harmless(new_owner)} agrees by signing:"
+        f" {some(versions)}. To read {'it' if len(versions) == 1 else 'the first'}: {show}"
+    )
+
+
+def commitments(definition: RuleDefinition, member: str) -> Iterator[str]:
+    """Yields a sentence for each thing that an owner may not expect of a member's rule."""
+    second = read_definition(definition).second
+    if second is None:
+        return
+    terms = second.terms
+    if terms.follows:
+        yield (
+            "It follows each twin to its new owner, whose admin or delegate must agree to it."
+            " Disabling it does not free a twin that it has followed."
+        )
+    if terms.parties:
+        ends = ["disabling it", "accepting another version"]
+        ends += [] if terms.follows else ["a transfer that ends it"]
+        yield (
+            f"An admin or delegate of {' and of '.join(terms.parties)} must agree to"
+            f" {listing(ends)}. You can always retire a twin. It also ends when the consortium"
+            f" removes {' or '.join(dict.fromkeys([member, _all_of(terms.parties)]))}."
+        )
+    if terms.binds:
+        yield (
+            "It stays with a twin that is migrated. It raises an alarm on a migration, when it"
+            " fails, and when a relationship that it uses is removed."
+        )
+    if second.is_timed:
+        yield (
+            "It also fires for twins whose condition is true already. To fire on time, it needs"
+            " some member's mirror to be running."
+        )
+    if any(it.set.each or it.send.each for it in definition.when.actions):
+        yield (
+            "One transaction reaches a few hundred related twins at most. For the rest, it needs"
+            " some member's mirror to be running, and this version to stay accepted."
+        )
+
+
+def _all_of(parties: Sequence[str]) -> str:
+    return parties[0] if len(parties) == 1 else f"all of {listing(parties)}"

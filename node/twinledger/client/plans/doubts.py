@@ -1,0 +1,64 @@
+"""Warns of times and positions that are probably wrong, though they may be meant. It is pure.
+
+What is surely wrong, ``sending.guards`` refuses.
+"""
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from twinledger.client.operations import Operation
+from twinledger.client.plans.times import EARLY_1970_US, WRONG_UNIT, stated_times
+from twinledger.client.sending.guards import LEAD_US_MAX, named_values, observed_us
+from twinledger.inputs.positions import LATITUDE_MAX, LONGITUDE_MAX
+from twinledger.ledger.untrusted import excerpt
+from twinledger.twins.records import SAMPLE_LEAD_US_MAX
+from twinledger.v1.value_pb2 import Value
+
+_DEGREES: Final = {
+    **dict.fromkeys(("latitude", "lat"), ("latitude", LATITUDE_MAX)),
+    **dict.fromkeys(("longitude", "lon", "lng"), ("longitude", LONGITUDE_MAX)),
+}
+"""The names that a mirror's map reads as degrees. They may hold another notation, such as NMEA."""
+_WARNINGS_MAX: Final = 8
+
+
+def doubts(operations: Iterable[Operation], now_us: int) -> list[str]:
+    """Returns the first few warnings, each once. They quote no value, so a stream repeats them."""
+    texts = (text for each in operations for text in _of_operation(each, now_us))
+    return [*dict.fromkeys(texts)][:_WARNINGS_MAX]
+
+
+def _of_operation(operation: Operation, now_us: int) -> Iterator[str]:
+    time_us = observed_us(operation)
+    if SAMPLE_LEAD_US_MAX < time_us - now_us <= LEAD_US_MAX:
+        yield "The time of observation is in the future. Check the clock and its time zone."
+    elif time_us in EARLY_1970_US and not stated_times([operation]):  # else `times` warns
+        yield f"The observation is dated in 1970. {WRONG_UNIT}"
+    for name, value in named_values(operation):
+        yield from _of_value(name, value)
+    for batch in operation.record.batches:
+        yield from _of_numbers(batch.series, batch.doubles or batch.ints)
+
+
+def _of_value(name: str, value: Value) -> Iterator[str]:
+    match value.WhichOneof("kind"):
+        case "int_value" | "double_value":
+            yield from _of_numbers(name, [value.int_value or value.double_value])
+        case "timestamp_value" if value.timestamp_value in EARLY_1970_US:
+            yield f"{excerpt(name)} holds a time in 1970. {WRONG_UNIT}"
+        case "list_value":
+            for item in value.list_value.items:
+                yield from _of_value(name, item)
+        case "map_value":
+            for entry in value.map_value.entries:
+                yield from _of_value(f"{name}/{entry.key}", entry.value)
+
+
+def _of_numbers(name: str, numbers: Iterable[float]) -> Iterator[str]:
+    if degrees := _DEGREES.get(name.rpartition("/")[2].lower()):
+        kind, most = degrees
+        if any(abs(each) > most for each in numbers):
+            yield (
+                f"{excerpt(name)} gets a number that is no {kind} (-{most} to {most} degrees), so"
+                " no map will show it. Are latitude and longitude swapped?"
+            )

@@ -1,0 +1,338 @@
+"""Reads the twins, rules and models that a write meets, and makes a stand-in for each twin.
+
+Every read is a node's word, and none may fail. Where a twin is hidden or beyond a limit, a hidden
+stand-in takes its place, with every rule that it may have.
+"""
+
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import aclosing
+from dataclasses import dataclass
+from typing import Final
+
+from twinledger.client.connection.session import Session
+from twinledger.client.plans.consequences.cache import RuleCache, read_along
+from twinledger.client.plans.rehearsing.stand_in import Binding, Leaves, Scene, StandIn, is_silent
+from twinledger.client.reading import twin_requests, twin_rules
+from twinledger.client.records.rules import RuleVersion
+from twinledger.client.records.twins import Twin, TwinSummary
+from twinledger.inputs.fitting import ResolvedModel
+from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.queries.trace import MAX_TWINS, Direction
+from twinledger.twins.models import compile_model, read_model
+from twinledger.twins.models.family import family
+from twinledger.twins.rules.definitions import ActionKind, Definition
+from twinledger.twins.rules.well_formed import read_definition
+from twinledger.v1.model_pb2 import Model
+from twinledger.v1.rule_pb2 import AcceptRule, AddRule, RuleDefinition
+from twinledger.v1.twin_service_pb2 import TwinMove
+
+Resolve = Callable[[str], Awaitable[ResolvedModel | None]]
+"""Returns a registered model; None for a free label."""
+
+_TARGETS_MAX: Final = 1_000
+"""The most twins of one relationship that are read."""
+_STEPS_MAX: Final = 3
+"""How many relationships lie between a written twin and the last whose rules are followed."""
+
+
+@dataclass(frozen=True, slots=True)
+class _AddedRule(RuleVersion):
+    name: str
+    version: int
+    definition: RuleDefinition
+
+
+class Cast:
+    """The stand-ins of one rehearsal."""
+
+    def __init__(
+        self,
+        session: Session,
+        cache: RuleCache,
+        resolve: Resolve,
+        scene: Scene,
+        known: Mapping[str, TwinSummary],
+    ) -> None:
+        """`cache` must be fresh. `known` has twins that the caller has just read."""
+        self._session, self._cache, self._resolve = session, cache, resolve
+        self._scene, self._known = scene, known
+        self._member = scene.member
+        self._definitions: dict[str, Definition] = {}
+        self._new_models: dict[str, Model] = {}
+        self._parents: dict[str, Sequence[str]] = {}
+        self._compiled: dict[str, ResolvedModel] = {}
+        self._twins: dict[str, StandIn] = {}
+        self._seen: dict[str, tuple[str, str]] = {}
+        """Each twin's model and owner, empty if hidden. Only those that rules read are kept too."""
+        self._bare_targets: dict[str, StandIn] = {}
+        """Stand-ins without values for the others, where a rule acts on them."""
+        self._offered: list[RuleVersion] = [*cache.offered]
+        self._newly_accepted: list[RuleVersion] = []
+        self._passed_samples: dict[str, Leaves] = {}
+        """The latest samples that the write gives the others, which may yet get a rule."""
+        self._partial: set[str] = set()
+        """Those of them of which the write changes more."""
+        self._steps_left: dict[str, int] = {}
+        """How far the relationships of each twin have been followed."""
+        self._read_along = {name for it in cache.rules for name in read_along(self._definition(it))}
+
+    def add_model(self, model: Model) -> None:
+        """Notes a model that the write registers."""
+        self._new_models[model.id], self._parents[model.id] = model, model.extends[:]
+
+    def add_rule(self, added: AddRule) -> None:
+        """Notes a rule that the write adds."""
+        name = f"{self._member}/{added.definition.name}"
+        self._offered.append(_AddedRule(name, added.version, added.definition))
+
+    async def accept_rule(self, acceptance: AcceptRule) -> None:
+        """Binds the own member's twins by a rule that the write accepts."""
+        wanted = acceptance.rule, acceptance.version
+        if rule := next((it for it in self._offered if (it.name, it.version) == wanted), None):
+            self._newly_accepted.append(rule)
+            self._read_along |= (along := read_along(self._definition(rule)))
+            for twin_id, (model, owner) in [*self._seen.items()]:
+                if along or not owner or await self._is_for(rule, twin_id, model):
+                    await self.rebind(twin_id)
+
+    async def model(self, model_id: str) -> ResolvedModel | None:
+        """Returns a model. One that the write registers has no names of enums."""
+        if model_id in self._new_models:
+            definition = read_model(self._new_models.pop(model_id))  # it cannot need itself then
+            needed = {each: await self.model(each) for each in definition.needs}
+            compiled = {name: each.compiled for name, each in needed.items() if each}
+            self._compiled[model_id] = ResolvedModel({}, compile_model(definition, compiled.get))
+        return self._compiled.get(model_id) or await self._resolve(model_id)
+
+    async def written(self, twin_id: str, new_model: str | None, *, is_new: bool) -> StandIn | None:
+        """Returns a twin that the write changes, creates or migrates; None if no rule sees it."""
+        if is_new and twin_id not in self._twins:
+            self._seen[twin_id] = new_model or "", self._member
+            if twin := self._keep(await self._new(twin_id, new_model or "", self._member)):
+                self._steps_left[twin_id] = _STEPS_MAX  # nothing is related to it yet
+        elif new_model and not is_new:
+            twin = await self.rebind(twin_id, model=new_model)
+        else:
+            twin = await self._existing(twin_id, is_written=True)
+        if twin is not None:
+            await self._link(twin, _STEPS_MAX)
+        return twin
+
+    def pass_over(self, twin_id: str, samples: Leaves, *, is_partial: bool) -> None:
+        """Notes the last samples of a transaction for a twin that no rule sees yet."""
+        if is_partial:
+            self._partial.add(twin_id)
+        if samples:
+            self._passed_samples[twin_id] = _newest(self._passed_samples.get(twin_id, {}), samples)
+
+    async def relate(self, source_id: str, name: str, target_id: str) -> None:
+        """Notes a relationship that the write adds."""
+        if source := await self._existing(source_id, is_written=True):
+            await self._link(source, _STEPS_MAX)
+            await self._link_targets(source, [(name, target_id)], _STEPS_MAX)
+            source.relationships[name, target_id] = None
+            source.note_runs()
+        else:
+            self._partial.add(source_id)
+
+    async def unrelate(self, source_id: str, name: str, target_id: str) -> None:
+        """Notes a relationship that the write removes."""
+        if source := await self._existing(source_id, is_written=True):
+            source.relationships.pop((name, target_id), None)
+            source.targets[name] = [each for each in source.targets[name] if each.id != target_id]
+        else:
+            self._partial.add(source_id)
+
+    async def rebind(self, twin_id: str, *, model: str = "", owner: str = "") -> StandIn | None:
+        """Gives a twin its rules after an acceptance, a migration or a transfer."""
+        was_passed_over, is_migration = twin_id in self._seen, bool(model)
+        twin, stored = await self._existing(twin_id, is_written=True), await self._read(twin_id)
+        old_model, old_owner = self._seen[twin_id]
+        model, owner = self._seen[twin_id] = model or old_model, owner or old_owner
+        rules = await self._accepted(twin_id, model, owner or self._member)
+        if stored is not None:  # some rules follow their twin
+            rules += await self._cache.binding(stored, [TwinMove(owner=owner, model=model)])
+        elif not (model or old_owner):
+            rules += self._possible(twin_id)
+        if twin is None:
+            twin = self._bare_targets.get(twin_id) or StandIn(twin_id, model, self._scene)
+            if stored is not None or not old_owner:
+                twin.begin(stored)
+            twin.is_partial |= twin_id in self._partial or twin_id in self._bare_targets
+            twin.exists |= was_passed_over
+            twin.leaves = _newest(twin.leaves, self._passed_samples.get(twin_id, {}))
+        twin.model = model
+        await self._bind(twin, rules, _STEPS_MAX)
+        self._steps_left.pop(twin_id, None)  # its new rules may use other relationships
+        if kept := self._keep(twin):
+            await self._link(kept, _STEPS_MAX)
+            if not is_migration:  # which is a write, and so takes a turn
+                kept.meet_new_rules()
+        return kept
+
+    async def _new(self, twin_id: str, model: str, owner: str, steps: int = _STEPS_MAX) -> StandIn:
+        rules = await self._accepted(twin_id, model, owner)
+        return await self._stand_in(twin_id, model, rules, steps)
+
+    async def _accepted(self, twin_id: str, model: str, owner: str) -> list[RuleVersion]:
+        earlier = (each for each in self._cache.rules if owner in each.accepted_by)
+        accepted = [*earlier, *(self._newly_accepted if owner == self._member else ())]
+        return [each for each in accepted if await self._is_for(each, twin_id, model)]
+
+    async def _is_for(self, rule: RuleVersion, twin_id: str, model: str) -> bool:
+        if not (rule.definition.second.subtypes and model in self._parents):
+            return await self._cache.is_for(rule, twin_id, model)
+        registered = {it for each in self._parents.values() for it in each} - self._parents.keys()
+        return model in family(
+            rule.definition.model, {**await self._cache.ancestry(registered), **self._parents}
+        )
+
+    async def _existing(self, twin_id: str, *, is_written: bool = False) -> StandIn | None:
+        """Returns the stand-in of a twin; None if no rule reads its values."""
+        if twin_id in self._seen:
+            return self._twins.get(twin_id)
+        twin = await self._read(twin_id)
+        self._seen[twin_id] = (twin.model, twin.owner) if twin else ("", "")
+        rules: Sequence[RuleVersion]
+        if twin is not None:
+            rules = await self._cache.binding(twin)
+        elif is_written:
+            rules = (await twin_rules.for_writer(self._session, twin_id)).binding
+        else:
+            rules = self._possible(twin_id)
+        for each in self._newly_accepted:
+            if not twin or (
+                twin.owner == self._member and await self._is_for(each, twin_id, twin.model)
+            ):
+                rules = [*rules, each]
+        stand_in = await self._stand_in(twin_id, twin.model if twin else "", rules, _STEPS_MAX)
+        stand_in.begin(twin)
+        stand_in.is_linked = False
+        if twin and any(is_silent(each.definition) for each in stand_in.bindings):
+            stand_in.created_us = await self._created_us(twin_id)
+        return self._keep(stand_in)
+
+    async def _created_us(self, twin_id: str) -> int:
+        """Returns when the silence of a series without samples began; 0 if that is not known."""
+        request = twin_requests.history(twin_id, 0)
+        request.page_size = 1
+        with suppress_codes(Code.PRUNED, Code.ACCESS_DENIED):
+            async with aclosing(self._cache.reads.history(request)) as updates:
+                async for first in updates:
+                    return first.origin.block_time_us
+        return 0
+
+    async def _read(self, twin_id: str) -> Twin | None:
+        known = self._known.get(twin_id)
+        return known if isinstance(known, Twin) else await self._cache.twin(twin_id)
+
+    def _keep(self, twin: StandIn) -> StandIn | None:
+        if not (twin.bindings or self._read_along):  # an import may have millions
+            return None
+        self._twins[twin.id] = twin
+        return twin
+
+    async def _stand_in(
+        self, twin_id: str, model: str, rules: Iterable[RuleVersion], steps: int
+    ) -> StandIn:
+        twin = StandIn(twin_id, model, self._scene)
+        await self._bind(twin, rules, steps)
+        return twin
+
+    async def _bind(self, twin: StandIn, rules: Iterable[RuleVersion], steps: int) -> None:
+        distinct = {each.id: each for each in rules}.values()
+        # The ledger runs a model's rules before the twin's own.
+        ordered = sorted(distinct, key=lambda each: (bool(each.definition.twin_id), each.name))
+        bindings = [Binding(it.id, self._definition(it)) for it in ordered if it.kind != "require"]
+        twin.rebind(bindings)
+        for each in bindings if steps else ():
+            for action in (it for it in each.definition.actions if it.kind is ActionKind.CREATE):
+                child = await self._new("", action.name, each.rule_id.partition("/")[0], steps - 1)
+                if child.bindings:
+                    child.targets[action.relationship].append(twin)
+                    twin.offspring[action.name] = child
+
+    async def _hidden(self, rules: Iterable[RuleVersion]) -> StandIn:
+        twin = await self._stand_in("", "", rules, 0)
+        twin.begin(None)
+        return twin
+
+    def _possible(self, twin_id: str = "") -> list[RuleVersion]:
+        rules = [*self._cache.rules, *self._newly_accepted]
+        return [each for each in rules if not twin_id or each.definition.twin_id in ("", twin_id)]
+
+    async def _link(self, twin: StandIn, steps: int) -> None:
+        """Gives a twin those that its rules reach, and those whose rules read it."""
+        earlier = self._steps_left.get(twin.id)
+        if steps <= (earlier or 0):
+            return
+        self._steps_left[twin.id], twin.is_linked = steps, True
+        if earlier is None:
+            await self._link_targets(twin, twin.relationships, steps)
+            for name in self._used(twin) if twin.is_partial else ():
+                if not twin.targets[name]:
+                    twin.targets[name].append(await self._hidden(self._possible()))
+            twin.note_runs()
+        for target in [each for name in self._set_along(twin) for each in twin.targets[name]]:
+            await self._link_known(target, steps - 1)
+        if steps > 1 and self._read_along:  # a source needs a step to reach its targets
+            await self._link_sources(twin, steps)
+
+    async def _link_known(self, twin: StandIn, steps: int) -> None:
+        if self._twins.get(twin.id) is twin:
+            await self._link(twin, steps)
+
+    def _used(self, twin: StandIn) -> set[str]:
+        return {name for each in twin.bindings for name in each.definition.relationships}
+
+    def _set_along(self, twin: StandIn) -> list[str]:
+        """Returns the relationships whose targets it may change. No rule of the others matters."""
+        actions = (action for each in twin.bindings for action in each.definition.actions)
+        return [it.relationship for it in actions if it.kind is ActionKind.SET and it.relationship]
+
+    async def _link_targets(
+        self, twin: StandIn, relationships: Iterable[tuple[str, str]], steps: int
+    ) -> None:
+        used, set_along = self._used(twin), self._set_along(twin)
+        for name, target_id in (each for each in relationships if each[0] in used):
+            count = len(twin.targets[name])
+            if count > _TARGETS_MAX or any(each.id == target_id for each in twin.targets[name]):
+                continue
+            if count == _TARGETS_MAX:
+                target = await self._hidden(self._possible())
+            else:
+                target = await self._existing(target_id) or self._bare_targets.setdefault(
+                    target_id, StandIn(target_id, "", self._scene)
+                )
+            twin.targets[name].append(target)
+            target.sources.append(twin)
+            if name in set_along:
+                await self._link_known(target, steps - 1)
+
+    async def _link_sources(self, twin: StandIn, steps: int) -> None:
+        writer = await twin_rules.for_writer(self._session, twin.id)
+        unseen = self._possible() if writer.has_more else writer.reading
+        if not twin.is_hidden:
+            request = twin_requests.trace(
+                twin.id, Direction.UPSTREAM, 1, sorted(self._read_along), MAX_TWINS
+            )
+            trace = await self._cache.reads.trace(request, None)
+            unseen = self._possible() if len(trace.twins) == MAX_TWINS else unseen
+            for each in (it for it in trace.twins if it.id != twin.id and not it.retired):
+                if source := await self._existing(each.id):
+                    await self._link(source, steps - 1)
+        if unseen and not any(not each.id for each in twin.sources):
+            source = await self._hidden(unseen)
+            for name in self._read_along:
+                source.targets[name].append(twin)
+            source.note_runs()
+            twin.sources.append(source)
+
+    def _definition(self, rule: RuleVersion) -> Definition:
+        if rule.id not in self._definitions:
+            self._definitions[rule.id] = read_definition(rule.definition)
+        return self._definitions[rule.id]
+
+
+def _newest(old: Leaves, new: Leaves) -> Leaves:
+    return {**old, **{key: it for key, it in new.items() if it.time_us >= old.get(key, it).time_us}}

@@ -1,0 +1,183 @@
+"""Stops a write whose old samples would make a rule send a command or set a desired value."""
+
+import asyncio
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import chain
+from typing import TYPE_CHECKING, Final
+
+from twinledger.client.connection.attempts import Deadline
+from twinledger.client.connection.failures import RETRYABLE
+from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import warn
+from twinledger.client.operations import Operation
+from twinledger.client.plans.consequences.cache import RuleCache
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.twins import TwinSummary
+from twinledger.client.sending.consent import OLD_US, current_consent
+from twinledger.ledger.deferred import deferred
+from twinledger.ledger.errors import LedgerError
+
+if TYPE_CHECKING:
+    from twinledger.client.plans.rehearsing import casting, stand_in, tally
+    from twinledger.client.plans.rehearsing import rehearsal as rehearsal_module
+    from twinledger.client.records import rules as rule_records
+    from twinledger.twins.rules import expressions, well_formed
+else:
+    rule_records = deferred("twinledger.client.records.rules")
+    casting = deferred("twinledger.client.plans.rehearsing.casting")
+    rehearsal_module = deferred("twinledger.client.plans.rehearsing.rehearsal")
+    stand_in = deferred("twinledger.client.plans.rehearsing.stand_in")
+    tally = deferred("twinledger.client.plans.rehearsing.tally")
+    expressions = deferred("twinledger.twins.rules.expressions")
+    well_formed = deferred("twinledger.twins.rules.well_formed")
+
+_RULES_AGE_SECONDS: Final = 1.0
+"""For so long, a stream of old samples is compared with the rules that were read last."""
+_PAUSE_SECONDS: Final = 0.2
+
+
+class HistoryGuard:
+    """Checks the writes of one client. A write of recent samples costs no read."""
+
+    def __init__(
+        self, session: Session, reads: Reads, cache: RuleCache, resolve: "casting.Resolve"
+    ) -> None:
+        self._session = session
+        self._reads = reads
+        self._cache = cache
+        self._resolve = resolve
+        self._commanding: tuple[Sequence[rule_records.RuleRecord], bool] = (), False
+        """The rules that were examined last, and whether one of them commands."""
+        self._read: set[str] = set()
+        """The paths that they read, of any twin."""
+
+    async def check(
+        self,
+        transactions: Sequence[Sequence[Operation]],
+        seconds: float | None,
+        *,
+        dry_run: bool = False,
+        member: str = "",
+    ) -> None:
+        """Raises OLD_SAMPLES_WOULD_COMMAND unless the call allows it; a dry run only warns."""
+        old_before_us = self._session.time.now_us - OLD_US
+        stop(await self._harm(transactions, old_before_us, seconds, member), dry_run=dry_run)
+
+    async def refusals(
+        self, transactions: Sequence[Sequence[Operation]], old_before_us: int, seconds: float | None
+    ) -> dict[str, LedgerError]:
+        """Returns the error of each twin for whose samples `check` would raise."""
+        harm = await self._harm(transactions, old_before_us, seconds)
+        return {it: error for each in harm if (error := tally.refusal([each])) for it in each.twins}
+
+    async def firings(
+        self, transactions: Iterable[Sequence[Operation]], known: Mapping[str, TwinSummary]
+    ) -> "tuple[rule_records.RuleFirings, ...]":
+        """Returns what each rule would do. Without rules, no transaction is built."""
+        await self._cache.refresh(0.0)
+        if not self._cache.has_unlisted and all(it.kind == "require" for it in self._cache.rules):
+            return ()
+        return await _through(self._begin(self._session.time.now_us - OLD_US, known), transactions)
+
+    async def begin(self, *, accepts_rules: bool) -> "rehearsal_module.Rehearsal | None":
+        """Begins the rehearsal of a write that comes in parts; None if nothing could stop it."""
+        if current_consent().allow_commands or not (await self.may_command(0.0) or accepts_rules):
+            return None
+        return self._begin(self._session.time.now_us - OLD_US, {})
+
+    def actions(self, rule_id: str) -> tuple[str, ...]:
+        """Returns what a rule does when it fires; nothing if it was not among those read last."""
+        rules = (
+            well_formed.read_definition(it.definition)
+            for it in self._cache.rules
+            if it.id == rule_id
+        )
+        return tuple(action for each in rules for action in tally.actions_of(each))
+
+    async def may_command(self, age_seconds: float) -> bool:
+        """Returns whether any rule may command a machine, by rules read at most so long ago."""
+        await self._cache.refresh(age_seconds)
+        rules = self._cache.rules
+        if self._commanding[0] is not rules:
+            definitions = [well_formed.read_definition(each.definition) for each in rules]
+            paths = {path for each in definitions for path in (*each.paths, *each.watched_paths)}
+            related = (
+                expressions.related_path(each)[1]
+                for each in paths
+                if each.startswith(expressions.RELATED)
+            )
+            self._read = {*expressions.own_paths(paths), *related}
+            self._commanding = rules, any(map(tally.is_commanding, definitions))
+        return self._commanding[1] or self._cache.has_unlisted
+
+    async def _harm(
+        self,
+        transactions: Sequence[Sequence[Operation]],
+        old_before_us: int,
+        seconds: float | None,
+        member: str = "",
+    ) -> "Sequence[rule_records.RuleFirings]":
+        """Rehearses, and waits for the ledger as long as a transaction of the call would."""
+        operations = chain.from_iterable(transactions)
+        old = {
+            stand_in.SERIES + name
+            for each in operations
+            for name in old_series(each, old_before_us)
+        }
+        if not old or current_consent().allow_commands:
+            return ()
+        deadline = Deadline(self._session.seconds(seconds))
+        while True:
+            try:
+                may_command = await self.may_command(_RULES_AGE_SECONDS)
+                is_seen = self._cache.has_unlisted or any(
+                    stand_in.is_read(it, self._read) for it in old
+                )
+                if any(map(has_acceptance, transactions)):
+                    await self._cache.refresh(0.0)
+                elif not (may_command and is_seen):
+                    return ()
+                return await _through(self._begin(old_before_us, {}, member), transactions)
+            except LedgerError as error:
+                if error.code not in RETRYABLE or deadline.remaining <= _PAUSE_SECONDS:
+                    raise
+            await asyncio.sleep(_PAUSE_SECONDS)
+
+    def _begin(
+        self, old_before_us: int, known: Mapping[str, TwinSummary], member: str = ""
+    ) -> "rehearsal_module.Rehearsal":
+        own = self._session.identity.member if self._session.identity else ""
+        scene = stand_in.Scene(self._session.time.now_us, old_before_us, member or own)
+        cast = casting.Cast(self._session, self._cache, self._resolve, scene, known)
+        return rehearsal_module.Rehearsal(self._session, self._reads, cast, scene)
+
+
+def stop(firings: "Sequence[rule_records.RuleFirings]", *, dry_run: bool) -> None:
+    """Raises if old samples would command a machine; a dry run only warns."""
+    if firings and (error := tally.refusal(firings)):
+        if not dry_run:
+            raise error
+        warn([f"This needs --allow-commands, because of its old samples: {error.detail}."])
+
+
+def has_acceptance(transaction: Iterable[Operation]) -> bool:
+    """Returns whether a transaction accepts a rule."""
+    return any(each.HasField("accept_rule") for each in transaction)
+
+
+def old_series(operation: Operation, old_before_us: int) -> list[str]:
+    """Returns the series that an operation corrects, or gives an old sample."""
+    kind = operation.WhichOneof("kind")
+    if kind == "record":
+        batches = operation.record.batches
+        return [it.series for it in batches if it.times_us and it.times_us[0] < old_before_us]
+    return [operation.correct_samples.series] if kind == "correct_samples" else []
+
+
+async def _through(
+    rehearsal: "rehearsal_module.Rehearsal", transactions: Iterable[Sequence[Operation]]
+) -> "tuple[rule_records.RuleFirings, ...]":
+    for operations in transactions:
+        await rehearsal.take(operations)
+        await asyncio.sleep(0)  # Ctrl-C arrives through the event loop
+    return rehearsal.firings()

@@ -1,0 +1,196 @@
+"""Takes the transactions of one write through the stand-ins of its twins."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from typing import Any, Final
+
+from twinledger.client.connection.session import Session
+from twinledger.client.operations import Operation
+from twinledger.client.plans.rehearsing import tally, turns
+from twinledger.client.plans.rehearsing.casting import Cast
+from twinledger.client.plans.rehearsing.stand_in import (
+    HIDDEN,
+    SERIES,
+    Leaf,
+    Scene,
+    StandIn,
+    pass_deadlines,
+)
+from twinledger.client.reading.series.recorded_samples import read_samples
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.rules import RuleFirings
+from twinledger.client.records.twins import sample_changes
+from twinledger.client.wire import from_message
+from twinledger.inputs.fitting import ResolvedModel, enum_values
+from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.limits import HOUR_US
+from twinledger.ledger.names import Section
+from twinledger.ledger.receipt import EventKind
+from twinledger.twins.change import Detail
+from twinledger.twins.operations.exposure import path_of
+from twinledger.twins.rules.evaluating import MISSING
+from twinledger.twins.rules.moments import NO_TIME
+from twinledger.v1.operation_pb2 import PropertyChange
+from twinledger.v1.telemetry_pb2 import CorrectSamples
+
+_WIDENING: Final = 16
+_NO_SAMPLE: Final = Leaf(MISSING, NO_TIME)
+_KINDS: Final = ("create_twin", "update_twin", "migrate_twin", "record", "correct_samples")
+
+
+class Rehearsal:
+    """One write of one member."""
+
+    def __init__(self, session: Session, reads: Reads, cast: Cast, scene: Scene) -> None:
+        self._session, self._reads, self._cast, self._scene = session, reads, cast, scene
+        self._unfinished: dict[str, StandIn] = {}
+
+    async def take(self, operations: Sequence[Operation]) -> None:
+        """Takes the next transaction."""
+        await self._note_definitions(operations)
+        by_twin, links = defaultdict[str, list[Operation]](list), []
+        for each in operations:
+            if (kind := each.WhichOneof("kind")) in _KINDS:
+                by_twin[getattr(each, kind).twin_id].append(each)
+            elif kind in ("relate", "unrelate"):
+                note = self._cast.relate if kind == "relate" else self._cast.unrelate
+                links.append((note, getattr(each, kind)))
+        for twin_id, own in by_twin.items():
+            models = (each.migrate_twin.model or each.create_twin.model for each in reversed(own))
+            model, is_new = next(filter(None, models), None), own[0].HasField("create_twin")
+            await self._cast.written(twin_id, model, is_new=is_new)
+        for sale in (each.transfer_twin for each in operations if each.HasField("transfer_twin")):
+            await self._cast.rebind(sale.twin_id, owner=sale.new_owner)
+        for note, link in links:
+            await note(link.source_id, link.name, link.target_id)
+        for twin_id, own in by_twin.items():
+            if twin := await self._cast.written(twin_id, None, is_new=False):
+                await self._write(twin, own)
+                self._unfinished[twin.id] = twin
+            else:
+                for each in own:
+                    is_partial = each.HasField("correct_samples") or bool(_changes(each))
+                    self._cast.pass_over(twin_id, _last_samples(each), is_partial=is_partial)
+
+    async def _note_definitions(self, operations: Iterable[Operation]) -> None:
+        for each in operations:
+            match each.WhichOneof("kind"):
+                case "register_model":
+                    self._cast.add_model(each.register_model.model)
+                case "add_rule":
+                    self._cast.add_rule(each.add_rule)
+                case "accept_rule":
+                    await self._cast.accept_rule(each.accept_rule)
+
+    def firings(self) -> tuple[RuleFirings, ...]:
+        """Returns what each rule would do if the write ended here."""
+        twins, self._unfinished = [*self._unfinished.values()], {}
+        for twin in twins:
+            self._scene.written = twin.id
+            twin.finish()
+        pass_deadlines(self._scene)
+        for twin in twins:
+            targets = (each for listed in twin.targets.values() for each in listed)
+            for each in (twin, *twin.sources, *targets):
+                each.excuse()
+        return tally.by_rule(self._scene.fired.values())
+
+    async def _write(self, twin: StandIn, operations: Sequence[Operation]) -> None:
+        leaves, details = dict[str, Leaf](), list[Detail]()
+        model = await self._cast.model(twin.model)
+
+        def latest(key: str) -> Leaf:
+            return leaves.get(key) or twin.leaves.get(key, _NO_SAMPLE)
+
+        for each in operations:
+            if each.HasField("migrate_twin"):  # its new rules meet what the write has left
+                leaves = {**twin.migrated(each.migrate_twin.properties), **leaves}
+            for change in _changes(each):
+                key, value = path_of(change), MISSING if change.delete else HIDDEN
+                if change.HasField("set"):
+                    (value,) = _stored(model, key, [from_message(change.set)], latest(key))
+                leaves[key] = Leaf(value, self._scene.now_us)
+            for batch in each.record.batches:
+                key, times_us = SERIES + batch.series, batch.times_us[:]
+                values = batch.doubles[:] or batch.ints[:] or [*map(from_message, batch.values)]
+                if times_us and len(values) == len(times_us):  # else the ledger refuses it
+                    values = _stored(model, key, values, latest(key))
+                    kind = EventKind.SAMPLES_RECORDED
+                    details.append(Detail(0, kind, twin.id, key, times_us, values))
+                    if times_us[-1] >= latest(key).time_us:
+                        leaves[key] = Leaf(values[-1], times_us[-1])
+            if each.HasField("correct_samples"):
+                key = SERIES + each.correct_samples.series
+                detail, new = await self._correct(each.correct_samples, model, latest(key))
+                details.append(detail)
+                leaves |= {key: new} if new else {}
+        turns.take(twin, leaves, details)
+
+    async def _correct(
+        self, correction: CorrectSamples, model: ResolvedModel | None, latest: Leaf
+    ) -> tuple[Detail, Leaf | None]:
+        """Returns the detail of a correction, and its series' new latest sample, if it has one."""
+        key, twin_id, new = SERIES + correction.series, correction.twin_id, None
+        times_us, values = list[int](), list[Any]()
+        for change in sorted(sample_changes(correction), key=lambda each: each.time_us):
+            is_latest = Leaf(change.old, change.time_us) == latest
+            if not change.withdrawn:
+                times_us.append(change.time_us)
+                values += _stored(model, key, [change.new], Leaf(change.old, change.time_us))
+                new = Leaf(values[-1], change.time_us) if is_latest else new
+            elif is_latest:
+                new = await self._latest_left(twin_id, correction, latest.time_us)
+        return Detail(0, EventKind.SAMPLES_CORRECTED, twin_id, key, times_us, values), new
+
+    async def _latest_left(self, twin_id: str, correction: CorrectSamples, end_us: int) -> Leaf:
+        """Returns the latest sample after a correction that withdraws the present one."""
+        span_us = HOUR_US
+        with suppress_codes(Code.PRUNED, Code.ACCESS_DENIED):
+            while True:
+                start = Timestamp(max(end_us - span_us, 0))
+                query = twin_id, correction.series, start, Timestamp(end_us + 1)
+                samples = [*await read_samples(self._session, self._reads, *query)]
+                for change in sample_changes(correction):
+                    if (sample := (change.time_us, change.old)) in samples:
+                        index, new = samples.index(sample), (change.time_us, change.new)
+                        samples[index : index + 1] = [] if change.withdrawn else [new]
+                if samples:
+                    time_us, value = max(reversed(samples), key=lambda it: it[0])
+                    return Leaf(value, time_us)
+                if span_us >= end_us:
+                    return Leaf(MISSING, end_us)
+                span_us *= _WIDENING
+        return Leaf(HIDDEN, 0)
+
+
+def _changes(operation: Operation) -> list[PropertyChange]:
+    carriers = operation.create_twin, operation.update_twin, operation.migrate_twin
+    return [it for each in carriers for it in each.changes]
+
+
+def _last_samples(operation: Operation) -> dict[str, Leaf]:
+    return {
+        SERIES + it.series: Leaf(value, time_us)
+        for it in operation.record.batches
+        for time_us in it.times_us[-1:]
+        for value in it.doubles[-1:] or it.ints[-1:] or map(from_message, it.values[-1:])
+    }
+
+
+def _stored(model: ResolvedModel | None, key: str, values: list[Any], previous: Leaf) -> list[Any]:
+    """Returns values as the ledger stores them: as their model or their predecessor makes them."""
+    top, _, path = key.partition("/")
+    if model is None:
+        is_double = type(previous.value) is float
+        return [float(it) if is_double and type(it) is int else it for it in values]
+    with suppress(LedgerError):  # the ledger rejects them
+        compiled, is_series = model.compiled, key.startswith(SERIES)
+        kind = (
+            compiled.series_type(path) if is_series else compiled.property_type(Section(top), path)
+        )
+        with suppress(LedgerError):
+            return [*map(kind.conform, values)]
+        return [kind.conform(enum_values(each, model.parts, path)) for each in values]
+    return values

@@ -1,0 +1,69 @@
+"""Adds up the firings of a rehearsal by rule, and words the refusal of old samples."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+from twinledger.client.plans.rehearsing.stand_in import Binding
+from twinledger.client.reading.best_effort import some
+from twinledger.client.records.rules import RuleFirings
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import printable
+from twinledger.proofs.wording.phrases import listing, plural
+from twinledger.twins.rules.definitions import ActionKind, Definition
+
+_DESIRED: Final = "desired/"
+_NAMED_MAX: Final = 3
+
+
+def is_commanding(rule: Definition) -> bool:
+    """Returns whether a rule sends a command, or sets a desired value of an existing twin."""
+    sets = (it for it in rule.actions if it.kind is ActionKind.SET)
+    paths = [rule.path, *(path for each in sets for path, _ in each.assignments)]
+    sends = any(each.kind is ActionKind.SEND for each in rule.actions)
+    return sends or any(each.startswith(_DESIRED) for each in paths)
+
+
+def actions_of(rule: Definition) -> Iterator[str]:
+    """Yields what a rule does when it fires, such as `sends stop`."""
+    if rule.path:
+        yield f"sets {rule.path}"
+    for action in rule.actions:
+        target = f" on {action.relationship}" if action.relationship else ""
+        match action.kind:
+            case ActionKind.SET:
+                yield f"sets {listing(path for path, _ in action.assignments)}{target}"
+            case ActionKind.SEND:
+                yield f"sends {action.name}{target}"
+            case ActionKind.CREATE:
+                yield f"creates a twin of the model {action.name}"
+            case ActionKind.RAISE:
+                yield f"raises {action.name}"
+
+
+def by_rule(bindings: Iterable[Binding]) -> tuple[RuleFirings, ...]:
+    """Returns the totals of some twins' rules, in the order of the rules' names."""
+    grouped: dict[str, list[Binding]] = {}
+    for each in bindings:
+        if each.count or each.old_causes:
+            grouped.setdefault(each.rule_id, []).append(each)
+    totals = []
+    for rule_id, group in sorted(grouped.items()):
+        rule, count = group[0].definition, sum(each.count for each in group)
+        causes = [it for each in group for it in each.old_causes] if is_commanding(rule) else []
+        twins = tuple(dict.fromkeys(causes))
+        totals.append(RuleFirings(rule_id, count, tuple(actions_of(rule)), len(causes), twins))
+    return tuple(totals)
+
+
+def refusal(firings: Sequence[RuleFirings]) -> LedgerError | None:
+    """Returns the error for a write whose old samples would command a machine, if they would."""
+    harmful = [each for each in firings if each.old_commands]
+    sentences = [
+        f"the rule {it.rule} {'would' if it.count >= it.old_commands else 'may'} fire"
+        f" {plural(it.old_commands, 'time')} for {some(it.twins)}, and it {listing(it.actions)}"
+        for it in harmful[:_NAMED_MAX]
+    ]
+    if more := harmful[_NAMED_MAX:]:
+        sentences.append(f"likewise {plural(len(more), 'more rule')}")
+    detail = printable("; ".join(sentences)).replace("`", "'")
+    return LedgerError(Code.OLD_SAMPLES_WOULD_COMMAND, detail) if harmful else None

@@ -1,0 +1,124 @@
+"""Takes one transaction through a stand-in, whose `when` rules the ledger's own code decides."""
+
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from twinledger.client.plans.rehearsing.stand_in import (
+    UNREADABLE,
+    Binding,
+    Effect,
+    Firing,
+    Leaf,
+    Leaves,
+    StandIn,
+    apply,
+    changed,
+    is_read,
+    is_silent,
+)
+from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.twins.change import Detail
+from twinledger.twins.rules.deciding import Read, dead_time_is_over, is_true
+from twinledger.twins.rules.definitions import Second
+from twinledger.twins.rules.evaluating import MISSING, EvaluationError
+from twinledger.twins.rules.expressions import own_paths
+from twinledger.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
+from twinledger.twins.rules.progress import Watch
+from twinledger.twins.rules.watching import Watcher
+
+
+def take(twin: StandIn, changes: Leaves, details: Sequence[Detail]) -> None:
+    """Takes a transaction's new properties and latest samples, and all of its samples."""
+    twin.scene.written, effects = twin.id, list[Effect]()
+    before = twin.change(changes)
+    for detail in (each for each in details if each.times_us):
+        twin.heard_us[detail.name] = max(twin.heard_us.get(detail.name, 0), detail.times_us[-1])
+    written = {*changed(before, twin.leaves), *(each.name for each in details)}
+    for each in twin.whens():
+        paths = own_paths(each.definition.expression.paths)
+        is_due = not twin.exists or any(is_read(key, paths) for key in written)
+        if is_due and not is_silent(each.definition):
+            with suppress_codes(Code.RULE_TOO_COSTLY):  # the ledger fires nothing then
+                effects += _Turn(twin, each, before, details).take()
+    twin.exists = True
+    twin.follow(before, is_effect=False)
+    apply(effects)
+
+
+@dataclass(slots=True)
+class _Turn:
+    """One `when` after one transaction: the `Subject` of its `Watcher`."""
+
+    twin: StandIn
+    binding: Binding
+    before: Leaves
+    details: Sequence[Detail]
+    effects: list[Effect] = field(default_factory=list)
+    latest_us: int = NO_TIME
+    is_corrected: bool = False
+
+    def take(self) -> list[Effect]:
+        twin, second = self.twin, self.binding.definition.second
+        error = self._take_first() if second is None else self._take_second(second)
+        if error is not None and error.reason == UNREADABLE:
+            times_us = [each.times_us[0] for each in self.details if each.times_us]
+            firing = Firing(min(times_us or self._changed_us()), is_certain=False)
+            read = at_rest(twin.reader(twin.leaves), twin.scene.budget)
+            self.effects += twin.act(self.binding, firing, read)
+        return self.effects
+
+    def _changed_us(self) -> list[int]:
+        paths = self.binding.definition.expression.paths
+        return self.twin.changed_us(paths, self.before) or [self.twin.scene.now_us]
+
+    def _take_first(self) -> EvaluationError | None:
+        twin, rule, watch = self.twin, self.binding.definition, self.binding.watch
+        read, times_us = twin.reader(twin.leaves), self._changed_us()
+        try:
+            if not is_true(rule.expression, read, twin.scene.now_us, twin.scene.budget):
+                return None
+        except EvaluationError as error:
+            return error
+        was_true = twin.exists and twin.holds(self.binding, self.before)
+        if not was_true and dead_time_is_over(rule.dead_time_us, watch.fired_us, max(times_us)):
+            watch.fired_us = max(times_us)
+            self.fire(min(times_us), read)
+        return None
+
+    def _take_second(self, second: Second) -> EvaluationError | None:
+        twin, scene, batches = self.twin, self.twin.scene, defaultdict[str, list[Detail]](list)
+        for each in self.details:
+            batches[each.name].append(each)
+        arrivals, absent = dict[str, Arrivals](), Leaf(MISSING, NO_TIME)
+        for key, listed in batches.items():
+            earlier = self.before.get(key, absent)
+            arrivals[key] = Arrivals(listed, earlier.time_us, twin.leaves.get(key, absent).time_us)
+            arrivals[key].latest = earlier.value
+        moments = Moments(twin.reader(twin.leaves), twin.reader(self.before), scene.budget)
+        moments.add(second, arrivals)
+        self.latest_us, self.is_corrected = moments.latest_us, moments.is_corrected
+        watcher = Watcher(self.binding.definition, second, self, scene.now_us, scene.budget)
+        watcher.watch(moments)
+        return watcher.error
+
+    def load_watch(self) -> Watch:
+        return self.binding.watch
+
+    def past(self) -> Read | None:
+        twin = self.twin
+        return at_rest(twin.reader(self.before), twin.scene.budget) if twin.exists else None
+
+    def change_us(self) -> int | None:
+        paths = self.binding.definition.expression.paths
+        return min(self.twin.changed_us(paths, self.before), default=None)
+
+    def written_us(self, is_past: bool) -> int:  # noqa: ARG002 - no rule of silence takes a turn
+        return 0
+
+    def hold_back(self, time_us: int) -> None:
+        """Does nothing: a firing in the dead time leaves no trace."""
+
+    def fire(self, time_us: int, read: Read) -> None:
+        firing = Firing(time_us, time_us < self.latest_us, self.is_corrected)
+        self.effects += self.twin.act(self.binding, firing, read)

@@ -1,0 +1,187 @@
+"""Finds a property that is older than the value it replaces, and a sample whose time is taken.
+
+A fresh time is compared only with what this connection has written. For an old one the twin is
+read. A warning needs no proof, so reads are one node's word, and one that fails stops nothing.
+"""
+
+import asyncio
+import math
+import time
+from collections import deque
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+from twinledger.client.connection.session import Session
+from twinledger.client.operations import Operation
+from twinledger.client.plans.times import (
+    BOTH_COUNT,
+    SERIES,
+    TwinKey,
+    guarded_parts,
+    replaced_times,
+    stated_times,
+    subject,
+    time_warning,
+)
+from twinledger.client.reading import twin_requests
+from twinledger.client.reading.best_effort import best_effort
+from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.client.records.twins import Twin
+from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.deferred import deferred
+from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.ledger.limits import HOUR_US, SECOND_US
+from twinledger.ledger.untrusted import printable
+
+if TYPE_CHECKING:
+    from twinledger.client.reading.series import recorded_samples
+else:
+    recorded_samples = deferred("twinledger.client.reading.series.recorded_samples")
+
+THOROUGH_READS: Final = 16
+"""Until a connection has read so many twins, it is taken for a person's and not for a stream: a
+time is then old after a second, and no earlier read is trusted."""
+_FRESH_US: Final = 60 * SECOND_US
+_TRUST_SECONDS: Final = 60.0
+"""How long after a read a stream assumes that nobody else writes the same part."""
+
+_TWINS_AT_ONCE: Final = 32
+_PARTS_MAX: Final = 50_000
+_RECENT_MAX: Final = 8
+_COMPARED_MAX: Final = 200_000
+"""The most recorded samples that are fetched for comparisons within `_TRUST_SECONDS`."""
+
+
+@dataclass(slots=True)
+class _Known:
+    """What a connection knows of a series or a property.
+
+    Attributes:
+        recent_us: The time of the property, or of the last samples that were sent.
+        latest_us: The latest time of the series.
+        read_at: When it was last read, by the monotonic clock.
+    """
+
+    recent_us: Sequence[int] = ()
+    latest_us: int = -1
+    read_at: float = -math.inf
+
+
+class TimeChecks:
+    """Checks the times in one connection's writes, with a bounded memory of the earlier ones."""
+
+    def __init__(self, session: Session) -> None:
+        self._session = session
+        self._reads = PlainReads(session)
+        self._known: dict[TwinKey, _Known] = {}
+        self._read_count = 0
+        self._compared_count, self._compared_since = 0, -math.inf
+
+    async def warnings(
+        self, operations: Sequence[Operation], seconds: float | None, *, dry_run: bool = False
+    ) -> dict[TwinKey, str]:
+        """Returns the warnings for a write, and remembers it unless it is a dry run."""
+        if not (times := stated_times(operations)):
+            return {}
+        if len(self._known) > _PARTS_MAX:
+            self._known.clear()
+        created = {each.create_twin.twin_id for each in operations}
+        guarded = guarded_parts(operations)
+        texts: dict[TwinKey, str | None] = {}
+        unsure: dict[str, dict[TwinKey, list[int]]] = {}
+        for part, times_us in times.items():
+            known = self._known.setdefault(part, _Known())
+            texts[part] = time_warning(part, times_us, () if part in guarded else known.recent_us)
+            if part[0] not in created and part not in guarded and self._needs_read(known, times_us):
+                unsure.setdefault(part[0], {})[part] = times_us
+                if not dry_run:
+                    known.read_at = time.monotonic()  # also if it fails, or a stream would crawl
+            if dry_run:
+                continue
+            if part[1].startswith(SERIES):
+                known.recent_us = [*known.recent_us, *times_us[-_RECENT_MAX:]][-_RECENT_MAX:]
+                known.latest_us = max(known.latest_us, *times_us)
+            else:
+                known.recent_us = times_us[-1:]
+        if unsure:
+            await self._compare_all(unsure, texts, seconds)
+        return {part: printable(text) for part, text in texts.items() if text}
+
+    def forget(self, operations: Iterable[Operation]) -> None:
+        """Forgets a write that failed, so that its repetition causes no warning."""
+        for part in stated_times(operations):
+            self._known.pop(part, None)
+
+    def _needs_read(self, known: _Known, times_us: Sequence[int]) -> bool:
+        now_us, earliest_us = self._session.time.now_us, min(times_us)
+        age_us, is_behind = now_us - earliest_us, earliest_us <= known.latest_us
+        if self._read_count < THOROUGH_READS:
+            return is_behind or age_us > SECOND_US
+        is_live = times_us[-1] > now_us - _FRESH_US and known.latest_us >= 0  # a long batch
+        is_trusted = is_live or time.monotonic() - known.read_at < _TRUST_SECONDS
+        return age_us > _FRESH_US and (is_behind or not is_trusted)
+
+    async def _compare_all(
+        self,
+        unsure: Mapping[str, Mapping[TwinKey, list[int]]],
+        texts: dict[TwinKey, str | None],
+        seconds: float | None,
+    ) -> None:
+        """Adds to `texts` what the ledger shows, as far as it answers in time."""
+        waiting = deque(unsure)
+        self._read_count += len(unsure)
+
+        async def read() -> None:
+            async with best_effort(self._session, seconds):
+                while waiting:
+                    twin_id = waiting.popleft()
+                    with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED, Code.BAD_TWIN_ID):
+                        twin = await self._reads.twin(twin_id, None)
+                        for part, times_us in unsure[twin_id].items():
+                            await self._compare(twin, part, times_us, texts)
+
+        await asyncio.gather(*(read() for _ in range(min(len(unsure), _TWINS_AT_ONCE))))
+
+    async def _compare(
+        self, twin: Twin, part: TwinKey, times_us: list[int], texts: dict[TwinKey, str | None]
+    ) -> None:
+        by_memory = texts[part]
+        if not part[1].startswith(SERIES):
+            replaced_us = replaced_times(part[1], _value_times(twin))
+            texts[part] = time_warning(part, times_us, replaced_us) or by_memory
+        for series in (each for each in twin.series if SERIES + each.name == part[1]):
+            known = self._known.setdefault(part, _Known())
+            known.latest_us = max(known.latest_us, series.latest_us)
+            if inside := [t for t in times_us if series.earliest_us <= t <= series.latest_us]:
+                texts[part] = by_memory or (  # this stays if the read fails
+                    f"{subject(part)} already has samples in this period, which could not be"
+                    f" compared with the new ones. {BOTH_COUNT}"
+                )
+                if (recorded_us := await self._recorded(twin.id, series.name, inside)) is not None:
+                    texts[part] = time_warning(part, times_us, recorded_us) or by_memory
+
+    async def _recorded(self, twin_id: str, series: str, times_us: list[int]) -> list[int] | None:
+        """Returns the times of the samples in the span of some times; None if they are too many."""
+        first_us, last_us = min(times_us), max(times_us)
+        hours = first_us - first_us % HOUR_US, last_us - last_us % HOUR_US + HOUR_US
+        totals = await self._reads.totals(twin_requests.totals(twin_id, series, *hours), None)
+        if not (count := sum(each.count for each in totals)):
+            return []
+        if time.monotonic() - self._compared_since > _TRUST_SECONDS:
+            self._compared_count, self._compared_since = 0, time.monotonic()
+        if self._compared_count + count <= _COMPARED_MAX:
+            self._compared_count += count
+            with suppress_codes(Code.PRUNED):
+                bounds = Timestamp(first_us), Timestamp(last_us + 1)
+                samples = await recorded_samples.read_samples(
+                    self._session, self._reads, twin_id, series, *bounds
+                )
+                return samples.times_us
+        return None
+
+
+def _value_times(twin: Twin) -> list[tuple[str, int]]:
+    origins = [(f"{each.section}/{each.path}", each.origin) for each in twin.properties]
+    origins += [(each.path, each.origin) for each in twin.contents if not each.erased]
+    return [(path, origin.effective_time_us) for path, origin in origins]

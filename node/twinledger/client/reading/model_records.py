@@ -1,0 +1,40 @@
+"""Reads a model together with the models that it extends or has as components."""
+
+from collections.abc import Sequence
+from graphlib import TopologicalSorter
+
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.twins.models import ModelRecord, read_model
+
+
+async def resolve(
+    reads: Reads, model_id: str, timeout_seconds: float | None = None
+) -> dict[str, ModelRecord]:
+    """Does what `with_needed` does for one model, or raises MODEL_NOT_FOUND."""
+    records = await with_needed(reads, [names.model(model_id)], timeout_seconds)
+    if model_id not in records:
+        raise LedgerError(Code.MODEL_NOT_FOUND, model_id)
+    return records
+
+
+async def with_needed(
+    reads: Reads, model_ids: Sequence[str], timeout_seconds: float | None
+) -> dict[str, ModelRecord]:
+    """Returns the registered ones of some models with all that they need, the needed first."""
+    return await completed(reads, await reads.models(model_ids, timeout_seconds), timeout_seconds)
+
+
+async def completed(
+    reads: Reads, records: dict[str, ModelRecord], timeout_seconds: float | None
+) -> dict[str, ModelRecord]:
+    """Returns models together with all that they need, the needed first."""
+    needs: dict[str, tuple[str, ...]] = {}
+    while unread := [each for each in records if each not in needs]:
+        needs |= {each: read_model(records[each].model).needs for each in unread}
+        wanted = sorted({need for each in unread for need in needs[each]} - records.keys())
+        records |= await reads.models(wanted, timeout_seconds)
+        if absent := [each for each in wanted if each not in records]:
+            raise LedgerError(Code.ANSWER_UNPROVEN, f"the model {absent[0]} was withheld")
+    return {each: records[each] for each in TopologicalSorter(needs).static_order()}
