@@ -4,7 +4,7 @@ import time
 from typing import Final
 
 from twinledger.client import Ledger, PropertyValue
-from twinledger.dtdl.conversion import SAME, conversion
+from twinledger.inputs.units import SAME, conversion
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
 from twinledger.twins.models.describing import Part, parts_by_path, unit_at

@@ -1,19 +1,41 @@
-"""The types that a model gives to the properties of its relationships. It is pure."""
+"""Fits a value to a model: gives it the type and the unit that the ledger stores at its path.
+
+A value that fits stays as it is. Any other gets the form that means the same, if there is one:
+an enum's value for its name, an integer for 3.0, RFC 3339 for another time with a zone. Only a
+value that was read from untyped text may change its kind, since that kind was a guess.
+"""
 
 from collections.abc import Mapping, Sequence
-from enum import Enum
+from enum import StrEnum
+from functools import lru_cache
+from typing import TYPE_CHECKING, Final
 
 from twinledger.inputs.times import rfc_3339
-from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.ledger.deferred import deferred
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.ledger.names import Section
+from twinledger.ledger.untrusted import printable
 from twinledger.ledger.values import from_wire
 from twinledger.twins.models import CompiledModel, ModelRecord, ValueType, compile_model, read_model
 from twinledger.twins.models.definition import relationship_lines
 from twinledger.twins.models.describing import Part, part_at, parts_by_path
 from twinledger.twins.models.standard import STANDARD
 from twinledger.twins.models.table import Table, escaped, look_up, table_of
-from twinledger.v1 import model_pb2
+from twinledger.v1.model_pb2 import ComplexSchema, Quantity, Schema
+
+if TYPE_CHECKING:
+    from twinledger.inputs import numbers, units, values
+else:
+    numbers = deferred("twinledger.inputs.numbers")
+    units = deferred("twinledger.inputs.units")
+    values = deferred("twinledger.inputs.values")
+
+NUMERIC: Final = ("double", "float", "integer", "long")
+_EXACT_MAX: Final = 2**53
+"""A larger double may be whole only because it was rounded."""
+_PATHS_KEPT: Final = 1024
 
 
 class RelationshipTypes:
@@ -36,7 +58,7 @@ class RelationshipTypes:
         return ValueType(self._model, path, text)
 
 
-class Slot(Enum):
+class Slot(StrEnum):
     """The places in a model that take a value."""
 
     REPORTED = "reported"
@@ -55,6 +77,8 @@ class ResolvedModel:
         self.parts = parts
         self.compiled = compiled
         self._relationships = RelationshipTypes(compiled, parts)
+        self.type_of = lru_cache(_PATHS_KEPT)(self._type_of)
+        self.unit_of = lru_cache(_PATHS_KEPT)(self._unit_of)
 
     @classmethod
     def of(cls, model_id: str, records: Mapping[str, ModelRecord]) -> "ResolvedModel":
@@ -64,7 +88,7 @@ class ResolvedModel:
             compiled[key] = compile_model(read_model(record.model), compiled.get)
         return cls(parts_by_path(model_id, records), compiled[model_id])
 
-    def type_of(self, slot: Slot, path: str) -> ValueType | None:
+    def _type_of(self, slot: Slot, path: str) -> ValueType | None:
         """Returns the type at a path, or raises MODEL_VIOLATION. A command may have none."""
         match slot:
             case Slot.SERIES:
@@ -77,48 +101,112 @@ class ResolvedModel:
                 return self._relationships.type_of(*path.split("/", 1))
         return self.compiled.property_type(Section(slot.value), path)
 
-    def fit(self, slot: Slot, path: str, value: CanonicalValue) -> CanonicalValue:
-        """Returns a value as the ledger stores it at a path, or raises MODEL_VIOLATION."""
+    def _unit_of(self, slot: Slot, path: str) -> str:
+        """Returns the unit at a path; empty if it has none."""
+        return printable(_declared(self.parts, slot, path)[0].unit, 64)
+
+    def fit(
+        self, slot: Slot, path: str, value: CanonicalValue, *, unit: str = "", text: str = ""
+    ) -> CanonicalValue:
+        """Returns a value as the ledger stores it at a path.
+
+        Args:
+            slot: The kind of path.
+            path: The path.
+            value: The value.
+            unit: The unit that its source states. It is converted if the model has one too.
+            text: The untyped text that it was read from, such as an argument or a cell.
+
+        Raises:
+            LedgerError: MODEL_VIOLATION or UNIT_MISMATCH.
+        """
         if (value_type := self.type_of(slot, path)) is None:
             return value
-        named = enum_values(value, self.parts, path, is_answer=slot is Slot.RESPONSE)
-        return value_type.conform(named)
+        if text and value == text and value_type.text in NUMERIC:
+            value, own_unit = _measure(text, takes_unit=bool(self.unit_of(slot, path)))
+            unit = own_unit or unit
+        if unit:
+            value = units.converted(value, unit, self.unit_of(slot, path))
+        try:
+            return value_type.conform(value)
+        except LedgerError:
+            quantity, schemas = _declared(self.parts, slot, path)
+        return value_type.conform(_adapted(value, quantity.schema, schemas, text))
 
 
 def enum_values(
     value: CanonicalValue, parts: Mapping[str, Part], path: str, *, is_answer: bool = False
 ) -> CanonicalValue:
-    """Returns a value of a property, series or command with values for names, at any depth.
+    """Returns a value in the form that `ResolvedModel.fit` tries, without checking it."""
+    quantity, schemas = _declared(parts, Slot.RESPONSE if is_answer else Slot.REQUEST, path)
+    return _adapted(value, quantity.schema, schemas)
 
-    A text that is one value of an enum and the name of another stays as it is.
-    """
+
+def _declared(
+    parts: Mapping[str, Part], slot: Slot, path: str
+) -> tuple[Quantity, Sequence[ComplexSchema]]:
+    """Returns the schema and unit at a path, and the schemas that it may refer to."""
     part, keys = part_at(parts, path)
     if part is None:
-        return value
+        return Quantity(), ()
     command = part.content.command
-    field = command.response if is_answer else command.request
-    quantity = field.quantity if part.kind == "command" else part.quantity_at(keys)
-    return _translated(value, quantity.schema, part.model.schemas)
+    field = command.response if slot is Slot.RESPONSE else command.request
+    return field.quantity if part.kind == "command" else part.quantity_at(keys), part.model.schemas
 
 
-def _translated(
-    value: CanonicalValue, schema: model_pb2.Schema, schemas: Sequence[model_pb2.ComplexSchema]
+def _measure(text: str, *, takes_unit: bool) -> tuple[CanonicalValue, str]:
+    """Reads a text that must be a number, such as +5 or 212 °F. Any other stays a text."""
+    numeral = numbers.numeral_of(text)
+    if numeral and (not numeral.unit or (takes_unit and units.read_unit(numeral.unit))):
+        number = values.read_value(numeral.digits + numeral.exponent, numbers.LOGGER)
+        if not isinstance(number, str):
+            return number, numeral.unit
+    return text, ""
+
+
+def _adapted(
+    value: CanonicalValue, schema: Schema, schemas: Sequence[ComplexSchema], text: str = ""
 ) -> CanonicalValue:
-    if schema.standard == "dateTime" and isinstance(value, str):
-        stays = STANDARD["dateTime"].fit(value) or value.removeprefix("-").isdecimal()
-        return value if stays else rfc_3339(value) or value
+    """Returns a value in the form that a schema asks for, at any depth, or else unchanged."""
     if not schema.HasField("complex"):
-        return value
+        return _standard(_retyped(value, schema.standard, text), schema.standard)
     inner = schemas[schema.complex]
     if isinstance(value, list):
-        return [_translated(item, inner.array, schemas) for item in value]
+        return [_adapted(item, inner.array, schemas) for item in value]
     if isinstance(value, dict):
         fields = {each.name: each.quantity.schema for each in inner.object.fields}
         return {
-            key: _translated(item, fields.get(key, inner.map.schema), schemas)
+            key: _adapted(item, fields.get(key, inner.map.schema), schemas)
             for key, item in value.items()
         }
-    if not isinstance(value, str):
-        return value
     named = {each.name: from_wire(each.value, WIDEST_LIMITS) for each in inner.enum.values}
-    return value if value in named.values() else named.get(value, value)
+    word = _retyped(value, "string", text)
+    # A text that is one value of an enum and the name of another is the value.
+    if isinstance(word, str) and (word in named or word in named.values()):
+        return word if word in named.values() else named[word]
+    return _standard(_measure(text, takes_unit=False)[0] if value == text else value, "integer")
+
+
+def _standard(value: CanonicalValue, kind: str) -> CanonicalValue:
+    if kind in ("integer", "long") and isinstance(value, float):
+        return int(value) if value.is_integer() and abs(value) <= _EXACT_MAX else value
+    if kind == "dateTime" and isinstance(value, str):
+        stays = STANDARD[kind].fit(value) or value.removeprefix("-").isdecimal()
+        return value if stays else rfc_3339(value) or value
+    return value
+
+
+def _retyped(value: CanonicalValue, kind: str, text: str) -> CanonicalValue:
+    """Returns what an untyped text means, now that the kind of its value is known."""
+    match kind if text else None, value:
+        case "string", int() | float():  # booleans too; not null, which is an attempt to delete
+            return text
+        case "boolean", 0 | 1:
+            return bool(value)
+        case "boolean", str():
+            return values.BOOLEANS.get(text.lower(), value)
+        case "dateTime", str(quoted):  # also microseconds in quotes
+            return rfc_3339(quoted) or value
+        case "date", Timestamp() as time:  # a spreadsheet has no type for dates
+            return time.isoformat().removesuffix("T00:00:00Z")
+    return value

@@ -30,7 +30,6 @@ from twinledger.exchange.tables.cells import (
     Kind,
     cell_text,
     kind_of,
-    numeral_of,
     written,
 )
 from twinledger.exchange.tables.delimited import NO_LINE_END
@@ -40,6 +39,7 @@ from twinledger.exchange.tables.samples import SampleReader
 from twinledger.exchange.tables.table import WRONG_WIDTH, Table, quoted
 from twinledger.files.text import as_utf8
 from twinledger.files.user_files import errors_naming, read_file
+from twinledger.inputs.numbers import numeral_of
 from twinledger.inputs.times import parse_time
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import Timestamp

@@ -17,8 +17,8 @@ from pydantic import (
 )
 
 from twinledger.connectors.mqtt.topics import Pattern, covers, fill, names_in, overlap
-from twinledger.dtdl.conversion import unit_named
 from twinledger.files.settings import MQTT_PREFIX, Section, read_settings, setting_variables
+from twinledger.inputs.units import unit_named
 from twinledger.ledger import names
 from twinledger.ledger.canonical import MAX_DEPTH
 from twinledger.ledger.errors import LedgerError

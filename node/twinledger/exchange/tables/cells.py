@@ -6,18 +6,15 @@ import re
 from contextlib import suppress
 from datetime import datetime
 from enum import Enum, auto
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from twinledger.exchange.tables.dates import Time
+from twinledger.inputs.numbers import numeral_of
+from twinledger.inputs.values import BOOLEANS, is_json, json_value
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
 from twinledger.ledger.untrusted import printable
 
-BOOLEANS: Final = {
-    **dict.fromkeys(("true", "wahr", "vrai", "verdadero"), True),
-    **dict.fromkeys(("false", "falsch", "faux", "falso"), False),
-}
-"""As programs and spreadsheets write them. Words such as on and yes stay texts."""
 GAPS: Final = frozenset({"", "nan", "-nan", "null", "n/a", "#n/a", "#nv", "<na>", "nat", "\\n"})
 """In lower case. They mark a gap among texts too."""
 GAPS_AMONG_NUMBERS: Final = GAPS | {"na", "n.a.", "none", "-", "--", "---", "\u2013", "\u2014", "?"}
@@ -28,20 +25,6 @@ OWN_TIME: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z", re.ASCI
 LEFT_OUT: Final = re.compile(r"\[left out: [\d,]+ characters\]")
 """What an exported sheet has in place of a value that is too long for a cell."""
 
-_NUMBER: Final = re.compile(
-    r"(?P<digits>[+-]?(?:\d+(?:[.,' ]\d+)*[.,]?|[.,]\d+))(?P<exponent>[eE][+-]?\d{1,4})?"
-    r" ?(?P<unit>(?:[^\W\d_]|[%°‰€$£℃])[^\s]{0,11}(?: [A-Z])?)?",
-)
-_WITH_MARK: Final = {
-    ".": re.compile(r"[+-]?(\d*|[1-9]\d{0,2}([,' ])\d{3}(\2\d{3})*)(\.\d*)?", re.ASCII),
-    ",": re.compile(r"[+-]?(\d*|[1-9]\d{0,2}([.' ])\d{3}(\2\d{3})*)(,\d*)?", re.ASCII),
-}
-_PLAIN: Final = str.maketrans(
-    "\u2212\u2019\u00a0\u202f\u2009" + "".join(map(chr, range(0xFF0D, 0xFF1A))),
-    "-'   -./0123456789",
-)
-_WITH_POINT: Final = {".": str.maketrans("", "", ",' "), ",": str.maketrans(",", ".", ".' ")}
-_NUMERAL_CHARACTERS_MAX: Final = 400
 _INFINITE: Final = re.compile(r"(?i)[+-]?(inf|infinity|∞)")
 _FORMULA_START: Final = rf'(?:[^\S\t\r\n]|")*+{FORMULA_SIGN}'
 _FORMULA: Final = re.compile(rf"(?:^|[;\t\r\n]){_FORMULA_START}")
@@ -60,38 +43,6 @@ class Kind(Enum):
     WORD = auto()
 
 
-class Numeral(NamedTuple):
-    """A number as it is written.
-
-    Attributes:
-        digits: Its sign, digits and marks.
-        exponent: Such as "e-5", or empty.
-        unit: What follows it, such as "bar", or empty.
-        marks: The decimal marks with which it is a number: ".", "," or both.
-    """
-
-    digits: str
-    exponent: str
-    unit: str
-    marks: str
-
-    def value(self, mark: str) -> int | float:
-        """Returns the number, given one of its `marks`."""
-        text = self.digits.translate(_WITH_POINT[mark]) + self.exponent
-        return float(text) if self.exponent or "." in text else int(text)
-
-
-def numeral_of(text: str) -> Numeral | None:
-    """Returns the number in a text without outer spaces, if it is one."""
-    if len(text) > _NUMERAL_CHARACTERS_MAX:
-        return None
-    if not (match := _NUMBER.fullmatch(text if text.isascii() else text.translate(_PLAIN))):
-        return None
-    digits, exponent, unit = match.groups("")
-    marks = "".join(mark for mark, form in _WITH_MARK.items() if form.fullmatch(digits))
-    return Numeral(digits, exponent, unit, marks) if marks else None
-
-
 def kind_of(cell: object) -> Kind:
     """Returns the kind of a cell that is no gap and has no outer spaces."""
     if isinstance(cell, bool):
@@ -102,11 +53,11 @@ def kind_of(cell: object) -> Kind:
         return Kind.NUMBER
     if cell.lower() in BOOLEANS:
         return Kind.BOOLEAN
-    if cell.startswith(('"', "[", "{")):
-        with suppress(ValueError, RecursionError):
-            json.loads(cell, parse_int=str)  # only the syntax matters here
-            return Kind.JSON
-    return Kind.WORD
+    return Kind.JSON if _is_document(cell) else Kind.WORD
+
+
+def _is_document(text: str) -> bool:
+    return text.startswith(('"', "[", "{")) and is_json(text)
 
 
 def written(cell: object) -> str:
@@ -126,11 +77,6 @@ def name_in(cell: object) -> str:
     return str(json.loads(text)) if text[:1] == '"' and kind_of(text) is Kind.JSON else text
 
 
-def json_value(text: str) -> Any:
-    """Returns the value of a cell of JSON, or raises as ``json_form`` does."""
-    return json_form.value_from_json(json_form.parse(text))
-
-
 def may_be_formula(text: str) -> bool:
     """Returns whether a spreadsheet that opens a CSV file could run this cell, or a part of it.
 
@@ -144,8 +90,7 @@ def sheet_value(text: str) -> Any:
 
     A sheet has no types for long integers, times, lists and null, so they are stored as texts.
     """
-    is_json = text.startswith(('"', "[", "{")) and kind_of(text) is Kind.JSON
-    if is_json or text == "null" or _LONG_INTEGER.fullmatch(text):
+    if _is_document(text) or text == "null" or _LONG_INTEGER.fullmatch(text):
         return json_value(text)
     if OWN_TIME.fullmatch(text):
         with suppress(ValueError):

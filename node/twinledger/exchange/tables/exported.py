@@ -20,15 +20,7 @@ from twinledger.exchange.records import (
     SampleRun,
     TwinEntry,
 )
-from twinledger.exchange.tables.cells import (
-    BOOLEANS,
-    LEFT_OUT,
-    Kind,
-    json_value,
-    kind_of,
-    name_in,
-    sheet_value,
-)
+from twinledger.exchange.tables.cells import LEFT_OUT, Kind, kind_of, name_in, sheet_value
 from twinledger.exchange.tables.delimited import open_delimited
 from twinledger.exchange.tables.header import EXPORTED_COLUMNS, is_exported_register
 from twinledger.exchange.tables.mapping import TableMapping
@@ -47,6 +39,7 @@ from twinledger.exchange.tables.table import (
 from twinledger.exchange.tables.times import TimeReader, Times
 from twinledger.exchange.tables.values import BAD_JSON
 from twinledger.files.user_files import errors_naming
+from twinledger.inputs.values import BOOLEANS, json_value
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 

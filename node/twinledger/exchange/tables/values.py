@@ -14,19 +14,17 @@ from enum import Enum, auto
 from typing import Any, Final, NamedTuple
 
 from twinledger.exchange.tables.cells import (
-    BOOLEANS,
     GAPS,
     GAPS_AMONG_NUMBERS,
     SHEET_ERROR,
     Kind,
-    Numeral,
-    json_value,
     kind_of,
-    numeral_of,
     written,
 )
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Doubts, Table, listed, quoted
+from twinledger.inputs.numbers import Numeral, numeral_of
+from twinledger.inputs.values import BOOLEANS, json_value
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable

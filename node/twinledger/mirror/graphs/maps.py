@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from fractions import Fraction
 from typing import Final
 
-from twinledger.dtdl.conversion import SAME, conversion
+from twinledger.inputs.units import SAME, conversion
 from twinledger.mirror.graphs import coordinates, layout
 from twinledger.mirror.graphs.answers import Scope
 from twinledger.mirror.graphs.coordinates import Source

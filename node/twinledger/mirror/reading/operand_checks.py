@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
-from twinledger.dtdl.conversion import SAME, conversion
+from twinledger.inputs.units import SAME, conversion
 from twinledger.inputs.zones import Steps
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError

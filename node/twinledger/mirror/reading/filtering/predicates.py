@@ -11,8 +11,8 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator
 from typing import Any, Final, NamedTuple
 
-from twinledger.dtdl.conversion import conversion, unit_named
 from twinledger.inputs.times import relative_time
+from twinledger.inputs.units import conversion, unit_named
 from twinledger.ledger.canonical import Timestamp
 from twinledger.mirror.database.deriving.typed_values import (
     Item,

@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Select, select
 
-from twinledger.dtdl.conversion import SAME, conversion
+from twinledger.inputs.units import SAME, conversion
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading.answers import Chart, is_series
 from twinledger.mirror.reading.series import arrivals, corrections, samples, units

@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Double, Select, case, cast, func, literal, select, union_all
 
-from twinledger.dtdl.conversion import conversion
+from twinledger.inputs.units import conversion
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database import schema

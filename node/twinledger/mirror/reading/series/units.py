@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import func, select
 
-from twinledger.dtdl.conversion import SAME, Conversion, conversion, unit_named
+from twinledger.inputs.units import SAME, Conversion, conversion, unit_named
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema

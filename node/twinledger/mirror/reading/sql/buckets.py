@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import BigInteger, Select, bindparam, func, select, union_all
 
-from twinledger.dtdl.conversion import SAME, Conversion
+from twinledger.inputs.units import SAME, Conversion
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.database.connecting import refuse_when_late

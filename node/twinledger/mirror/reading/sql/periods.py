@@ -10,7 +10,7 @@ from typing import Final, NamedTuple, Self
 
 from sqlalchemy import Double, and_, case, false, func, literal
 
-from twinledger.dtdl.conversion import Conversion
+from twinledger.inputs.units import Conversion
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.mirror.database import schema

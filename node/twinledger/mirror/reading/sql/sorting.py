@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Select, case, func, select, true, tuple_
 
-from twinledger.dtdl.conversion import SAME, Conversion, conversion
+from twinledger.inputs.units import SAME, Conversion, conversion
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema

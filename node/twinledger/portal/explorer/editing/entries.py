@@ -9,7 +9,7 @@ from datetime import UTC, datetime, tzinfo
 from enum import Enum
 from typing import Final, NamedTuple, TypeAlias
 
-from twinledger.exchange.tables.cells import numeral_of
+from twinledger.inputs.numbers import numeral_of
 from twinledger.inputs.zones import iso_time, zone_name
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import INT_MAX, INT_MIN, CanonicalValue, Timestamp

@@ -6,7 +6,7 @@ from dataclasses import replace
 from datetime import tzinfo
 from typing import Final, NamedTuple
 
-from twinledger.dtdl.conversion import conversion
+from twinledger.inputs.units import conversion
 from twinledger.inputs.zones import Steps
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US

@@ -1,13 +1,17 @@
-"""Converts numbers between DTDL's units.
+"""Reads the names and symbols of DTDL's units, and converts numbers between them.
 
 A unit that is not in the table converts only to itself. Those whose size is disputed, such as
 gallon, ton, horsepower and year, are left out on purpose.
 """
 
+import re
+from decimal import Decimal
 from fractions import Fraction
+from functools import lru_cache
 from typing import Final, NamedTuple
 
 from twinledger.dtdl.units import units_by_type
+from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
 
@@ -47,6 +51,28 @@ revolutionPerMinute 1 rpm, revolutionPerSecond 60, degreePerSecond 1/6,
 bit 1, byte 8; bitPerSecond 1, bytePerSecond 8;
 unity 1, percent 1e-2 %, partsPerMillion 1e-6 ppm, partsPerBillion 1e-9 ppb
 """
+# Further spellings of loggers and spreadsheets, as `_plain` leaves them.
+_SPELLINGS: Final = """
+degreeCelsius °c ℃ DegC DEGC degc Celsius celsius Cel GradC, kelvin Kelvin °K,
+degreeFahrenheit °f ℉ DegF DEGF degf Fahrenheit fahrenheit, bar Bar BAR, poundPerSquareInch PSI,
+inchesOfMercury inHg, inchesOfWater inH2O, micrometre µm, nanometre nm, mile mi, hectare ha,
+second sec, microsecond µs, hour hr, day d, milligram mg, massPound lb, kilogramPerHour kg/h,
+kilogramPerSecond kg/s, kilogramPerCubicMetre kg/m3, gramPerCubicMetre g/m3,
+milligramPerCubicMetre mg/m3, microgramPerCubicMetre µg/m3 ug/m3, milliwatt mW, kilowatt KW kw,
+gigawatt GW, horsepower hp, megajoule MJ, gigajoule GJ, kilowattHour KWh KWH kwh, gigawattHour GWh,
+volt Volt Volts, kiloampere kA, milliampereHour mAh, voltAmpere VA, kilovoltAmpere kVA,
+megavoltAmpere MVA, voltAmpereReactive var VAr, kilovoltAmpereReactive kvar kVAr kVAR,
+kilovoltAmpereReactiveHour kvarh kVArh, ohm Ω Ohm, megahertz MHz, millilitre mL, gallon gal,
+gallonPerMinute gpm GPM, cubicFootPerMinute cfm CFM, milePerHour mph, knot kn,
+metrePerSecondSquared m/s2, degreeOfArc ° deg, radian rad, revolutionPerMinute RPM 1/min U/min,
+percent %RH %rH %rF, newton N, newtonMetre Nm, lux lx, lumen lm, decibel dB, wattPerSquareMetre W/m2
+"""
+_PLAIN: Final = str.maketrans("²³º\u03bc", "23°µ", " ^")
+_HOMONYMS: Final = {("C", "coulomb"), ("F", "farad"), ("g", "gForce")}
+"""Symbols that mean another unit than usual if the model has that one."""
+_MAY_BE_LABEL: Final = re.compile(r"\(([A-Za-z]|min|in|day|hour)\)")
+"""As in the headers "Voltage (A)" and "Flow (min)": a unit only if it is of the right kind."""
+_MAGNITUDE_MAX: Final = 2**63
 _PREFIXES: Final = {
     "pico": "1e-12",
     "nano": "1e-9",
@@ -69,6 +95,7 @@ _UNITS: Final = [
 _NAMES: Final = {
     **{name: name for units in units_by_type(extended=True).values() for name in units},
     **{symbol: name for _, (name, _, *symbols) in _UNITS for symbol in symbols},
+    **{it: name for name, *others in map(str.split, _SPELLINGS.split(",")) for it in others},
 }
 _SIZES: Final = {
     **{
@@ -95,7 +122,14 @@ class Conversion(NamedTuple):
 
     def exact(self, number: float) -> Fraction:
         """Returns a converted value without rounding."""
-        return Fraction(repr(number)) * self.factor + self.offset
+        return Fraction(*self.ratio(number))
+
+    def ratio(self, number: float) -> tuple[int, int]:
+        """Returns the same as a numerator and a denominator, which is several times faster."""
+        top, bottom = Decimal(repr(number)).as_integer_ratio()
+        top, bottom = top * self.factor.numerator, bottom * self.factor.denominator
+        offset_top, offset_bottom = self.offset.as_integer_ratio()
+        return top * offset_bottom + offset_top * bottom, bottom * offset_bottom
 
     def value(self, number: float) -> float:
         """Returns a converted value, minimum, maximum or mean."""
@@ -118,11 +152,20 @@ class Conversion(NamedTuple):
 SAME: Final = Conversion()
 
 
+def _plain(text: str) -> str:
+    return text.strip("[]()").translate(_PLAIN)
+
+
+def read_unit(text: str) -> str | None:
+    """Returns DTDL's name for a unit or its symbol, which may stand in brackets; else None."""
+    return _NAMES.get(text) or _NAMES.get(_plain(text))
+
+
 def unit_named(text: str) -> str:
-    """Returns DTDL's name for a unit or its symbol; ValueError if there is none."""
-    if text not in _NAMES:
+    """Returns what `read_unit` does, or raises ValueError."""
+    if (name := read_unit(text)) is None:
         raise ValueError(f"{excerpt(text)} is no unit of DTDL, like degreeCelsius, nor its symbol")
-    return _NAMES[text]
+    return name
 
 
 def conversion(unit: str, wanted: str) -> Conversion | None:
@@ -130,7 +173,7 @@ def conversion(unit: str, wanted: str) -> Conversion | None:
 
     If either is empty, numbers stay as they are.
     """
-    unit, wanted = _NAMES.get(unit, unit), _NAMES.get(wanted, wanted)
+    unit, wanted = read_unit(unit) or unit, read_unit(wanted) or wanted
     if not unit or not wanted or unit == wanted:
         return SAME
     source, target = _SIZES.get(unit), _SIZES.get(wanted)
@@ -138,3 +181,30 @@ def conversion(unit: str, wanted: str) -> Conversion | None:
         return None
     factor = source[1] / target[1]
     return Conversion(factor, _ZEROS.get(unit, 0) * factor - _ZEROS.get(wanted, 0))
+
+
+@lru_cache(maxsize=1024)
+def to_model(unit: str, model_unit: str) -> Conversion:
+    """Returns the conversion of a stated unit to a model's, or raises UNIT_MISMATCH."""
+    if change := conversion(unit, model_unit):
+        return change
+    if (_plain(unit), model_unit) in _HOMONYMS or _MAY_BE_LABEL.fullmatch(unit):
+        return SAME
+    detail = f"it is in {excerpt(unit)}, and the model has {model_unit}"
+    raise LedgerError(Code.UNIT_MISMATCH, detail)
+
+
+def converted(value: CanonicalValue, unit: str, model_unit: str) -> CanonicalValue:
+    """Returns a value in the model's unit; unchanged if the source or the model names none.
+
+    Raises:
+        LedgerError: UNIT_MISMATCH.
+    """
+    if (change := to_model(unit, model_unit)) is SAME:
+        return value
+    if isinstance(value, bool) or not isinstance(value, int | float):
+        raise LedgerError(Code.UNIT_MISMATCH, f"only a number can be converted to {model_unit}")
+    top, bottom = change.ratio(value)
+    if abs(top) >= _MAGNITUDE_MAX * bottom:
+        raise LedgerError(Code.UNIT_MISMATCH, f"it is too large in {model_unit}")
+    return top // bottom if isinstance(value, int) and not top % bottom else top / bottom
