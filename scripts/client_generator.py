@@ -79,7 +79,7 @@ def typescript_codes() -> str:
         if entry.waiting_helps:
             fields["waitingHelps"] = True
         if entry.special_case:
-            fields["specialCase"] = entry.special_case
+            fields["specialCase"] = entry.special_case[1:]
         entries.append(f"  {code}: {json.dumps(fields)},\n")
     names = "".join(f'\n  | "{code}"' for code in CATALOGUE)
     return (

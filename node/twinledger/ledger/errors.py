@@ -7,8 +7,11 @@ means and what to do about it.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.catalogue.codes import Code
+from twinledger.ledger.catalogue.fields import derived_fields
 
 __all__ = ["Code", "LedgerError", "invariant", "summary_of", "suppress_codes"]
 
@@ -22,15 +25,34 @@ class LedgerError(Exception):
         retry_after_us: How long to wait before trying again, microseconds; 0 when not known.
     """
 
-    def __init__(self, code: Code, detail: str = "", retry_after_us: int = 0) -> None:
+    def __init__(
+        self,
+        code: Code,
+        detail: str = "",
+        retry_after_us: int = 0,
+        *,
+        fields: Mapping[str, str] | None = None,
+        message: str = "",
+        next_step: str = "",
+    ) -> None:
+        """`message` and `next_step` replace the catalogue's, where those would mislead."""
         super().__init__(code, detail, retry_after_us)
         self.code = code
         self.detail = detail
         self.retry_after_us = retry_after_us
+        self._fields, self._message, self._next_step = fields, message, next_step
+        self._first_detail = detail  # callers append to `detail`
+
+    @property
+    def fields(self) -> Mapping[str, str]:
+        """The particulars for a program, such as `twin` and `path`; docs/errors.md lists them."""
+        return self._fields or derived_fields(self.code, self._first_detail)
 
     @property
     def message(self) -> str:
         """A sentence that describes the error."""
+        if self._message:
+            return self._message
         sentence = CATALOGUE[self.code].sentence
         text = f"{sentence}: {self.detail}" if self.detail else sentence
         return text if text.endswith((".", "?", "?)")) else f"{text}."
@@ -40,7 +62,8 @@ class LedgerError(Exception):
         """A sentence that advises the reader on the next step."""
         entry = CATALOGUE[self.code]
         special = entry.special_case
-        return special[1] if special and special[0] in self.detail else entry.next_step
+        advice = special if special and self.fields.get("case") == special.name else entry
+        return self._next_step or advice.next_step
 
     @property
     def summary(self) -> str:

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19twinledger/v1/block.proto\x12\rtwinledger.v1\"2\n\tBlockBody\x12\x0f\n\x07time_us\x18\x01 \x01(\x03\x12\x14\n\x0ctransactions\x18\x02 \x03(\x0c\"\x91\x01\n\x05\x42lock\x12\x0e\n\x06header\x18\x01 \x01(\x0c\x12&\n\x04kind\x18\x02 \x01(\x0e\x32\x18.twinledger.v1.EntryKind\x12\x14\n\x0ctransactions\x18\x03 \x03(\x0c\x12\x10\n\x08receipts\x18\x04 \x03(\x0c\x12(\n\x08refusals\x18\x05 \x03(\x0b\x32\x16.twinledger.v1.Refusal\"Z\n\x07Refusal\x12\r\n\x05index\x18\x01 \x01(\r\x12\x0c\n\x04\x63ode\x18\x02 \x01(\t\x12\x1d\n\x10\x66\x61iled_operation\x18\x03 \x01(\rH\x00\x88\x01\x01\x42\x13\n\x11_failed_operation\"\xe7\x01\n\x07Receipt\x12\x16\n\x0etransaction_id\x18\x01 \x01(\x0c\x12\x0e\n\x06height\x18\x02 \x01(\x04\x12\r\n\x05index\x18\x03 \x01(\r\x12\x0f\n\x07outcome\x18\x04 \x01(\t\x12\x1d\n\x10\x66\x61iled_operation\x18\x05 \x01(\rH\x00\x88\x01\x01\x12+\n\x06\x65vents\x18\x06 \x03(\x0b\x32\x1b.twinledger.v1.ReceiptEvent\x12\x15\n\rblock_time_us\x18\x07 \x01(\x03\x12\x0c\n\x04\x63ode\x18\x08 \x01(\t\x12\x0e\n\x06\x64\x65tail\x18\t \x01(\tB\x13\n\x11_failed_operation\"l\n\x0cReceiptEvent\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x0f\n\x07subject\x18\x02 \x01(\t\x12\x0f\n\x07version\x18\x03 \x01(\x04\x12\x0e\n\x06\x65\x66\x66\x65\x63t\x18\x04 \x01(\x0c\x12\x0c\n\x04\x63ode\x18\x05 \x01(\t\x12\x0e\n\x06\x64\x65tail\x18\x06 \x01(\t*[\n\tEntryKind\x12\x1a\n\x16\x45NTRY_KIND_UNSPECIFIED\x10\x00\x12\x14\n\x10\x45NTRY_KIND_BLOCK\x10\x01\x12\x1c\n\x18\x45NTRY_KIND_CONFIGURATION\x10\x02\x42:B\nBlockProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19twinledger/v1/block.proto\x12\rtwinledger.v1\"2\n\tBlockBody\x12\x0f\n\x07time_us\x18\x01 \x01(\x03\x12\x14\n\x0ctransactions\x18\x02 \x03(\x0c\"\x91\x01\n\x05\x42lock\x12\x0e\n\x06header\x18\x01 \x01(\x0c\x12&\n\x04kind\x18\x02 \x01(\x0e\x32\x18.twinledger.v1.EntryKind\x12\x14\n\x0ctransactions\x18\x03 \x03(\x0c\x12\x10\n\x08receipts\x18\x04 \x03(\x0c\x12(\n\x08refusals\x18\x05 \x03(\x0b\x32\x16.twinledger.v1.Refusal\"Z\n\x07Refusal\x12\r\n\x05index\x18\x01 \x01(\r\x12\x0c\n\x04\x63ode\x18\x02 \x01(\t\x12\x1d\n\x10\x66\x61iled_operation\x18\x03 \x01(\rH\x00\x88\x01\x01\x42\x13\n\x11_failed_operation\"\xca\x02\n\x07Receipt\x12\x16\n\x0etransaction_id\x18\x01 \x01(\x0c\x12\x0e\n\x06height\x18\x02 \x01(\x04\x12\r\n\x05index\x18\x03 \x01(\r\x12\x0f\n\x07outcome\x18\x04 \x01(\t\x12\x1d\n\x10\x66\x61iled_operation\x18\x05 \x01(\rH\x00\x88\x01\x01\x12+\n\x06\x65vents\x18\x06 \x03(\x0b\x32\x1b.twinledger.v1.ReceiptEvent\x12\x15\n\rblock_time_us\x18\x07 \x01(\x03\x12\x0c\n\x04\x63ode\x18\x08 \x01(\t\x12\x0e\n\x06\x64\x65tail\x18\t \x01(\t\x12\x32\n\x06\x66ields\x18\n \x03(\x0b\x32\".twinledger.v1.Receipt.FieldsEntry\x1a-\n\x0b\x46ieldsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x42\x13\n\x11_failed_operation\"l\n\x0cReceiptEvent\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x0f\n\x07subject\x18\x02 \x01(\t\x12\x0f\n\x07version\x18\x03 \x01(\x04\x12\x0e\n\x06\x65\x66\x66\x65\x63t\x18\x04 \x01(\x0c\x12\x0c\n\x04\x63ode\x18\x05 \x01(\t\x12\x0e\n\x06\x64\x65tail\x18\x06 \x01(\t*[\n\tEntryKind\x12\x1a\n\x16\x45NTRY_KIND_UNSPECIFIED\x10\x00\x12\x14\n\x10\x45NTRY_KIND_BLOCK\x10\x01\x12\x1c\n\x18\x45NTRY_KIND_CONFIGURATION\x10\x02\x42:B\nBlockProtoP\x01Z*twinledger.example/twinledger/twinledgerv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -32,8 +32,10 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'twinledger.v1.block_pb2', _
 if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'B\nBlockProtoP\001Z*twinledger.example/twinledger/twinledgerv1'
-  _globals['_ENTRYKIND']._serialized_start=680
-  _globals['_ENTRYKIND']._serialized_end=771
+  _globals['_RECEIPT_FIELDSENTRY']._loaded_options = None
+  _globals['_RECEIPT_FIELDSENTRY']._serialized_options = b'8\001'
+  _globals['_ENTRYKIND']._serialized_start=779
+  _globals['_ENTRYKIND']._serialized_end=870
   _globals['_BLOCKBODY']._serialized_start=44
   _globals['_BLOCKBODY']._serialized_end=94
   _globals['_BLOCK']._serialized_start=97
@@ -41,7 +43,9 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_REFUSAL']._serialized_start=244
   _globals['_REFUSAL']._serialized_end=334
   _globals['_RECEIPT']._serialized_start=337
-  _globals['_RECEIPT']._serialized_end=568
-  _globals['_RECEIPTEVENT']._serialized_start=570
-  _globals['_RECEIPTEVENT']._serialized_end=678
+  _globals['_RECEIPT']._serialized_end=667
+  _globals['_RECEIPT_FIELDSENTRY']._serialized_start=601
+  _globals['_RECEIPT_FIELDSENTRY']._serialized_end=646
+  _globals['_RECEIPTEVENT']._serialized_start=669
+  _globals['_RECEIPTEVENT']._serialized_end=777
 # @@protoc_insertion_point(module_scope)

@@ -145,6 +145,22 @@ class Receipt(google.protobuf.message.Message):
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
+    @typing.final
+    class FieldsEntry(google.protobuf.message.Message):
+        DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: builtins.int
+        VALUE_FIELD_NUMBER: builtins.int
+        key: builtins.str
+        value: builtins.str
+        def __init__(
+            self,
+            *,
+            key: builtins.str = ...,
+            value: builtins.str = ...,
+        ) -> None: ...
+        def ClearField(self, field_name: typing.Literal["key", b"key", "value", b"value"]) -> None: ...
+
     TRANSACTION_ID_FIELD_NUMBER: builtins.int
     HEIGHT_FIELD_NUMBER: builtins.int
     INDEX_FIELD_NUMBER: builtins.int
@@ -154,6 +170,7 @@ class Receipt(google.protobuf.message.Message):
     BLOCK_TIME_US_FIELD_NUMBER: builtins.int
     CODE_FIELD_NUMBER: builtins.int
     DETAIL_FIELD_NUMBER: builtins.int
+    FIELDS_FIELD_NUMBER: builtins.int
     transaction_id: builtins.bytes
     """The transaction's id, 32 bytes."""
     height: builtins.int
@@ -178,6 +195,12 @@ class Receipt(google.protobuf.message.Message):
     def events(self) -> google.protobuf.internal.containers.RepeatedCompositeFieldContainer[global___ReceiptEvent]:
         """One for each operation; then, for each firing of a rule, its own and one for each of its effects."""
 
+    @property
+    def fields(self) -> google.protobuf.internal.containers.ScalarMap[builtins.str, builtins.str]:
+        """What that detail says, for a program: see docs/errors, "Fields". Unproven, and empty whenever the
+        detail is. Nodes of release 1.1.0 and earlier send none.
+        """
+
     def __init__(
         self,
         *,
@@ -190,9 +213,10 @@ class Receipt(google.protobuf.message.Message):
         block_time_us: builtins.int = ...,
         code: builtins.str = ...,
         detail: builtins.str = ...,
+        fields: collections.abc.Mapping[builtins.str, builtins.str] | None = ...,
     ) -> None: ...
     def HasField(self, field_name: typing.Literal["_failed_operation", b"_failed_operation", "failed_operation", b"failed_operation"]) -> builtins.bool: ...
-    def ClearField(self, field_name: typing.Literal["_failed_operation", b"_failed_operation", "block_time_us", b"block_time_us", "code", b"code", "detail", b"detail", "events", b"events", "failed_operation", b"failed_operation", "height", b"height", "index", b"index", "outcome", b"outcome", "transaction_id", b"transaction_id"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["_failed_operation", b"_failed_operation", "block_time_us", b"block_time_us", "code", b"code", "detail", b"detail", "events", b"events", "failed_operation", b"failed_operation", "fields", b"fields", "height", b"height", "index", b"index", "outcome", b"outcome", "transaction_id", b"transaction_id"]) -> None: ...
     def WhichOneof(self, oneof_group: typing.Literal["_failed_operation", b"_failed_operation"]) -> typing.Literal["failed_operation"] | None: ...
 
 global___Receipt = Receipt

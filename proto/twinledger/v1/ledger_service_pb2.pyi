@@ -128,10 +128,27 @@ class Error(google.protobuf.message.Message):
 
     DESCRIPTOR: google.protobuf.descriptor.Descriptor
 
+    @typing.final
+    class FieldsEntry(google.protobuf.message.Message):
+        DESCRIPTOR: google.protobuf.descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: builtins.int
+        VALUE_FIELD_NUMBER: builtins.int
+        key: builtins.str
+        value: builtins.str
+        def __init__(
+            self,
+            *,
+            key: builtins.str = ...,
+            value: builtins.str = ...,
+        ) -> None: ...
+        def ClearField(self, field_name: typing.Literal["key", b"key", "value", b"value"]) -> None: ...
+
     CODE_FIELD_NUMBER: builtins.int
     MESSAGE_FIELD_NUMBER: builtins.int
     NEXT_STEP_FIELD_NUMBER: builtins.int
     RETRY_AFTER_US_FIELD_NUMBER: builtins.int
+    FIELDS_FIELD_NUMBER: builtins.int
     code: builtins.str
     """The stable code, for example VERSION_MISMATCH; see docs/errors."""
     message: builtins.str
@@ -140,6 +157,12 @@ class Error(google.protobuf.message.Message):
     """What to do next, for a person."""
     retry_after_us: builtins.int
     """How long to wait before trying again, microseconds; 0 when waiting does not help."""
+    @property
+    def fields(self) -> google.protobuf.internal.containers.ScalarMap[builtins.str, builtins.str]:
+        """What the message says, for a program: see docs/errors, "Fields". In a gRPC error, each is an entry
+        of ErrorInfo.metadata, with "field_" before its name. Nodes of release 1.1.0 and earlier send none.
+        """
+
     def __init__(
         self,
         *,
@@ -147,8 +170,9 @@ class Error(google.protobuf.message.Message):
         message: builtins.str = ...,
         next_step: builtins.str = ...,
         retry_after_us: builtins.int = ...,
+        fields: collections.abc.Mapping[builtins.str, builtins.str] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["code", b"code", "message", b"message", "next_step", b"next_step", "retry_after_us", b"retry_after_us"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["code", b"code", "fields", b"fields", "message", b"message", "next_step", b"next_step", "retry_after_us", b"retry_after_us"]) -> None: ...
 
 global___Error = Error
 

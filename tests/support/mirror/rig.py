@@ -122,7 +122,7 @@ class Rig:
         """Returns the status and the code of an answer that must fail."""
         answer = self.request(path, by, params=parameters)
         assert answer.status_code >= 400, answer.text
-        assert set(answer.json()) == {"code", "message", "next_step"}
+        assert set(answer.json()) - {"fields"} == {"code", "message", "next_step"}
         return answer.status_code, answer.json()["code"]
 
     @contextmanager

@@ -24,12 +24,13 @@ def report(error: LedgerError) -> None:
         print_sentence(completed(text), err=True)
 
 
-def error_json(error: LedgerError) -> dict[str, str]:
+def error_json(error: LedgerError) -> dict[str, object]:
     """Returns an error as a JSON object; the commands in it have the user's options."""
     return {
         "code": str(error.code),
         "message": completed(error.message),
         "next_step": completed(error.next_step),
+        **({"fields": dict(error.fields)} if error.fields else {}),
     }
 
 

@@ -16,10 +16,9 @@
 
 import asyncio
 import re
-from collections.abc import Coroutine, Iterable
+from collections.abc import Coroutine, Iterable, Mapping
 from contextlib import suppress
-from functools import cache
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, cast
+from typing import Any, Final, Self, TypeVar, cast
 
 import grpc
 import grpc.aio
@@ -28,18 +27,13 @@ from google.rpc import error_details_pb2, status_pb2
 
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.ledger.catalogue import CATALOGUE
+from twinledger.ledger.catalogue.fields import METADATA_PREFIX, received_fields
 from twinledger.ledger.catalogue.steps import Step, fill_in
-from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import Outcome
 from twinledger.ledger.untrusted import from_node
 from twinledger.twins.operations.exposure import kept_out_operation
 from twinledger.v1 import ledger_service_pb2
-
-if TYPE_CHECKING:
-    from twinledger.twins.rules import deciding
-else:
-    deciding = deferred("twinledger.twins.rules.deciding")
 
 Answer = TypeVar("Answer")
 Call = TypeVar("Call", bound=grpc.aio.Call)
@@ -88,8 +82,6 @@ TLS_MISCONFIGURED: Final = frozenset(
     }
 )
 """No connection was made, and none will be until a configuration changes."""
-
-_NAMED_MODEL: Final = re.compile(r"in (dtmi:[\w:]+(?:;[0-9.]+)?), ", re.ASCII)
 
 RETRYABLE: Final = REFUSED_FOR_NOW | NO_ANSWER
 
@@ -164,15 +156,16 @@ class Rejected(NoEffect):
         receipt: Its position in the chain, and the operation that failed. Height 0 means no block.
     """
 
-    def __init__(self, code: Code, detail: str, receipt: TransactionReceipt) -> None:
-        super().__init__(code, detail)
+    def __init__(
+        self, code: Code, detail: str, receipt: TransactionReceipt, *, next_step: str = ""
+    ) -> None:
+        super().__init__(code, detail, fields=receipt.fields, next_step=next_step)
         self.receipt = receipt
 
     @property
     def next_step(self) -> str:
-        """The advice, with the model that the detail names in its command."""
-        named = _NAMED_MODEL.match(self.detail)
-        return fill_in(super().next_step, model=named and named[1])
+        """The advice, with the model in its command."""
+        return fill_in(super().next_step, model=self.fields.get("model"))
 
 
 class RuleLacksRight(Rejected):
@@ -234,7 +227,9 @@ class KeptOut(Rejected):
     def of(cls, refusal: LedgerError, transaction_id: bytes, *, is_final: bool = False) -> Self:
         """Returns the rejection for a refusal of ``exposure.kept_out``."""
         reasons = refusal.code.value, kept_out_operation(refusal), refusal.detail
-        receipt = TransactionReceipt(transaction_id, 0, 0, Outcome.REJECTED, (), 0, *reasons)
+        receipt = TransactionReceipt(
+            transaction_id, 0, 0, Outcome.REJECTED, (), 0, *reasons, _fields=refusal.fields
+        )
         rejection = cls(refusal.code, refusal.detail, receipt)
         rejection.is_final = is_final
         return rejection
@@ -356,7 +351,7 @@ def is_unread(failure: LedgerError, message: int = 0) -> bool:
 
 def from_message(error: ledger_service_pb2.Error) -> LedgerError:
     """Converts an error inside a message with many results to a LedgerError."""
-    return _build(error.code, error.message, error.retry_after_us)
+    return _build(error.code, error.message, error.retry_after_us, error.fields)
 
 
 def _status_of(error: grpc.aio.AioRpcError) -> status_pb2.Status | None:
@@ -374,13 +369,15 @@ def _from_info(info: error_details_pb2.ErrorInfo, status: status_pb2.Status | No
     for detail in status.details if status else ():
         if detail.Unpack(retry):
             retry_after_us = retry.retry_delay.ToMicroseconds()
-    failure = _build(info.reason, status.message if status else "", retry_after_us)
+    names = (each for each in info.metadata if each.startswith(METADATA_PREFIX))
+    fields = {each.removeprefix(METADATA_PREFIX): info.metadata[each] for each in names}
+    failure = _build(info.reason, status.message if status else "", retry_after_us, fields)
     if isinstance(failure, NotAccepted) and "messages_read" in info.metadata:
         failure.messages_read = int(info.metadata["messages_read"])
     return failure
 
 
-def _build(code: str, message: str, retry_after_us: int) -> LedgerError:
+def _build(code: str, message: str, retry_after_us: int, fields: Mapping[str, str]) -> LedgerError:
     retry_after_us = min(max(0, retry_after_us), _RETRY_AFTER_US_MAX)
     message = from_node(message, _MESSAGE_LENGTH_MAX)
     if code not in Code.__members__:
@@ -391,7 +388,7 @@ def _build(code: str, message: str, retry_after_us: int) -> LedgerError:
     sentence = CATALOGUE[Code(code)].sentence
     detail = message.removeprefix(sentence).removeprefix(": ").removesuffix(".")
     kind = LedgerError if code in _MAYBE_ACCEPTED else NotAccepted
-    return kind(Code(code), detail, retry_after_us)
+    return kind(Code(code), detail, retry_after_us, fields=received_fields(fields))
 
 
 def rejected(receipt: TransactionReceipt) -> Rejected:
@@ -401,15 +398,9 @@ def rejected(receipt: TransactionReceipt) -> Rejected:
         detail += f" (operation {receipt.failed_operation}, counted from 0)"
     if receipt.code is None or receipt.code not in Code.__members__:
         return Rejected(Code.INTERNAL, f"unknown code {receipt.code}: {detail}", receipt)
-    if receipt.code == Code.RULE_VIOLATED and (lack := _lacking_right().match(detail)):
-        return RuleLacksRight(detail, receipt, *lack.groups(""))
+    match receipt.code, receipt.fields:
+        case Code.RULE_VIOLATED, {"rule": rule, "twin": twin_id, "unreadable": path, **rest}:
+            return RuleLacksRight(
+                detail, receipt, rule, twin_id, path, rest.get("relationship", "")
+            )
     return Rejected(Code(receipt.code), detail, receipt)
-
-
-@cache
-def _lacking_right() -> re.Pattern[str]:
-    return re.compile(
-        rf"([\w.-]+/[\w-]+@\d+) on (\w[\w.:-]*), {deciding.UNREADABLE} (\w[\w./-]*)"
-        r"(?: at the target of (\w[\w.-]*))?",
-        re.ASCII,
-    )

@@ -148,7 +148,7 @@ def _failure_of(streamed: Streamed, failure: LedgerError) -> LedgerError:
     if is_unwritten and not isinstance(failure, NotAccepted):
         return NotReached(Code.CONNECTION_LOST, failure.detail)
     kind = type(failure) if is_unwritten or is_unread(failure, streamed.message) else LedgerError
-    return kind(failure.code, failure.detail, failure.retry_after_us)
+    return kind(failure.code, failure.detail, failure.retry_after_us, fields=failure.fields)
 
 
 class _Stream:

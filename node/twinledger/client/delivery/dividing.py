@@ -5,7 +5,6 @@ parts to send one after another. In them each series keeps its order, and has ea
 """
 
 import math
-import re
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Collection, Hashable, Mapping, Sequence
@@ -15,7 +14,6 @@ from typing import Final, TypeAlias
 
 from twinledger.client.wire import stated_microseconds
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.twins.rules.deciding import UNREADABLE
 
 Series: TypeAlias = tuple[str, str]
 """A twin's id and the name of one of its series."""
@@ -35,17 +33,14 @@ RULE_STEPS_MAX: Final = 1_000
 and the search must get past them."""
 _GROWTH: Final = 1.05
 """How fast transactions grow again after one that was too costly."""
-_AT_SAMPLE: Final = re.compile(r"\S+ on (\S+) at the sample of ([0-9T:.-]+Z)")
-_READ: Final = re.compile(r" (?:before/)?(telemetry/[^\s,]+)")
-_WORD: Final = re.compile(r"[^\s,;:'\"()]+")
 
 
 def refused_row(error: LedgerError) -> tuple[str, int] | None:
     """Returns the twin and time that a RULE_VIOLATED names. Only a reader of the series is told."""
-    match = _AT_SAMPLE.match(error.detail) if error.code is Code.RULE_VIOLATED else None
+    fields = error.fields
     try:
-        return (match[1], stated_microseconds(datetime.fromisoformat(match[2]))) if match else None
-    except (ValueError, LedgerError):
+        return fields["twin"], stated_microseconds(datetime.fromisoformat(fields["time"]))
+    except (KeyError, ValueError, LedgerError):
         return None
 
 
@@ -87,8 +82,11 @@ def _by_twin(times: Times) -> list[Part]:
 
 def _named(times: Times, error: LedgerError) -> list[Series]:
     """Returns the series that an error mentions, also by a path into their values."""
-    pattern = _READ if error.code is Code.RULE_VIOLATED else _WORD
-    words = {each.removeprefix("telemetry/") + "/" for each in pattern.findall(error.detail)}
+    fields = error.fields
+    read = (each.removeprefix("before/") for each in fields.get("reads", "").split(", "))
+    paths = [each for each in read if each.startswith("telemetry/")]
+    paths += [fields[each] for each in ("path", "series", "unreadable") if each in fields]
+    words = {each.removeprefix("telemetry/") + "/" for each in paths}
     return [each for each in times if any(word.startswith(each[1] + "/") for word in words)]
 
 
@@ -148,8 +146,7 @@ class Divider:
 
 def is_violation(times: Times, rejection: LedgerError) -> bool:
     """Returns whether a `require` has rejected these samples, rather than the rest of the twin."""
-    is_about_values = rejection.code is Code.RULE_VIOLATED and UNREADABLE not in rejection.detail
-    return is_about_values and bool(_named(times, rejection))
+    return "reads" in rejection.fields and bool(_named(times, rejection))
 
 
 def _size(times: Times) -> int:

@@ -125,6 +125,7 @@ def check_receipt(claim: TransactionClaim, reported: TransactionReceipt) -> None
         detail=None if receipt.committed else reported.detail,
         firings=reported.firings,  # they follow from the events, apart from their reasons
         approvals=reported.approvals,
+        _fields=reported.fields,
     )
     if proven != reported:
         raise LedgerError(Code.ANSWER_UNPROVEN, "the receipt does not match its proof")

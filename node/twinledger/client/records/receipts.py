@@ -1,8 +1,8 @@
 """The result of a transaction: its receipt, its stage and its position in the chain."""
 
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterable, Sequence
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import cache
 from itertools import islice, takewhile
@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from twinledger.arguments.checking import checked_fields, checked_methods
 from twinledger.arguments.forms import Count
+from twinledger.ledger.catalogue.fields import derived_fields, received_fields
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.json_form import record_to_json
@@ -127,6 +128,12 @@ class TransactionReceipt:
     detail: str | None = None
     firings: tuple[Firing, ...] = ()
     approvals: tuple[ApprovalRun, ...] = ()
+    _fields: Mapping[str, str] | None = field(default=None, repr=False, compare=False)
+
+    @property
+    def fields(self) -> Mapping[str, str]:
+        """What `detail` says, for a program; empty without it. docs/errors.md lists the names."""
+        return (self._fields or derived_fields(self.code or "", self.detail)) if self.detail else {}
 
     @property
     def cursor(self) -> Cursor:
@@ -172,6 +179,7 @@ class TransactionReceipt:
             approval_runs(events, _event_refusals(message))
             if not _APPROVAL_KINDS.isdisjoint(kinds)
             else (),
+            received_fields(message.fields) if detail else None,
         )
 
 

@@ -1,7 +1,8 @@
 """The catalogue of errors: for every code its message, the next step and its gRPC status.
 
 The one table behind ``LedgerError.message``, the services' status codes and ``docs/errors.md``;
-the modules here hold its sections. ``steps`` holds the commands that advice may name.
+the modules here hold its sections. ``steps`` holds the commands that advice may name, and
+``fields`` what programs can learn from a detail.
 
 A new error needs its name in ``codes`` and its entry in a section. Then regenerate the page with
 ``python -m twinledger.ledger.catalogue.page > docs/errors.md``. An operation may raise only the

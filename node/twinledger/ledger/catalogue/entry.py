@@ -1,6 +1,15 @@
 """An entry of the catalogue, and short names for the gRPC statuses."""
 
 from dataclasses import dataclass
+from typing import NamedTuple
+
+
+class SpecialCase(NamedTuple):
+    """A reason with advice of its own: the value of the field `case`, and the detail's words."""
+
+    name: str
+    words: str
+    next_step: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -12,14 +21,14 @@ class Entry:
         next_step: The advice to the reader, in a sentence.
         status: The name of the gRPC status with which it is returned.
         waiting_helps: True when the same request may succeed later, unchanged.
-        special_case: Words of a detail, and the advice that replaces `next_step` if it has them.
+        special_case: The case in which other advice replaces `next_step`.
     """
 
     sentence: str
     next_step: str
     status: str
     waiting_helps: bool = False
-    special_case: tuple[str, str] | None = None
+    special_case: SpecialCase | None = None
 
 
 INVALID = "INVALID_ARGUMENT"

@@ -1,7 +1,15 @@
 """Errors about proposals, votes, nodes and evidence, and about recovering from a lost quorum."""
 
 from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.catalogue.entry import DENIED, EXISTS, INVALID, MISSING, STATE, Entry
+from twinledger.ledger.catalogue.entry import (
+    DENIED,
+    EXISTS,
+    INVALID,
+    MISSING,
+    STATE,
+    Entry,
+    SpecialCase,
+)
 from twinledger.ledger.catalogue.steps import Step
 
 GOVERNANCE: dict[Code, Entry] = {
@@ -40,7 +48,11 @@ GOVERNANCE: dict[Code, Entry] = {
         "Propose a higher version, starting at a block far enough ahead to leave time for the"
         " vote.",
         STATE,
-        special_case=("is reached", f"Propose it with a later height: {Step.PROPOSE_PROTOCOL}."),
+        special_case=SpecialCase(
+            "height_reached",
+            "is reached",
+            f"Propose it with a later height: {Step.PROPOSE_PROTOCOL}.",
+        ),
     ),
     Code.PROPOSAL_NOT_FOUND: Entry(
         "There is no such proposal",

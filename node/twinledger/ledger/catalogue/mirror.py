@@ -13,6 +13,7 @@ from twinledger.ledger.catalogue.entry import (
     STATE,
     UNKNOWN_CALLER,
     Entry,
+    SpecialCase,
 )
 from twinledger.ledger.catalogue.steps import Step
 
@@ -43,7 +44,8 @@ MIRROR: dict[Code, Entry] = {
         "Restore a backup, or start the mirror on an empty database. Keep the damaged one: it may "
         "hold history that the node has pruned.",
         LOST,
-        special_case=(
+        special_case=SpecialCase(
+            "not_as_signed",
             "that the members signed",
             "Ask another mirror, or repair this one (docs/operations/mirror.md).",
         ),

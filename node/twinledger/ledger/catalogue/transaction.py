@@ -10,6 +10,7 @@ from twinledger.ledger.catalogue.entry import (
     STATE,
     UNKNOWN_CALLER,
     Entry,
+    SpecialCase,
 )
 from twinledger.ledger.catalogue.steps import Step
 
@@ -103,7 +104,8 @@ TRANSACTION: dict[Code, Entry] = {
         f"The members must first vote for it: {Step.PROPOSE_PROTOCOL}. A devnet's members"
         f" vote at once with {Step.UPGRADE_DEVNET}.",
         STATE,
-        special_case=(
+        special_case=SpecialCase(
+            "upgrade_agreed",
             "which is agreed",
             f"Wait for that block, or make the blocks up to it with {Step.ACTIVATE_PROTOCOL}.",
         ),

@@ -21,36 +21,15 @@ _BLOCKS: Final = schema.blocks.c
 _RETRY_AFTER_US: Final = 5_000_000
 
 
-class _NotInArchive(LedgerError):  # noqa: N818 - named like the errors of the SDK
-    """A block is older than this mirror's archive."""
-
-    @property
-    def message(self) -> str:
-        """The detail alone: the usual sentence is about a node."""
-        return f"This mirror cannot prove that: {self.detail}."
-
-    @property
-    def next_step(self) -> str:
-        """The advice."""
-        return (
-            "Ask a member of that time for the file. It can make it if its mirror has run since"
-            " then, or with a new mirror if its node still has all blocks."
-        )
-
-
 class StillReplaying(LedgerError):  # noqa: N818 - named like the errors of the SDK
     """MIRROR_NOT_READY for a height that the replay of old blocks has yet to reach."""
 
     def __init__(self, reached: int, height: int) -> None:
         """`reached` is the next block to be replayed."""
         detail = f"it is replaying its old blocks, and is at block {reached:,} of {height:,}"
-        super().__init__(Code.MIRROR_NOT_READY, detail, _RETRY_AFTER_US)
+        message = f"This mirror cannot prove that yet: {detail}."
+        super().__init__(Code.MIRROR_NOT_READY, detail, _RETRY_AFTER_US, message=message)
         self.reached, self.height = reached, height
-
-    @property
-    def message(self) -> str:
-        """The detail alone: the usual sentence is about copying."""
-        return f"This mirror cannot prove that yet: {self.detail}."
 
 
 def uncovered(view: View, height: int) -> LedgerError:
@@ -82,7 +61,13 @@ def with_members(view: View, height: int, reason: str) -> LedgerError:
     then = [each.name for each in _members_at(view, height)]
     if names := [name for name in then if name in current] or then:
         reason += f". These were members then: {listing(names)}"
-    return _NotInArchive(Code.PRUNED, reason)
+    return LedgerError(
+        Code.PRUNED,
+        reason,
+        message=f"This mirror cannot prove that: {reason}.",
+        next_step="Ask a member of that time for the file. It can make it if its mirror has run"
+        " since then, or with a new mirror if its node still has all blocks.",
+    )
 
 
 def _members_at(view: View, height: int) -> Iterable[Member]:

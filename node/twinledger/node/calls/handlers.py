@@ -31,6 +31,7 @@ from google.rpc import error_details_pb2, status_pb2
 
 from twinledger.credentials.certificates import to_der
 from twinledger.ledger.catalogue import CATALOGUE
+from twinledger.ledger.catalogue.fields import METADATA_PREFIX
 from twinledger.ledger.errors import Code, LedgerError, invariant
 from twinledger.ledger.untrusted import shortened_to_bytes
 from twinledger.node.calls.admission_control import AdmissionControl, CallSender, OpenCall
@@ -435,6 +436,7 @@ async def abort(
     info = error_details_pb2.ErrorInfo(reason=error.code, domain=ERROR_DOMAIN)
     info.metadata["next_step"] = error.next_step
     info.metadata["detail"] = error.detail
+    info.metadata.update({METADATA_PREFIX + name: text for name, text in error.fields.items()})
     if messages_read is not None:
         info.metadata["messages_read"] = str(messages_read)
     _attach(details, info)

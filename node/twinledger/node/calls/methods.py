@@ -131,11 +131,12 @@ def page_size(requested: int) -> int:
     return requested or DEFAULT_PAGE
 
 
-def error_message(error: LedgerError) -> ledger_service_pb2.Error:
-    """Renders an error that is one of several results."""
+def error_message(error: LedgerError, *, for_peer: bool = False) -> ledger_service_pb2.Error:
+    """Renders an error that is one of several results. A peer derives the fields itself."""
     return ledger_service_pb2.Error(
         code=error.code,
         message=error.message,
         next_step=error.next_step,
         retry_after_us=error.retry_after_us,
+        fields=None if for_peer else error.fields,
     )

@@ -114,6 +114,9 @@ BOUNDS: Final[Mapping[str, Bound]] = {
     "Error.message": _up_to(_SENTENCE_BYTES),
     "Error.next_step": _up_to(_SENTENCE_BYTES),
     "Error.retry_after_us": _up_to(RETRY_AFTER_US_MAX),
+    "Error.fields": _exactly(0),  # they would exceed the parts that released nodes accept
+    "FieldsEntry.key": _exactly(0),
+    "FieldsEntry.value": _exactly(0),
     "FetchSnapshotRequest.snapshot_id": _HASH,
     "FetchSnapshotResponse.manifest": _WITHIN_MESSAGE,
     "FetchSnapshotResponse.chunk": _WITHIN_MESSAGE,

@@ -231,7 +231,7 @@ class PeerService:
         self.call_quota.take(follower, sum(costs) - sum(most))
         return pb.ForwardTransactionsResponse(
             refusals=[
-                pb.ForwardRefusal(position=position, error=error_message(error))
+                pb.ForwardRefusal(position=position, error=error_message(error, for_peer=True))
                 for position, error in refusals
             ]
         )

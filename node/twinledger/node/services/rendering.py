@@ -7,6 +7,7 @@ from typing import Any, Final, cast
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.consortium.members import Member
 from twinledger.ledger.block import executed_transactions
+from twinledger.ledger.catalogue.fields import derived_fields
 from twinledger.ledger.names import Section
 from twinledger.ledger.transaction import TransactionId
 from twinledger.ledger.values import to_wire
@@ -86,6 +87,7 @@ def render_receipt(message: block_pb2.Receipt, settled: Settled, reader: Identit
     if refusal is not None:
         message.code = refusal.code
         message.detail = refusal.detail if sees_detail(reader, refusal.author) else ""
+        message.fields.update(derived_fields(message.code, message.detail))
         if refusal.failed_operation is not None:
             message.failed_operation = refusal.failed_operation
     for each in settled.rule_refusals:

@@ -29,6 +29,7 @@ from twinledger.ledger.wire import is_repeated
 from twinledger.mirror.reading.answers import Link, ListedTwin, Page, TwinDetail
 from twinledger.mirror.reading.chain import Transaction
 from twinledger.mirror.reading.consortium import ProposalDetail
+from twinledger.portal.web.errors import ErrorBody
 from twinledger.twins.access_rules import Subject
 from twinledger.twins.series.range_totals import Totals
 from twinledger.v1 import operation_pb2, value_pb2
@@ -85,6 +86,7 @@ _SECTION: Final = {
     "description": "The values of `properties` in this section, nested as a PATCH changes them.",
 }
 _ABSENT_IF_EMPTY: Final[dict[type, tuple[str, ...]]] = {
+    ErrorBody: ("fields",),
     Link: ("properties",),
     Transaction: ("approval_attempts",),
     TransactionReceipt: ("approvals",),
@@ -189,11 +191,12 @@ def _record(kind: type) -> Schema:
         | ({"description": described[name]} if name in described else {})
         for name, hint in (fields | _FURTHER_FIELDS.get(kind, {})).items()
     }
+    optional = [name for base in kind.__mro__ for name in _ABSENT_IF_EMPTY.get(base, ())]
     return {
         "type": "object",
         "description": (inspect.getdoc(declared) or "").partition("\n")[0],
         "properties": properties | _OPTIONAL_FIELDS.get(kind, {}),
-        "required": [each for each in properties if each not in _ABSENT_IF_EMPTY.get(kind, ())],
+        "required": [each for each in properties if each not in optional],
     }
 
 

@@ -5,9 +5,9 @@ Below /aas the same three stand in the `Result` that clients of that standard ex
 """
 
 from collections.abc import Iterator
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass, field
 from http import HTTPStatus
-from typing import Final
+from typing import Any, Final
 
 from fastapi import FastAPI
 from fastapi.exceptions import RequestValidationError
@@ -65,11 +65,13 @@ class ErrorBody:
         code: The stable reason; docs/errors.md lists them all.
         message: A sentence that describes the error.
         next_step: A sentence that says what to do about it.
+        fields: The particulars for a program, as docs/errors.md lists them; absent if none.
     """
 
     code: str
     message: str
     next_step: str
+    fields: dict[str, str] = field(default_factory=dict, kw_only=True)
 
 
 def status_of(error: LedgerError) -> HTTPStatus:
@@ -77,9 +79,12 @@ def status_of(error: LedgerError) -> HTTPStatus:
     return _BY_CODE.get(error.code) or _BY_GRPC_STATUS[CATALOGUE[error.code].status]
 
 
-def body_of(error: LedgerError) -> dict[str, str]:
+def body_of(error: LedgerError) -> dict[str, Any]:
     """Returns an error as a JSON object; also for an error in the middle of a stream."""
-    return asdict(ErrorBody(error.code.value, printable(error.message, _TEXT_MAX), error.next_step))
+    message = printable(error.message, _TEXT_MAX)
+    body = {"code": error.code.value, "message": message, "next_step": error.next_step}
+    fields = {name: printable(text, _TEXT_MAX) for name, text in error.fields.items()}
+    return {**body, "fields": fields} if fields else body
 
 
 def retry_header(error: LedgerError) -> dict[str, str]:

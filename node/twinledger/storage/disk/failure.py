@@ -130,13 +130,8 @@ class DataDamaged(LedgerError):  # noqa: N818 - named as its code is
 
     def __init__(self, detail: str, remedy: Remedy) -> None:
         """`detail` names the damage."""
-        super().__init__(Code.DATA_DAMAGED, detail)
+        super().__init__(Code.DATA_DAMAGED, detail, next_step=remedy.advice)
         self.remedy = remedy
-
-    @property
-    def next_step(self) -> str:
-        """The advice to the operator."""
-        return self.remedy.advice
 
 
 def damaged(detail: str, remedy: Remedy = REPLACE_NODE) -> DataDamaged:

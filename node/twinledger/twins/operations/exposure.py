@@ -11,7 +11,6 @@ so in the salt, which is signed, travels with the transaction, and means nothing
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -49,7 +48,6 @@ HOW_TO_PUBLISH: Final = (
 )
 
 _KEPT_OUT: Final = "it was kept out of the blocks (operation {}, counted from 0)"
-_KEPT_OUT_END: Final = re.compile(re.escape(_KEPT_OUT).replace(r"\{\}", r"(\d{1,9})") + "$")
 
 
 class PlainValue(NamedTuple):
@@ -183,7 +181,7 @@ def _at_and_above(path: str) -> Iterator[str]:
 def kept_out(code: Code, operation: int, subject: str = "") -> LedgerError:
     """Returns the refusal of a transaction that would expose a value, and fail with `code`.
 
-    Clients recognize it by the end of its detail, since other refusals may have the same code.
+    Clients recognize it by its field `kept_out`, since other refusals may have the same code.
     """
     ending = _KEPT_OUT.format(operation)
     return LedgerError(code, f"{subject}; {ending}" if subject else ending)
@@ -191,5 +189,5 @@ def kept_out(code: Code, operation: int, subject: str = "") -> LedgerError:
 
 def kept_out_operation(error: LedgerError) -> int | None:
     """Returns the failing operation that a refusal of `kept_out` names; None for other errors."""
-    ending = _KEPT_OUT_END.search(error.detail)
-    return int(ending[1]) if ending else None
+    operation = error.fields.get("kept_out")
+    return int(operation) if operation else None

@@ -35,7 +35,7 @@ def smallest(kind: Descriptor) -> Any:
         if field.message_type is not None:
             if not field.is_repeated:
                 getattr(message, field.name).CopyFrom(smallest(field.message_type))
-            elif bound:
+            elif bound and bound.least:
                 elements = [smallest(field.message_type)] * bound.least
                 getattr(message, field.name).extend(elements)
         elif bound and not field.is_repeated:
@@ -92,7 +92,9 @@ def test_a_value_beyond_the_bound_of_a_field_is_refused_with_the_fields_name(nam
 
 def with_size(kind: Descriptor, field: FieldDescriptor, size: int) -> Any:
     message = smallest(kind)
-    if field.is_repeated:
+    if field.message_type and field.message_type.GetOptions().map_entry:
+        getattr(message, field.name).update(dict.fromkeys(map(str, range(size)), ""))
+    elif field.is_repeated:
         message.ClearField(field.name)
         kept = getattr(message, field.name)
         element = smallest(field.message_type) if field.message_type else filled(field, 0)

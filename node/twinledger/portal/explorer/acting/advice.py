@@ -45,7 +45,6 @@ _ADVICE: Final = {
     Code.RULE_VIOLATED: "Enter what the rule allows. If it is wrong, tell the twin's owner.",
     Code.VERSION_MISMATCH: f"Somebody else has changed it meanwhile. {_RELOAD}",
 }
-_BROKEN_RULE: Final = re.compile(r"(\S+) on ([^\s,]+)")
 _REQUIRE: Final = "\nrequire "
 _FOR_PROGRAMMERS: Final = re.compile(r"`|(?<!\w)--\w|\bSDK\b|\.md\b|\w\(\)|command line")
 
@@ -63,9 +62,10 @@ def background(view: View, error: LedgerError) -> list[str]:
     """Returns what else explains a refusal: the protocol, or the condition of a rule."""
     if error.code in SIGNATURES_MISSING and consortium.protocol_in_force(view) == 1:
         return [f"You cannot ask others for approval here. {UPGRADE}"]
-    if error.code is Code.RULE_VIOLATED and (match := _BROKEN_RULE.match(error.detail)):
-        binding = rules.binding(view, match[2])
-        texts = (it.text for it in binding if match[1] in (it.id, it.id.partition("@")[0]))
+    rule, twin_id = error.fields.get("rule"), error.fields.get("twin")
+    if error.code is Code.RULE_VIOLATED and twin_id:
+        binding = rules.binding(view, twin_id)
+        texts = (it.text for it in binding if rule in (it.id, it.id.partition("@")[0]))
         return [f"The rule requires: {each.partition(_REQUIRE)[2].strip()}" for each in texts]
     return []
 
