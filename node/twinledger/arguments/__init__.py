@@ -9,5 +9,4 @@ the start of every command, and a plain type checker lacks the stricter rules of
 
 Read in this order: ``checking`` (the decorators), then ``forms`` (what each annotation accepts)
 and ``names`` (the annotations that turn a plant's own names into ids and paths).
-``iso_times`` reads a time that is given as text.
 """

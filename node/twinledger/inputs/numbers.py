@@ -27,7 +27,6 @@ class Dialect(NamedTuple):
 
 
 _JSON_INT: Final = re.compile(r"-?(0|[1-9][0-9]{0,639})")
-_ANY: Final = re.compile(r"(?s).+")
 JSON: Final = Dialect(_JSON_INT, re.compile(r"(?a)-?(0|[1-9]\d*)(?=[.eE])(\.\d+)?([eE][+-]?\d+)?"))
 """A property on the command line, where +49 and 0071 are texts."""
 LOGGER: Final = Dialect(
@@ -35,9 +34,9 @@ LOGGER: Final = Dialect(
     re.compile(r"(?ai)[+-]?(?!\d+\Z)((\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?|nan|inf|infinity)"),
 )
 """A sample on the command line or in a plain file: also +5, 007, .5 and nan."""
-DEVICE: Final = Dialect(_JSON_INT, _ANY)
+DEVICE: Final = Dialect(_JSON_INT, re.compile(r"(?s)(?!-?[1-9][0-9]*\Z).+"))
 """A bare MQTT payload, where any number beyond JSON's is a double."""
-DOUBLES: Final = Dialect(re.compile(r"(?!)"), _ANY)
+DOUBLES: Final = Dialect(re.compile(r"(?!)"), re.compile(r"(?s).+"))
 """A text that is declared to hold a measurement."""
 
 

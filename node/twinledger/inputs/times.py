@@ -1,16 +1,91 @@
-"""Reads times as people type them, on the command line or in a URL."""
+"""Reads times in ISO 8601, as counts since 1970, or relative to a time that the caller gives."""
 
+import math
 import re
 from datetime import UTC, datetime, timedelta
-from typing import Final
+from decimal import Decimal
+from typing import Final, NamedTuple
 
-from twinledger.arguments.iso_times import read_iso
+from twinledger.inputs.durations import FROM_NOW, read_duration
 from twinledger.ledger.canonical import EPOCH, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import HOUR_US, UNITS_US
 
-_RELATIVE_TIME: Final = re.compile(r"now(?:(?P<count>[+-][0-9]{1,7})(?P<unit>[smhd]))?")
+WALL_EPOCH: Final = datetime(1970, 1, 1)  # noqa: DTZ001 - for times as a clock shows them
+MICROSECOND: Final = timedelta(microseconds=1)
+UNITS_NS: Final = {"s": 10**9, "ms": 10**6, "us": 1000, "ns": 1}
+_COARSE_FRACTION: Final = re.compile(r"(?<![0-9]{2}:[0-9]{2}:[0-9]{2})(?<![0-9]{6})[.,][0-9]")
 _MILLISECONDS: Final = re.compile(r"\.[0-9]{3}[Z+-]")
+
+
+class Dialect(NamedTuple):
+    """Whether a source must name a time's zone, and how many digits its microseconds must have."""
+
+    needs_zone: bool
+    digits: int | None = None
+
+
+QUERY: Final = Dialect(needs_zone=False)
+ARGUMENT: Final = Dialect(needs_zone=True)
+REST_WRITE: Final = Dialect(needs_zone=True, digits=16)
+"""As microseconds, a date without hyphens such as 20270301080000 would lie in 1970."""
+
+
+class Time(NamedTuple):
+    """A time as it is written.
+
+    Attributes:
+        clock_us: What the clock showed, in microseconds since it showed 1970.
+        offset_us: How far that clock was ahead of UTC; None if the text does not say.
+    """
+
+    clock_us: int
+    offset_us: int | None = None
+
+    @classmethod
+    def of(cls, time: datetime) -> "Time":
+        """Returns the time of a datetime, with or without a zone."""
+        offset = time.utcoffset()
+        clock_us = (time.replace(tzinfo=None) - WALL_EPOCH) // MICROSECOND
+        return cls(clock_us, None if offset is None else offset // MICROSECOND)
+
+
+def read_time(text: str, dialect: Dialect, now_us: int) -> int | None:
+    """Returns the microseconds of `now-2h` or of what `parse_time` takes; None for no time."""
+    if relative := read_duration(text, FROM_NOW):
+        return now_us + relative.us
+    if text.removeprefix("-").isdecimal() and dialect.digits not in (None, len(text)):
+        return None
+    try:
+        time_us, zoneless = parse_time(text)
+    except (ValueError, OverflowError):
+        return None
+    return None if zoneless and dialect.needs_zone else time_us
+
+
+def read_iso(text: str) -> datetime:
+    """Reads a time in ISO 8601, or raises ValueError.
+
+    It refuses a fraction of an hour or a minute, which Python would take for one of a second.
+    """
+    if _COARSE_FRACTION.search(text):
+        raise ValueError(f"{text} has a fraction without seconds")
+    return datetime.fromisoformat(text)
+
+
+def iso_time(text: str) -> datetime | None:
+    """Returns a time as it was written in ISO 8601, with or without a zone; else None."""
+    try:
+        return None if text.isdecimal() else read_iso(text)
+    except ValueError:
+        return None
+
+
+def counted_ns(count: float | Decimal, unit: str) -> int:
+    """Returns so many of `UNITS_NS` in nanoseconds. A double is exact only to a microsecond."""
+    if not isinstance(count, float):
+        return int(count * UNITS_NS[unit])
+    fraction, whole = math.modf(count)
+    return int(whole) * UNITS_NS[unit] + round(fraction * UNITS_NS[unit] / 1000) * 1000
 
 
 def microseconds(time: datetime | Timestamp | int) -> int:
@@ -26,7 +101,7 @@ def microseconds(time: datetime | Timestamp | int) -> int:
     if time.tzinfo is None:
         detail = f"{time.isoformat()} has no time zone; give it one, as datetime.now(UTC) does"
         raise LedgerError(Code.BAD_VALUE, detail)
-    return (time - EPOCH) // timedelta(microseconds=1)
+    return (time - EPOCH) // MICROSECOND
 
 
 def parse_time(text: str) -> tuple[int, bool]:
@@ -52,22 +127,6 @@ def rfc_3339(text: str) -> str | None:
         return None if zoneless else Timestamp(time_us).isoformat()
     except (ValueError, OverflowError):
         return None
-
-
-def relative_time(text: str) -> int | None:
-    """Returns the microseconds of `now`, `now-2h` or `now+30d`; None for any other text."""
-    relative = _RELATIVE_TIME.fullmatch(text)
-    if relative is None:
-        return None
-    offset_us = int(relative["count"] or 0) * UNITS_US.get(relative["unit"], 0)
-    return microseconds(datetime.now(UTC)) + offset_us
-
-
-def hour_bound(text: str, time_us: int, *, is_end: bool) -> int:
-    """Returns a bound of whole hours. A time like now-2h is never one, so the range grows."""
-    if not _RELATIVE_TIME.fullmatch(text):
-        return time_us
-    return time_us - time_us % HOUR_US + (HOUR_US if is_end else 0)
 
 
 def block_time(text: str, time_us: int) -> int:

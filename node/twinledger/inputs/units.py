@@ -53,8 +53,8 @@ unity 1, percent 1e-2 %, partsPerMillion 1e-6 ppm, partsPerBillion 1e-9 ppb
 """
 # Further spellings of loggers and spreadsheets, as `_plain` leaves them.
 _SPELLINGS: Final = """
-degreeCelsius °c ℃ DegC DEGC degc Celsius celsius Cel GradC, kelvin Kelvin °K,
-degreeFahrenheit °f ℉ DegF DEGF degf Fahrenheit fahrenheit, bar Bar BAR, poundPerSquareInch PSI,
+degreeCelsius °c ℃ DegC DEGC degc Celsius Cel GradC, kelvin Kelvin °K,
+degreeFahrenheit °f ℉ DegF DEGF degf Fahrenheit, bar Bar BAR, poundPerSquareInch PSI,
 inchesOfMercury inHg, inchesOfWater inH2O, micrometre µm, nanometre nm, mile mi, hectare ha,
 second sec, microsecond µs, hour hr, day d, milligram mg, massPound lb, kilogramPerHour kg/h,
 kilogramPerSecond kg/s, kilogramPerCubicMetre kg/m3, gramPerCubicMetre g/m3,

@@ -1,52 +1,76 @@
-"""Time zones, and the cutting of time into steps that follow a zone's clock and calendar.
+"""Reads time zones and offsets, and finds the times that a zone's clocks show.
 
 A *wall time* is what the zone's clocks show, in microseconds since they showed 1970.
 """
 
 import re
-from bisect import bisect_left
-from datetime import UTC, date, datetime, timedelta, timezone, tzinfo
+from collections.abc import Callable
+from datetime import date, datetime, timedelta, timezone, tzinfo
 from functools import cache
-from typing import Final, Self
-from zoneinfo import ZoneInfo, available_timezones
+from typing import Final, NamedTuple
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError, available_timezones
 
-from twinledger.arguments.iso_times import read_iso
+from twinledger.inputs.times import MICROSECOND, microseconds
 from twinledger.ledger.canonical import EPOCH
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.frozen import frozen
-from twinledger.ledger.limits import DAY_US, HOUR_US, UNITS_US
+from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
 from twinledger.ledger.untrusted import excerpt
-from twinledger.twins.series.range_totals import PERIODS_MAX, check_range
 
-_OFFSET: Final = re.compile(r"([+-])([01][0-9]|2[0-3])(?::?([0-5][0-9]))?")
-_EVERY: Final = re.compile(r"([1-9][0-9]{0,4})(ms|s|m|h|d|w|mo|y)")
-_MICROSECOND: Final = timedelta(microseconds=1)
-_MONTH_US: Final = 30 * DAY_US
-_MONTHS: Final = {"mo": 1, "y": 12}
-_FIRST_MONDAY_US: Final = 4 * DAY_US
-_CYCLE_DAYS, _CYCLE_MONTHS = 146_097, 4_800
-"""The calendar repeats every 400 years, which carries it beyond the years that Python knows."""
+_OFFSET_PARTS: Final = re.compile(r"(?ai)(?:utc|gmt)? ?([+-])(\d\d?)(?::?([0-5]\d))?")
+_NAMED_OFFSETS: Final = {"z": 0, "utc": 0, "gmt": 0, "cet": 1, "mez": 1, "cest": 2, "mesz": 2}
 _KNOWN_US: Final = (-700_000 * DAY_US, 2_900_000 * DAY_US)
 """The years 53 to 9909. Beyond them a zone keeps its offset."""
 
 
 @cache
-def _zone_names() -> frozenset[str]:
+def zone_names() -> frozenset[str]:
+    """Returns the IANA names that this machine knows."""
     return frozenset(available_timezones() - {"localtime"})  # that would be the server's
 
 
+class Dialect(NamedTuple):
+    """The texts that a source may mean as fixed offsets, and the names that it may look up."""
+
+    offsets: re.Pattern[str]
+    takes_name: Callable[[str], bool]
+
+
+QUERY: Final = Dialect(re.compile(r"UTC|Z|[+-]\d\d(:?\d\d)?"), lambda name: name in zone_names())
+TABLE: Final = Dialect(
+    re.compile(r"(?i)(?!cet$).+"),  # CET is an offset after a time, but a zone with summer time
+    # "localtime" would give a saved mapping other times on another machine.
+    lambda name: name.rpartition("/")[2].lower() != "localtime",
+)
+DEVICE: Final = Dialect(re.compile(r"UTC|[+-][01]\d:\d\d"), lambda _: True)
+
+
+def read_zone(name: str, dialect: Dialect) -> tzinfo | None:
+    """Returns the zone of an IANA name or of an offset, or None."""
+    if dialect.offsets.fullmatch(name) and (ahead_us := parse_offset(name)) is not None:
+        return timezone(ahead_us * MICROSECOND)
+    try:
+        return ZoneInfo(name) if dialect.takes_name(name) else None
+    except (ZoneInfoNotFoundError, ValueError, OSError, RecursionError):  # one import for each /
+        return None
+
+
+def parse_offset(text: str) -> int | None:
+    """Returns the microseconds of an offset such as +01:00 or UTC+1; None for another text."""
+    if text.lower() in _NAMED_OFFSETS:
+        return _NAMED_OFFSETS[text.lower()] * HOUR_US
+    if not (match := _OFFSET_PARTS.fullmatch(text)):
+        return None
+    ahead_us = int(match[2]) * HOUR_US + int(match[3] or 0) * 60 * SECOND_US
+    return None if ahead_us >= DAY_US else -ahead_us if match[1] == "-" else ahead_us
+
+
 def zone_named(name: str) -> tzinfo:
-    """Returns the zone of an IANA name or of an offset, or raises BAD_REQUEST."""
-    if name in ("UTC", "Z"):
-        return UTC
-    if offset := _OFFSET.fullmatch(name):
-        ahead = timedelta(hours=int(offset[2]), minutes=int(offset[3] or 0))
-        return timezone(ahead if offset[1] == "+" else -ahead)
-    if name not in _zone_names():
+    """Returns the zone that a query names, or raises BAD_REQUEST."""
+    if (zone := read_zone(name, QUERY)) is None:
         hint = "; in a URL write + as %2B" if name.startswith(" ") else ""
         detail = f"{excerpt(name)} is not a time zone like Europe/Berlin, UTC or +05:30{hint}"
         raise LedgerError(Code.BAD_REQUEST, detail)
-    return ZoneInfo(name)
+    return zone
 
 
 def zone_name(zone: tzinfo) -> str:
@@ -56,7 +80,7 @@ def zone_name(zone: tzinfo) -> str:
 
 def offset_us(time_us: int, zone: tzinfo) -> int:
     """Returns how far a zone's clocks are ahead of UTC at a time."""
-    return (_known(time_us).astimezone(zone).utcoffset() or timedelta()) // _MICROSECOND
+    return (_known(time_us).astimezone(zone).utcoffset() or timedelta()) // MICROSECOND
 
 
 def local_text(time_us: int, zone: tzinfo) -> str:
@@ -65,6 +89,16 @@ def local_text(time_us: int, zone: tzinfo) -> str:
         return ""
     time = _known(time_us).astimezone(zone)
     return time.isoformat(timespec="auto" if time.second or time.microsecond else "minutes")
+
+
+def instants(wall: datetime, zone: tzinfo) -> tuple[int, int]:
+    """Returns when a zone's clocks show a time, by their offset before and after a change.
+
+    The two are equal at most times. The first is earlier in a repeated hour, and later in a
+    skipped one (PEP 495).
+    """
+    before_us, after_us = (microseconds(wall.replace(tzinfo=zone, fold=n)) for n in (0, 1))
+    return before_us, after_us
 
 
 def local_microseconds(time: date, zone: tzinfo) -> int:
@@ -76,160 +110,25 @@ def local_microseconds(time: date, zone: tzinfo) -> int:
         LedgerError: BAD_REQUEST if the clocks skip that time or show it twice.
     """
     if not isinstance(time, datetime):
-        return _first_at((time - EPOCH.date()).days * DAY_US, zone)
+        return first_at((time - EPOCH.date()).days * DAY_US, zone)
     if time.tzinfo is not None:
-        return (time - EPOCH) // _MICROSECOND
-    first, second = (time.replace(tzinfo=zone, fold=fold) for fold in (0, 1))
-    if first.utcoffset() != second.utcoffset() and time.time() != datetime.min.time():
+        return microseconds(time)
+    before_us, after_us = instants(time, zone)
+    if before_us != after_us and time.time() != datetime.min.time():
+        first, second = (time.replace(tzinfo=zone, fold=fold) for fold in (0, 1))
         detail = (
             f"the clocks of {zone_name(zone)} skip or repeat {time.isoformat()}:"
             f" write {first.isoformat()} or {second.isoformat()}"
         )
         raise LedgerError(Code.BAD_REQUEST, detail)
-    return (first - EPOCH) // _MICROSECOND
-
-
-def iso_time(text: str) -> datetime | None:
-    """Returns a time as it was written in ISO 8601, with or without a zone; else None."""
-    try:
-        return None if text.isdecimal() else read_iso(text)
-    except ValueError:
-        return None
-
-
-def check_hours(from_us: int, to_us: int, zone: tzinfo) -> None:
-    """Raises BAD_REQUEST unless the ledger keeps totals for exactly this range."""
-    for time_us in (from_us, to_us):
-        if time_us % HOUR_US and offset_us(time_us, zone) % HOUR_US:
-            detail = (
-                f"totals are kept for whole hours of UTC, and {local_text(time_us, zone)} is not"
-                " the start of one; a mirror adds up the samples instead, at"
-                " /api/v1/twins/ID/samples/SERIES with every= and tz="
-            )
-            raise LedgerError(Code.BAD_REQUEST, detail)
-    check_range(from_us, to_us)
+    return before_us
 
 
 def _known(time_us: int) -> datetime:
-    return EPOCH + max(_KNOWN_US[0], min(time_us, _KNOWN_US[1])) * _MICROSECOND
+    return EPOCH + max(_KNOWN_US[0], min(time_us, _KNOWN_US[1])) * MICROSECOND
 
 
-def _first_at(wall_us: int, zone: tzinfo) -> int:
+def first_at(wall_us: int, zone: tzinfo) -> int:
     """Returns the first time at which a zone's clocks show a wall time, or jump over it."""
     wall = _known(wall_us).replace(tzinfo=zone)
-    return wall_us - (wall.utcoffset() or timedelta()) // _MICROSECOND
-
-
-@frozen
-class Steps:
-    """Cuts time into buckets, which begin at multiples of their length on a zone's clocks.
-
-    Days begin at midnight, so one may have 23 or 25 hours. An hour that the clocks repeat is two
-    buckets. Multiples count from 1970.
-
-    Attributes:
-        length_us: The usual length.
-        zone: The zone.
-        months: If not 0, a bucket has so many months of the calendar.
-        origin_us: The wall time from which multiples count: a Monday for weeks.
-    """
-
-    length_us: int
-    zone: tzinfo = UTC
-    months: int = 0
-    origin_us: int = 0
-
-    @classmethod
-    def parse(cls, text: str, zone: tzinfo = UTC) -> Self:
-        """Reads a length such as `5m`, `1d`, `1w` or `3mo`, or raises BAD_REQUEST."""
-        length = _EVERY.fullmatch(text)
-        if length is None:
-            detail = f"{excerpt(text)} is not a length like 500ms, 30s, 5m, 2h, 1d, 1w, 1mo or 1y"
-            raise LedgerError(Code.BAD_REQUEST, detail)
-        count, unit = int(length[1]), length[2]
-        if unit in _MONTHS:
-            return cls(count * _MONTHS[unit] * _MONTH_US, zone, count * _MONTHS[unit])
-        if unit == "w":
-            return cls(count * 7 * DAY_US, zone, origin_us=_FIRST_MONDAY_US)
-        length_us = count * UNITS_US[unit]
-        if zone.utcoffset(None) is None and length_us % DAY_US and DAY_US % length_us:
-            detail = f"in {zone_name(zone)} a length must divide a day or be whole days, not {text}"
-            raise LedgerError(Code.BAD_REQUEST, detail)
-        return cls(length_us, zone)
-
-    def around(self, time_us: int) -> tuple[int, int]:
-        """Returns the beginning and the excluded end of the bucket that a time lies in."""
-        if self.length_us % DAY_US:
-            return self._beginning(time_us), self._end(time_us)
-        wall_us = time_us + offset_us(time_us, self.zone)
-        first, following = self._days_around(wall_us)
-        if _first_at(following, self.zone) <= time_us:  # the clocks went back over midnight
-            first, following = self._days_around(following)
-        return _first_at(first, self.zone), _first_at(following, self.zone)
-
-    def whole_hours(
-        self, from_us: int, to_us: int, most: int = PERIODS_MAX
-    ) -> list[tuple[int, int]]:
-        """Returns the buckets of a range, cut off at its ends, for the ledger's totals.
-
-        Raises:
-            LedgerError: BAD_REQUEST for more than `most`, or unless all are whole hours of UTC.
-        """
-        check_hours(from_us, to_us, self.zone)
-        ranges: list[tuple[int, int]] = []
-        while from_us < to_us:
-            end_us = min(self.around(from_us)[1], to_us)
-            check_hours(from_us, end_us, self.zone)
-            if len(ranges) == most:
-                detail = f"more than {most:,} periods; make them longer or the range shorter"
-                raise LedgerError(Code.BAD_REQUEST, detail)
-            ranges.append((from_us, end_us))
-            from_us = end_us
-        return ranges
-
-    def _days_around(self, wall_us: int) -> tuple[int, int]:
-        if not self.months:
-            first_us = wall_us - (wall_us - self.origin_us) % self.length_us
-            return first_us, first_us + self.length_us
-        cycles, days = divmod(wall_us // DAY_US, _CYCLE_DAYS)
-        day = EPOCH + timedelta(days)
-        month = cycles * _CYCLE_MONTHS + (day.year - EPOCH.year) * 12 + day.month - 1
-        month -= month % self.months
-        return _month_us(month), _month_us(month + self.months)
-
-    def _beginning(self, time_us: int) -> int:
-        first_us = time_us - self._elapsed_us(time_us)
-        change_us = self._change(first_us, time_us)
-        if change_us is None:
-            return first_us
-        return change_us if self._begins_at(change_us) else self._beginning(change_us - 1)
-
-    def _end(self, time_us: int) -> int:
-        end_us = time_us - self._elapsed_us(time_us) + self.length_us
-        change_us = self._change(time_us, end_us)
-        if change_us is None:
-            return end_us
-        return change_us if self._begins_at(change_us) else self._end(change_us)
-
-    def _elapsed_us(self, time_us: int) -> int:
-        return (time_us + offset_us(time_us, self.zone)) % self.length_us
-
-    def _change(self, after_us: int, last_us: int) -> int | None:
-        """Returns when the clocks are changed between two times, or None."""
-        before = offset_us(after_us, self.zone)
-        if offset_us(last_us, self.zone) == before:
-            return None
-        times = range(after_us, last_us + 1)
-        return times[bisect_left(times, True, key=lambda us: offset_us(us, self.zone) != before)]
-
-    def _begins_at(self, change_us: int) -> bool:
-        """Returns whether a change of the clocks ends on a multiple, or jumps over one."""
-        before, after = (us + offset_us(us, self.zone) for us in (change_us - 1, change_us))
-        return after % self.length_us == 0 or before // self.length_us != after // self.length_us
-
-
-def _month_us(month: int) -> int:
-    """Returns the wall time at which a month begins, counted from January 1970."""
-    cycles, rest = divmod(month, _CYCLE_MONTHS)
-    first = date(EPOCH.year + rest // 12, rest % 12 + 1, 1)
-    return (cycles * _CYCLE_DAYS + (first - EPOCH.date()).days) * DAY_US
+    return wall_us - (wall.utcoffset() or timedelta()) // MICROSECOND

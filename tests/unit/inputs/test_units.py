@@ -4,8 +4,8 @@ from itertools import combinations
 
 import pytest
 
-from twinledger.dtdl import conversion as module
 from twinledger.dtdl.units import units_by_type
+from twinledger.inputs import units as module
 from twinledger.inputs.units import conversion, unit_named
 from twinledger.ledger.errors import LedgerError
 

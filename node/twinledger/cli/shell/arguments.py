@@ -3,24 +3,20 @@
 import json
 import re
 from collections.abc import Callable, Collection, Iterable
-from typing import TYPE_CHECKING, Any, Final
+from time import time_ns
+from typing import Any, Final
 
 import click
 
 from twinledger.client.wire import PropertyValue
+from twinledger.inputs.durations import WAIT, read_duration
+from twinledger.inputs.times import ARGUMENT, block_time, read_time
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path
-from twinledger.ledger.limits import SECOND_US, UNITS_US
+from twinledger.ledger.limits import SECOND_US
 
-if TYPE_CHECKING:
-    from twinledger.inputs import times as typed_times
-else:
-    typed_times = deferred("twinledger.inputs.times")
-
-_DURATION: Final = re.compile(r"(?P<count>[1-9][0-9]{0,4})(?P<unit>[smhd])")
 _ASSIGNMENT: Final = re.compile(r"[^=+:-][^=:]*=")
 """Looks like PATH=VALUE. A reference designation such as =A1+B2=C3 does not, nor does a URL."""
 
@@ -128,18 +124,11 @@ def time_of(_ctx: click.Context, _parameter: click.Parameter, text: str | None) 
     """
     if text is None:
         return None
-    if (relative_us := typed_times.relative_time(text)) is not None:
-        return relative_us
-    message = (
-        f"{text!r} is not a time with a zone, like 2027-03-01T08:00Z (Z stands for UTC), or one"
-        " like now-2h (s, m, h or d)"
-    )
-    try:
-        time_us, zoneless = typed_times.parse_time(text)
-    except ValueError as error:
-        raise click.BadParameter(message) from error
-    if zoneless:
-        raise click.BadParameter(message)
+    if (time_us := read_time(text, ARGUMENT, time_ns() // 1000)) is None:
+        raise click.BadParameter(
+            f"{text!r} is not a time with a zone, like 2027-03-01T08:00Z (Z stands for UTC), or one"
+            " like now-2h (s, m, h or d)"
+        )
     return time_us
 
 
@@ -152,15 +141,14 @@ def moment_of(
         return number
     if text.removeprefix("-").isdecimal():
         raise click.BadParameter(f"{text} is not a block number (height): they begin at 0")
-    return Timestamp(typed_times.block_time(text, number))
+    return Timestamp(block_time(text, number))
 
 
 def seconds_of(_ctx: click.Context, _parameter: click.Parameter, text: str) -> int:
     """Parses a duration such as `30s` or `2h` to seconds; a click callback."""
-    duration = _DURATION.fullmatch(text)
-    if duration is None:
+    if (duration := read_duration(text, WAIT)) is None:
         raise click.BadParameter(f"{text!r} is not a duration like 30s, 5m, 2h or 1d")
-    return int(duration["count"]) * UNITS_US[duration["unit"]] // SECOND_US
+    return duration.us // SECOND_US
 
 
 def hex_bytes(text: str, size: int, name: str) -> bytes:

@@ -21,15 +21,9 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.cli.shell.proving import write_proof
 from twinledger.client import Ledger, Totals, proofs
-from twinledger.inputs.times import hour_bound
-from twinledger.inputs.zones import (
-    check_hours,
-    iso_time,
-    local_microseconds,
-    local_text,
-    zone_name,
-    zone_named,
-)
+from twinledger.inputs.steps import check_hours, hour_bound
+from twinledger.inputs.times import iso_time
+from twinledger.inputs.zones import local_microseconds, local_text, zone_name, zone_named
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import escape_path
 from twinledger.proofs.wording.phrases import rounded

@@ -17,9 +17,11 @@ from twinledger.twins.series.range_totals import check_range
 from twinledger.v1 import twin_service_pb2
 
 if TYPE_CHECKING:
-    from twinledger.inputs import zones as local_time
+    from twinledger.inputs import steps as calendar
+    from twinledger.inputs import zones
 else:
-    local_time = deferred("twinledger.inputs.zones")
+    calendar = deferred("twinledger.inputs.steps")
+    zones = deferred("twinledger.inputs.zones")
 
 _DIRECTIONS: Final = {
     Direction.DOWNSTREAM: twin_service_pb2.DIRECTION_DOWNSTREAM,
@@ -53,11 +55,9 @@ def calendar_periods(
     twin_id: str, series: str, bounds: Iterable[date | Timestamp | int], every: str, tz: str
 ) -> list[twin_service_pb2.GetTotalsRequest]:
     """Returns a request for each step of a zone's calendar between two bounds."""
-    steps = local_time.Steps.parse(every, local_time.zone_named(tz))
+    steps = calendar.Steps.parse(every, zones.zone_named(tz))
     from_us, to_us = (
-        local_time.local_microseconds(each, steps.zone)
-        if isinstance(each, date)
-        else microseconds(each)
+        zones.local_microseconds(each, steps.zone) if isinstance(each, date) else microseconds(each)
         for each in bounds
     )
     return [totals(twin_id, series, *each) for each in steps.whole_hours(from_us, to_us)]

@@ -13,6 +13,7 @@ from fractions import Fraction
 from typing import Any, Final, Literal, get_args, get_origin
 
 from twinledger.client.wire import PropertyValue, Value
+from twinledger.inputs.times import read_iso
 from twinledger.ledger.canonical import MAX_DEPTH, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
@@ -113,7 +114,7 @@ def _instance(kind: type, value: Any, path: str) -> Any:
 def _datetime(value: Timestamp | str) -> datetime:
     if isinstance(value, Timestamp):
         return value.to_datetime()
-    return datetime.fromisoformat(value.upper())
+    return read_iso(value.upper())
 
 
 def _duration(text: str) -> timedelta:

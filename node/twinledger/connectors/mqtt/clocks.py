@@ -4,6 +4,7 @@ from datetime import UTC, datetime, tzinfo
 from typing import Final
 
 from twinledger.inputs.times import microseconds
+from twinledger.inputs.zones import instants
 from twinledger.ledger.errors import Code, LedgerError
 
 Series = tuple[str, str]
@@ -38,8 +39,7 @@ class Clocks:
         if zone is None:
             self.warnings.append(LedgerError(Code.TIME_ZONE_MISSING, time.isoformat()))
             return microseconds(time.replace(tzinfo=UTC))
-        # By the offset before and after a change of the clocks (PEP 495); equal at other times.
-        before_us, after_us = (microseconds(time.replace(tzinfo=zone, fold=n)) for n in (0, 1))
+        before_us, after_us = instants(time, zone)
         if before_us == after_us:
             self._in_message_us[series] = before_us
             return before_us

@@ -5,19 +5,19 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from twinledger.arguments.iso_times import read_iso
 from twinledger.connectors import Answer, Kind, Reading
 from twinledger.connectors.mqtt.clocks import Clocks, Series
 from twinledger.connectors.mqtt.settings import ReadingMapping
 from twinledger.connectors.mqtt.topics import fill
-from twinledger.inputs.times import microseconds
+from twinledger.inputs.numbers import DEVICE, DOUBLES, read_number
+from twinledger.inputs.times import counted_ns, microseconds, read_iso
+from twinledger.inputs.values import read_value
 from twinledger.ledger import json_form
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
 
 PAYLOAD_BYTES_MAX: Final = 64 << 10
 
-_NANOSECONDS: Final = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 _NUMBER_MAX: Final = 1e30
 _MISSING: Final = object()
 _STRING: Final = r'"(?:[^"\\]|\\.)*+"?'
@@ -56,15 +56,8 @@ def content_of(payload: bytes, *, as_text: bool = False) -> Any:
             return text  # such as [E12] overheated
     if is_document:
         return _document(text)
-    try:
-        return json_form.parse(text)
-    except LedgerError as error:
-        if error.code not in (Code.BAD_REQUEST, Code.NOT_FINITE):
-            raise
-    try:
-        return float(text)  # as C prints them: +1.5, .5, nan
-    except ValueError:
-        return text
+    number = read_number(text, DEVICE)  # one that cannot be stored is refused with its mapping
+    return read_value(text) if number is None else number
 
 
 def looks_like_code(payload: bytes, *, is_property: bool = False) -> bool:
@@ -190,10 +183,9 @@ def _number(value: object) -> float:
         return value
     if not isinstance(value, str):
         raise _unreadable("its value is not a number")
-    try:
-        return float(value)
-    except ValueError:
-        raise _unreadable(f"{excerpt(value)} is not a number") from None
+    if (number := read_number(value, DOUBLES)) is None:
+        raise _unreadable(f"{excerpt(value)} is not a number")
+    return number
 
 
 def _time_us(
@@ -211,9 +203,7 @@ def _time_us(
         raise _unreadable(f"it has no time at {mapping.time_at}")
     if not mapping.time_unit:
         raise _unreadable("its time is a number, and the mapping has no time_unit")
-    factor = _NANOSECONDS[mapping.time_unit]
-    fraction, whole = math.modf(number) if isinstance(number, float) else (0, number)
-    return int(whole) * factor // 1000 + round(fraction * factor / 1000)
+    return counted_ns(number, mapping.time_unit) // 1000
 
 
 def _unreadable(detail: str) -> LedgerError:

@@ -1,11 +1,9 @@
 """The settings of the MQTT connector: a TOML file and the environment, checked first."""
 
-import re
-from datetime import UTC, datetime, tzinfo
+from datetime import tzinfo
 from itertools import combinations
 from pathlib import Path
 from typing import Annotated, Literal, Self
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from pydantic import (
     AfterValidator,
@@ -19,6 +17,7 @@ from pydantic import (
 from twinledger.connectors.mqtt.topics import Pattern, covers, fill, names_in, overlap
 from twinledger.files.settings import MQTT_PREFIX, Section, read_settings, setting_variables
 from twinledger.inputs.units import unit_named
+from twinledger.inputs.zones import DEVICE, read_zone
 from twinledger.ledger import names
 from twinledger.ledger.canonical import MAX_DEPTH
 from twinledger.ledger.errors import LedgerError
@@ -54,17 +53,12 @@ def _json_path(text: str) -> str:
     return text
 
 
-def _zone(name: object) -> tzinfo | None:
-    if name == "UTC":
-        return UTC
-    if isinstance(name, str) and re.fullmatch(r"[+-][01][0-9]:[0-5][0-9]", name):
-        return datetime.strptime(name, "%z").tzinfo
-    try:
-        return ZoneInfo(str(name))
-    except (ZoneInfoNotFoundError, ValueError, OSError, RecursionError):  # one import for each /
-        raise ValueError(
-            f"this machine knows no zone {name}: write it like Europe/Berlin, UTC or -05:00"
-        ) from None
+def _zone(name: object) -> tzinfo:
+    if zone := read_zone(str(name), DEVICE):
+        return zone
+    raise ValueError(
+        f"this machine knows no zone {name}: write it like Europe/Berlin, UTC or -05:00"
+    )
 
 
 def _of_one_twin(pattern: Pattern) -> Pattern:

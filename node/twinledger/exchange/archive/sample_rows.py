@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from twinledger.exchange.records import Position, SampleRun
 from twinledger.exchange.tables.cells import cell_text
-from twinledger.ledger import json_form
+from twinledger.inputs.values import json_value
 from twinledger.ledger.canonical import EPOCH, INT_MAX, INT_MIN, CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import MINUTE_US, SECOND_US
@@ -117,11 +117,7 @@ def _values(cells: Sequence[str]) -> list[Any]:
     values: dict[str, Any] = {}
     for cell in set(cells):
         try:
-            values[cell] = (_numbers([cell]) or [_value(cell)])[0]
+            values[cell] = (_numbers([cell]) or [json_value(cell)])[0]
         except LedgerError as error:
             raise ValueError(f"the value is not valid ({error.detail})") from None
     return [values[cell] for cell in cells]
-
-
-def _value(cell: str) -> CanonicalValue:
-    return json_form.value_from_json(json_form.parse(cell))

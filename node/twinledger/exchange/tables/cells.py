@@ -4,12 +4,11 @@ import json
 import math
 import re
 from contextlib import suppress
-from datetime import datetime
 from enum import Enum, auto
 from typing import Any, Final
 
-from twinledger.exchange.tables.dates import Time
 from twinledger.inputs.numbers import numeral_of
+from twinledger.inputs.times import parse_time
 from twinledger.inputs.values import BOOLEANS, is_json, json_value
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
@@ -94,7 +93,7 @@ def sheet_value(text: str) -> Any:
         return json_value(text)
     if OWN_TIME.fullmatch(text):
         with suppress(ValueError):
-            return Timestamp(Time.of(datetime.fromisoformat(text)).clock_us)
+            return Timestamp(parse_time(text)[0])
     return text
 
 

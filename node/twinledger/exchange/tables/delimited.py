@@ -10,7 +10,6 @@ from itertools import chain, islice, repeat
 from pathlib import Path
 from typing import Final, TextIO
 
-from twinledger.exchange.tables.dates import looks_like_time
 from twinledger.exchange.tables.encodings import ASSUMED, LINE_CHARACTERS_MAX, encoding_of
 from twinledger.exchange.tables.header import HEAD_ROWS, Heading, find_heading, names_a_column
 from twinledger.exchange.tables.mapping import TableMapping
@@ -23,6 +22,7 @@ from twinledger.exchange.tables.table import (
     quoted,
 )
 from twinledger.files.user_files import errors_naming
+from twinledger.inputs.dates import looks_like_time
 from twinledger.ledger.errors import Code, LedgerError
 
 NO_LINE_END: Final = "its last line has no line end; check that the file is complete"

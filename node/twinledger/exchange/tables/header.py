@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from twinledger.exchange.tables.cells import name_in, written
-from twinledger.exchange.tables.dates import looks_like_time
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Block, Row, Table, folded, listed
+from twinledger.inputs.dates import looks_like_time
 from twinledger.inputs.numbers import numeral_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable

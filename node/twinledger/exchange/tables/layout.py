@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS, Kind, kind_of, written
-from twinledger.exchange.tables.dates import CLOCK, date_in, looks_like_time
 from twinledger.exchange.tables.header import HEAD_ROWS, TIME_HEADER
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.midnights import midnight_option
 from twinledger.exchange.tables.table import Block, Doubts, Table, folded, listed, quoted
+from twinledger.inputs.dates import CLOCK, date_in, looks_like_time
 
 _ROW_NUMBERS: Final = re.compile(r"|Unnamed: 0|index|level_0|__index_level_0__")
 _COUNTERS: Final = ("#", "RECORD")

@@ -3,29 +3,30 @@
 import re
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from contextlib import suppress
-from datetime import UTC, datetime
 from decimal import Decimal
 from itertools import repeat
-from operator import floordiv, sub
-from typing import Any, Final, NamedTuple
+from operator import sub
+from typing import Final, NamedTuple
 
 from twinledger.exchange.tables.cells import written
-from twinledger.exchange.tables.dates import (
-    EPOCH,
-    MICROSECOND,
-    ORDERS,
-    Time,
-    UnknownOrderError,
-    date_in,
-    parse_date,
-    parse_date_and_clock,
-)
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.midnights import Midnights, midnight_option
 from twinledger.exchange.tables.table import Block, Doubts, Table, quoted
 from twinledger.exchange.tables.zones import RepeatedHours, Zone, zone_in
-from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.limits import DAY_US, SECOND_US
+from twinledger.inputs.dates import (
+    CALENDAR_US,
+    ORDERS,
+    UnknownOrderError,
+    check_pattern,
+    date_in,
+    iso_times,
+    parse_date,
+    parse_date_and_clock,
+    patterned_time,
+    spreadsheet_time,
+)
+from twinledger.inputs.times import UNITS_NS, Time, counted_ns
+from twinledger.ledger.limits import DAY_US
 
 NO_TIME: Final = "times that cannot be read; --time-format takes their pattern"
 SKIPPED_TIME: Final = "times that the clocks skipped in spring; check --zone"
@@ -35,15 +36,10 @@ REPEATED_TIME: Final = (
 )
 EARLY_TIME: Final = "numbers that give a time before 1973; check --time-format"
 
-_UNITS_NS: Final = {"s": 10**9, "ms": 10**6, "us": 1000, "ns": 1}
 _NUMBER: Final = re.compile(r"-?\d{1,20}([.,]\d{1,20})?([eE]\+?\d\d?)?", re.ASCII)
 _MICROSECONDS: Final = re.compile(r"[1-9]\d{14,15}", re.ASCII)
 """From 1973 to 2286. No other unit and no compact date gives a likely time with these digits."""
 _EARLIEST_US: Final = 10**14
-_CALENDAR_US: Final = range(-62_135_000_000 * SECOND_US, 253_402_000_000 * SECOND_US)
-_EXCEL_DAYS_TO_1970: Final = 25_569
-_SHAPE: Final = str.maketrans("123456789", "000000000")
-_ISO_SHAPE: Final = re.compile(r"0000-00-00([T ]00:00(:00(\.0{1,6})?)?(?P<zone>Z|[+-]00:?00)?)?")
 _NANOSECONDS: Final = re.compile(r":\d\d[.,]\d{6}0*[1-9]")
 _MIDNIGHT: Final = re.compile(r"[T ]00?:00(:00(\.0+)?)?$")
 
@@ -84,8 +80,8 @@ class TimeReader:
         """
         self._table, self._columns, self._doubts, self._keys_of = table, columns, doubts, keys_of
         self._format = mapping.time_format
-        if self._format not in (None, "excel", *ORDERS, *_UNITS_NS):
-            _check_pattern(self._format or "")
+        if self._format not in (None, "excel", *ORDERS, *UNITS_NS):
+            check_pattern(self._format or "")
         self._order = self._format if self._format in ORDERS else None
         self._is_one_series = is_one_series
         above = [row[i] for row in (table.header, table.units) for i in columns if i < len(row)]
@@ -166,7 +162,7 @@ class TimeReader:
         """Returns by text the times in UTC, the local times, and why the others are none."""
         distinct = list(dict.fromkeys(texts))
         may_be_iso = self._format in (None, *ORDERS) and not self._midnight_ends_day
-        if may_be_iso and (iso := _iso_times(distinct)):
+        if may_be_iso and (iso := iso_times(distinct)):
             times, has_zone = iso
             return (times, {}, {}) if has_zone else ({}, times, {})
         exact: dict[str, int] = {}
@@ -184,7 +180,7 @@ class TimeReader:
             else:
                 if self._midnight_ends_day and not time.clock_us % DAY_US and "24:00" not in text:
                     time = Time(time.clock_us + DAY_US, time.offset_us)
-                if time.clock_us not in _CALENDAR_US:
+                if time.clock_us not in CALENDAR_US:
                     causes[text] = NO_TIME
                 elif time.offset_us is None:
                     local[text] = time.clock_us
@@ -195,9 +191,7 @@ class TimeReader:
     def _time(self, text: str) -> Time:
         form = self._format
         if form and "%" in form:
-            if form.replace("%", "").isalpha() and text.isdigit() and len(text) != _length(form):
-                raise ValueError(text)  # strptime would read 2026111 as one of two days
-            return Time.of(datetime.strptime(text, form))  # noqa: DTZ007 - the zone comes later
+            return patterned_time(text, form)
         if not _NUMBER.fullmatch(text):
             try:
                 return parse_date_and_clock(text, self._order)
@@ -205,10 +199,13 @@ class TimeReader:
                 self._order = self._order_in_file()
                 return parse_date_and_clock(text, self._order)
         if form == "excel":
-            return _spreadsheet_time(Decimal(text.replace(",", ".")))
-        if form in _UNITS_NS:
+            time = spreadsheet_time(Decimal(text.replace(",", ".")))
+            if time.clock_us < _EARLIEST_US:
+                raise ValueError(EARLY_TIME)
+            return time
+        if form in UNITS_NS:
             number = int(text) if text.isdigit() else Decimal(text.replace(",", "."))
-            time_us, rest_ns = divmod(int(number * _UNITS_NS[form]), 1000)
+            time_us, rest_ns = divmod(counted_ns(number, form), 1000)
             self.has_nanoseconds |= bool(rest_ns)
             if time_us < _EARLIEST_US and form != "us":
                 raise ValueError(EARLY_TIME)
@@ -301,25 +298,6 @@ class _BareNumberError(Exception):
     """A time is a number of an unknown unit."""
 
 
-def _iso_times(texts: list[str]) -> tuple[dict[str, int], bool] | None:
-    """Returns ISO times by text, and whether they have an offset; None unless all are alike."""
-    # `fromisoformat` alone would take 20260301 and 2026-03-01;12 too.
-    shapes = [
-        _ISO_SHAPE.fullmatch(each) for each in set("\n".join(texts).translate(_SHAPE).split("\n"))
-    ]
-    if not shapes[0] or not all(shapes):
-        return None
-    has_zone = bool(shapes[0]["zone"])
-    epoch = EPOCH.replace(tzinfo=UTC) if has_zone else EPOCH
-    try:
-        spans: Any = map(sub, map(datetime.fromisoformat, texts), repeat(epoch))
-        times = dict(zip(texts, map(floordiv, spans, repeat(MICROSECOND)), strict=True))
-    except (ValueError, TypeError):  # such as 24:00, or times with and without an offset
-        return None
-    is_in_calendar = min(times.values()) in _CALENDAR_US and max(times.values()) in _CALENDAR_US
-    return (times, has_zone) if is_in_calendar else None
-
-
 def _readings(day: str) -> dict[str, int]:
     """Returns the valid readings of a date whose order is open."""
     readings: dict[str, int] = {}
@@ -333,39 +311,3 @@ def _readings(day: str) -> dict[str, int]:
     except ValueError:
         pass
     return readings
-
-
-def _spreadsheet_time(days: Decimal) -> Time:
-    """Returns the whole second that these days were rounded from, or else the millisecond."""
-    seconds = (days - _EXCEL_DAYS_TO_1970) * 86_400
-    if seconds * SECOND_US < _EARLIEST_US:
-        raise ValueError(EARLY_TIME)
-    precision = Decimal(1).scaleb(int(days.as_tuple().exponent)) * 86_400
-    if abs(seconds - round(seconds)) <= precision / 2:
-        return Time(round(seconds) * SECOND_US)
-    return Time(round(seconds * 1000) * 1000)
-
-
-def _length(pattern: str) -> int:
-    return len(_formatted(EPOCH, pattern))
-
-
-def _formatted(time: datetime, pattern: str) -> str:
-    # On Windows, strftime refuses the characters that the locale lacks, such as those of Japanese.
-    return re.sub(r"[ -~]+", lambda part: time.strftime(part[0]), pattern)
-
-
-def _check_pattern(pattern: str) -> None:
-    # Without a year, strptime takes 1900; %Z is parsed and then dropped; %I needs %p.
-    is_valid = bool(re.search("%[YyG]", pattern)) and "%Z" not in pattern
-    try:
-        if is_valid:  # Python 3.13 warns of a pattern without a year
-            datetime.strptime(_formatted(EPOCH.replace(tzinfo=UTC), pattern), pattern)  # noqa: DTZ007
-    except (ValueError, re.error):
-        is_valid = False
-    if not is_valid or ("%I" in pattern) != ("%p" in pattern):
-        detail = (
-            "--time-format takes s, ms, us, ns, excel, dmy, mdy, ymd or a pattern with a year, such"
-            f" as '%d.%m.%Y %H:%M' (without %Z, and %I only with %p), not {quoted(pattern)}"
-        )
-        raise LedgerError(Code.BAD_REQUEST, detail)

@@ -2,16 +2,14 @@
 
 import re
 from collections.abc import Hashable, Iterable, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
-from datetime import timedelta, timezone, tzinfo
 from functools import lru_cache
 from itertools import pairwise
 from typing import Final
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from twinledger.exchange.tables.dates import EPOCH, MICROSECOND, parse_offset
 from twinledger.exchange.tables.table import quoted
+from twinledger.inputs.times import MICROSECOND, WALL_EPOCH
+from twinledger.inputs.zones import TABLE, instants, parse_offset, read_zone
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US
 
@@ -30,24 +28,16 @@ class Zone:
 
     def __init__(self, name: str) -> None:
         """Takes a name such as Europe/Berlin or +01:00, or raises BAD_REQUEST."""
-        self.name = name
-        self._zone: tzinfo
-        # CET is an offset after a time, but as a zone it has summer time.
-        if name.upper() != "CET" and (offset_us := parse_offset(name)) is not None:
-            self._zone = timezone(timedelta(microseconds=offset_us))
-        else:
-            self._zone = _named_zone(name)
+        if (zone := read_zone(name, TABLE)) is None:
+            detail = f"--zone takes a zone such as Europe/Berlin or +01:00, not {quoted(name)}"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        self.name, self._zone = name, zone
         self._steady_offset = lru_cache(maxsize=4096)(self._offset_of_day)
 
     def offsets(self, clock_us: int) -> tuple[int, int]:
-        """Returns the offsets before and after a change of the clocks at this time.
-
-        They are equal at most times. The first is greater in a repeated hour, and less in a
-        skipped one.
-        """
-        time = EPOCH + clock_us * MICROSECOND
-        first, second = (self._zone.utcoffset(time.replace(fold=each)) for each in (0, 1))
-        return (first or timedelta()) // MICROSECOND, (second or timedelta()) // MICROSECOND
+        """Returns the offset of each of the two `instants` of a wall time."""
+        before_us, after_us = instants(WALL_EPOCH + clock_us * MICROSECOND, self._zone)
+        return clock_us - before_us, clock_us - after_us
 
     def steady_offsets(self, clocks_us: Iterable[int]) -> dict[int, int | None]:
         """Returns the offset on each day of these times; None if the clocks change on it."""
@@ -56,15 +46,6 @@ class Zone:
     def _offset_of_day(self, day: int) -> int | None:
         offsets = {*self.offsets(day * DAY_US), *self.offsets((day + 1) * DAY_US - 1)}
         return offsets.pop() if len(offsets) == 1 else None
-
-
-def _named_zone(name: str) -> ZoneInfo:
-    # "localtime" would give a saved mapping other times on another machine.
-    if name.rpartition("/")[2].lower() != "localtime":
-        with suppress(ZoneInfoNotFoundError, ValueError, OSError, RecursionError):
-            return ZoneInfo(name)
-    detail = f"--zone takes a zone such as Europe/Berlin or +01:00, not {quoted(name)}"
-    raise LedgerError(Code.BAD_REQUEST, detail)
 
 
 def zone_in(header: str) -> str | None:

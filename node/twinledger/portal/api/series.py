@@ -7,17 +7,10 @@ from typing import Annotated, Final, Literal
 
 from fastapi import APIRouter, Path, Query, Response
 
-from twinledger.inputs.times import hour_bound, relative_time
-from twinledger.inputs.zones import (
-    Steps,
-    check_hours,
-    iso_time,
-    local_microseconds,
-    local_text,
-    offset_us,
-    zone_name,
-    zone_named,
-)
+from twinledger.inputs.durations import FROM_NOW
+from twinledger.inputs.steps import Steps, check_hours, hour_bound
+from twinledger.inputs.times import iso_time
+from twinledger.inputs.zones import local_microseconds, local_text, offset_us, zone_name, zone_named
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path, escape_twin_id, twin_name
 from twinledger.ledger.limits import DAY_US, HOUR_US
@@ -232,7 +225,7 @@ async def list_samples(
         marks = _MARK_COLUMNS if all_columns else ()
         columns = (*_SAMPLE_COLUMNS, *marks, *_local_time(tz, "time_us"))
         ends = zip(("from", "to"), (start, to), (from_us, to_us), strict=True)
-        pinned = {name: us for name, text, us in ends if us and relative_time(text or "")}
+        pinned = {name: us for name, text, us in ends if us and FROM_NOW.fullmatch(text or "")}
         asker = replace(asker, pinned=pinned)
         return await options.answer(asker, stem, columns, page, at)
     if options.limit or options.after:
@@ -310,7 +303,7 @@ async def list_corrections(
     period = Period.of(*_period(start, to, UTC))
     ends = zip(("from", "to"), (start, to), period, strict=True)
     asker = replace(
-        asker, pinned={name: us for name, text, us in ends if relative_time(text or "")}
+        asker, pinned={name: us for name, text, us in ends if FROM_NOW.fullmatch(text or "")}
     )
 
     def page(view: View, limit: int, after: str | None) -> Page[CorrectedSample]:

@@ -1,6 +1,7 @@
 """The parameters `from` and `to` of a page, and their fields, in the viewer's time zone."""
 
-from twinledger.inputs.zones import iso_time, local_microseconds, zone_named
+from twinledger.inputs.times import iso_time
+from twinledger.inputs.zones import local_microseconds, zone_named
 from twinledger.ledger.limits import MINUTE_US
 from twinledger.portal.explorer import elements, viewer_zone
 from twinledger.portal.explorer.elements import Tag

@@ -5,14 +5,14 @@ It belongs to the page that is being drawn. Outside a page, as in a query's thre
 
 import json
 from datetime import datetime
-from functools import cache
 from typing import Final
-from zoneinfo import ZoneInfo, available_timezones
+from zoneinfo import ZoneInfo
 
 from fastapi import Request
 from nicegui import ui
 from nicegui.storage import request_contextvar
 
+from twinledger.inputs.zones import zone_names
 from twinledger.ledger.canonical import Timestamp
 
 _COOKIE: Final = "twinledger-zone"
@@ -25,7 +25,6 @@ _SCRIPT: Final = """<script>{
         if (isKept() && zone !== %s) location.reload();
     }
 }</script>"""
-_known_names: Final = cache(available_timezones)
 
 
 def adopt(request: Request) -> None:
@@ -38,7 +37,7 @@ def current() -> ZoneInfo:
     """Returns the zone of the page that is being drawn."""
     request = request_contextvar.get()
     key = request.cookies.get(_COOKIE) if request else None
-    return ZoneInfo(key) if key and key in _known_names() else _UTC
+    return ZoneInfo(key) if key and key in zone_names() else _UTC
 
 
 def name() -> str:

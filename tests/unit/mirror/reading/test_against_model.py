@@ -18,7 +18,7 @@ from tests.support.execution.chain import START_US
 from tests.unit.mirror.reading.world import READERS, TWINS, World, is_number, walk
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate, origin_from_message
-from twinledger.inputs.zones import Steps
+from twinledger.inputs.steps import Steps
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import to_json

@@ -15,7 +15,7 @@ from tests.support.servers.postgres import empty_database
 from tests.support.twins.build import model, telemetry
 from tests.support.twins.predictions import forecast
 from twinledger.client import operations as op
-from twinledger.inputs.zones import Steps
+from twinledger.inputs.steps import Steps
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import HOUR_US, MINUTE_US
 from twinledger.ledger.roles import Role

@@ -12,7 +12,7 @@ from tests.support.ledger.refusals import refused
 from tests.support.mirror.mirrored import Mirrored
 from tests.support.servers.postgres import empty_database
 from twinledger.client import operations as op
-from twinledger.inputs.zones import Steps
+from twinledger.inputs.steps import Steps
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import DAY_US

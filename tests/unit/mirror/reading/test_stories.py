@@ -18,7 +18,7 @@ from tests.unit.mirror.reading.world import walk
 from twinledger.client import operations
 from twinledger.client.records.chain import NodeStatus
 from twinledger.client.records.receipts import Cursor
-from twinledger.inputs.zones import Steps
+from twinledger.inputs.steps import Steps
 from twinledger.ledger.canonical import INT_MAX, INT_MIN, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import to_json

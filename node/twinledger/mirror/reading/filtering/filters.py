@@ -14,9 +14,10 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from enum import StrEnum
+from time import time_ns
 from typing import Final, NamedTuple
 
-from twinledger.inputs.times import parse_time, relative_time
+from twinledger.inputs.times import QUERY, read_time
 from twinledger.ledger import json_form, names
 from twinledger.ledger.canonical import INT_MAX, INT_MIN, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
@@ -188,11 +189,9 @@ def time_of(name: str, text: str | None) -> int | None:
     """Returns the microseconds of the parameter `name`, if it is given. Raises BAD_REQUEST."""
     if text is None:
         return None
-    try:
-        time_us = relative_time(text) or parse_time(text)[0]
-    except (ValueError, OverflowError):
+    if (time_us := read_time(text, QUERY, time_ns() // 1000)) is None:
         detail = f"{name}: {excerpt(text)} is not like 2027-03-01T08:00Z or now-2h; write + as %2B"
-        raise LedgerError(Code.BAD_REQUEST, detail) from None
+        raise LedgerError(Code.BAD_REQUEST, detail)
     if not INT_MIN <= time_us <= INT_MAX:
         raise LedgerError(Code.BAD_REQUEST, f"{name}: it must fit in 64 bits")
     return time_us

@@ -9,9 +9,11 @@ import operator
 import re
 from collections import defaultdict
 from collections.abc import Callable, Iterator
+from time import time_ns
 from typing import Any, Final, NamedTuple
 
-from twinledger.inputs.times import relative_time
+from twinledger.inputs.durations import FROM_NOW
+from twinledger.inputs.times import QUERY, read_time
 from twinledger.inputs.units import conversion, unit_named
 from twinledger.ledger.canonical import Timestamp
 from twinledger.mirror.database.deriving.typed_values import (
@@ -127,8 +129,8 @@ def _meanings(operand: Operand, *, is_ordering: bool) -> Iterator[Typed]:
         return
     spelled = _LOST_PLUS.sub(r"\1+", text, count=1)
     instant_us = instant_of(spelled)
-    if instant_us is None and not operand.is_quoted:
-        instant_us = relative_time(spelled)
+    if instant_us is None and not operand.is_quoted and FROM_NOW.fullmatch(spelled):
+        instant_us = read_time(spelled, QUERY, time_ns() // 1000)
     if instant_us is None or operand.is_quoted or not is_ordering:
         yield typed_text(text)
     if is_ordering and _PARTIAL_TIME.fullmatch(text):

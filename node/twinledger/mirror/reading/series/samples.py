@@ -12,7 +12,8 @@ from typing import Any, Final
 
 from sqlalchemy import BigInteger, Row, Select, func, literal, null, select, tuple_
 
-from twinledger.inputs.zones import Steps, zone_name
+from twinledger.inputs.steps import Steps
+from twinledger.inputs.zones import zone_name
 from twinledger.ledger.canonical import INT_MAX, CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, UNITS_US

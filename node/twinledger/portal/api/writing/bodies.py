@@ -6,11 +6,12 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cache
+from time import time_ns
 from types import NoneType, UnionType
 from typing import Any, Final, TypeAlias, get_args, get_origin, get_type_hints
 
 from twinledger.client.wire import stated_microseconds
-from twinledger.inputs.times import parse_time, relative_time
+from twinledger.inputs.times import REST_WRITE, read_time
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import INT_MAX, CanonicalValue, Timestamp
 from twinledger.ledger.json_form import join, refuse, value_from_json
@@ -20,7 +21,6 @@ from twinledger.portal.api.schemas import DEFINITIONS, Schema, schema_of
 Values: TypeAlias = Mapping[str, CanonicalValue]
 
 _SURROGATE: Final = re.compile(rb"\\u[dD][89a-fA-F]")
-_MICROSECOND_DIGITS: Final = 16
 _HASH: Final = re.compile(r"[0-9a-fA-F]{64}")
 _PLAIN: Final[dict[type, str]] = {str: "a text", bool: "true or false"}
 
@@ -206,13 +206,7 @@ def time_us_of(name: str, text: str | None, time_us: int | None = None) -> int |
     if text is not None:
         if time_us is not None:
             refuse(name, f"give either {name} or {name}_us")
-        try:
-            relative = relative_time(text)
-            time_us, is_zoneless = (relative, False) if relative else parse_time(text)
-        except (ValueError, OverflowError):
-            is_zoneless = True
-        # As microseconds, a date without hyphens such as 20270301080000 lies in 1970.
-        if is_zoneless or (text.removeprefix("-").isdecimal() and len(text) != _MICROSECOND_DIGITS):
+        if (time_us := read_time(text, REST_WRITE, time_ns() // 1000)) is None:
             example = "2027-03-01T08:00Z, with its zone; in a URL write + as %2B"
             refuse(name, f"{excerpt(text)} is not a time like {example}")
     return None if time_us is None else stated_microseconds(_read(int, time_us, name))

@@ -1,6 +1,7 @@
 """The routes of the plain writes. Each turns its request into one action of the signer."""
 
 from http import HTTPStatus
+from time import time_ns
 from typing import Final
 from urllib.parse import quote
 
@@ -8,7 +9,6 @@ from fastapi import Response
 
 from twinledger.client import operations
 from twinledger.client.sending.consent import Consent
-from twinledger.inputs.times import relative_time
 from twinledger.ledger.escapes import escape_path, escape_relationship, escape_twin_id
 from twinledger.ledger.json_form import refuse
 from twinledger.portal.api.responses import BYTES
@@ -121,7 +121,7 @@ def _recording(write: Write, body: tuple[bodies.NewSample, ...]) -> Action:
     if not body or (None in times_us and len(body) > 1):
         refuse("", "a list needs at least one sample, and of several each needs its time")
     samples = [
-        ((relative_time("now") or 0) if time_us is None else time_us, each.value)
+        (time_ns() // 1000 if time_us is None else time_us, each.value)
         for time_us, each in zip(times_us, body, strict=True)
     ]
     by_series = {escape_path(write.request.path_params["path"]): samples}

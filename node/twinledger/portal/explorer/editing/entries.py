@@ -5,12 +5,14 @@ import math
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from datetime import UTC, datetime, tzinfo
+from datetime import tzinfo
 from enum import Enum
 from typing import Final, NamedTuple, TypeAlias
 
 from twinledger.inputs.numbers import numeral_of
-from twinledger.inputs.zones import iso_time, zone_name
+from twinledger.inputs.times import iso_time
+from twinledger.inputs.values import json_value
+from twinledger.inputs.zones import instants, zone_name
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import INT_MAX, INT_MIN, CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
@@ -170,7 +172,7 @@ def _parsed(shape: Shape, text: str, locale: Locale) -> CanonicalValue:
     match shape.kind:
         case "json":
             try:
-                return json_form.value_from_json(json_form.parse(text))
+                return json_value(text)
             except LedgerError as error:
                 raise _UnreadableError(f"is no JSON that can be stored: {error.detail}") from None
         case "choice":
@@ -212,7 +214,7 @@ def _instant(text: str, zone: tzinfo) -> Timestamp:
     time = iso_time(text)
     if time is None or time.tzinfo is not None:
         raise _UnreadableError("is not a date and time like 2026-11-22T08:30")
-    first, second = (time.replace(tzinfo=zone, fold=fold) for fold in (0, 1))
-    if first.utcoffset() != second.utcoffset():
+    before_us, after_us = instants(time, zone)
+    if before_us != after_us:
         raise _UnreadableError(f"is a time that the clocks of {zone_name(zone)} skip or repeat")
-    return Timestamp((first - datetime.fromtimestamp(0, UTC)) // datetime.resolution)
+    return Timestamp(before_us)

@@ -6,8 +6,8 @@ from dataclasses import replace
 from datetime import tzinfo
 from typing import Final, NamedTuple
 
+from twinledger.inputs.steps import Steps
 from twinledger.inputs.units import conversion
-from twinledger.inputs.zones import Steps
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US
 from twinledger.ledger.untrusted import excerpt

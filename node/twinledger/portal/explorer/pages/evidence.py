@@ -7,7 +7,8 @@ from typing import Final
 from nicegui import ui
 
 from twinledger.files import html_verifier
-from twinledger.inputs.zones import iso_time, local_microseconds
+from twinledger.inputs.times import iso_time
+from twinledger.inputs.zones import local_microseconds
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
 from twinledger.mirror.cases.assembling import assemble

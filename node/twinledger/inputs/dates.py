@@ -1,15 +1,19 @@
-"""The usual spellings of dates and times of day."""
+"""Reads the dates and times of day that tables have besides ISO 8601, such as 1.3.2026 8:00."""
 
 import re
-from datetime import date, datetime, timedelta
+from datetime import UTC, date, datetime
+from decimal import Decimal
 from functools import lru_cache
-from typing import Final, NamedTuple
+from itertools import repeat
+from operator import floordiv, sub
+from typing import Any, Final
 
-from twinledger.arguments.iso_times import read_iso
-from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
+from twinledger.inputs.times import MICROSECOND, WALL_EPOCH, Time, read_iso
+from twinledger.inputs.zones import parse_offset
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.limits import DAY_US, SECOND_US
+from twinledger.ledger.untrusted import printable
 
-EPOCH: Final = datetime(1970, 1, 1)  # noqa: DTZ001 - for times as a clock shows them
-MICROSECOND: Final = timedelta(microseconds=1)
 ORDERS: Final = ("dmy", "mdy", "ymd")
 
 _MONTHS: Final = {
@@ -34,30 +38,13 @@ _FLAGS: Final = re.IGNORECASE | re.ASCII
 CLOCK: Final = re.compile(_CLOCK, _FLAGS)
 _TIME: Final = re.compile(rf"{_WEEKDAY}({_DATE})(?:(?:[T_]|,? +)(\d\d?:.+))?", _FLAGS)
 _OTHER_ISO: Final = re.compile(r"\d{4}-?(\d\d-?\d\d[T ]\d[\d:.,Z+-]+|W\d\d[\dT :.Z+-]*)", re.ASCII)
-_OFFSET_PARTS: Final = re.compile(r"(?:utc|gmt)? ?([+-])(\d\d?)(?::?([0-5]\d))?", _FLAGS)
-_NAMED_OFFSETS: Final = {"z": 0, "utc": 0, "gmt": 0, "cet": 1, "mez": 1, "cest": 2, "mesz": 2}
+CALENDAR_US: Final = range(-62_135_000_000 * SECOND_US, 253_402_000_000 * SECOND_US)
+_EXCEL_DAYS_TO_1970: Final = 25_569
+_SHAPE: Final = str.maketrans("123456789", "000000000")
+_ISO_SHAPE: Final = re.compile(r"0000-00-00([T ]00:00(:00(\.0{1,6})?)?(?P<zone>Z|[+-]00:?00)?)?")
 _SPACES: Final = str.maketrans("\u00a0\u202f", "  ")
 _FIRST_YEAR: Final = 1969
 """A year of two digits lies in the hundred years from this one, as in `strptime`."""
-
-
-class Time(NamedTuple):
-    """A time as it is written.
-
-    Attributes:
-        clock_us: What the clock showed, in microseconds since it showed 1970.
-        offset_us: How far that clock was ahead of UTC; None if the text does not say.
-    """
-
-    clock_us: int
-    offset_us: int | None = None
-
-    @classmethod
-    def of(cls, time: datetime) -> "Time":
-        """Returns the time of a datetime, with or without a zone."""
-        offset = time.utcoffset()
-        clock_us = (time.replace(tzinfo=None) - EPOCH) // MICROSECOND
-        return cls(clock_us, None if offset is None else offset // MICROSECOND)
 
 
 class UnknownOrderError(Exception):
@@ -109,7 +96,7 @@ def parse_date(text: str, order: str | None) -> int:
     numbers = {key: _MONTHS.get(it) or int(it) for key, it in zip(order, parts, strict=True)}
     if len(parts[order.index("y")]) <= len("yy"):
         numbers["y"] = _FIRST_YEAR + (numbers["y"] - _FIRST_YEAR) % 100
-    return (date(numbers["y"], numbers["m"], numbers["d"]) - EPOCH.date()).days * DAY_US
+    return (date(numbers["y"], numbers["m"], numbers["d"]) - WALL_EPOCH.date()).days * DAY_US
 
 
 @lru_cache(maxsize=4096)
@@ -129,11 +116,60 @@ def _parse_clock(text: str) -> Time | None:
     return Time(clock_us, offset_us if isinstance(offset_us, int) else None)
 
 
-def parse_offset(text: str) -> int | None:
-    """Returns the microseconds of an offset such as +01:00 or UTC+1; None for another text."""
-    if text.lower() in _NAMED_OFFSETS:
-        return _NAMED_OFFSETS[text.lower()] * HOUR_US
-    if not (match := _OFFSET_PARTS.fullmatch(text)):
+def iso_times(texts: list[str]) -> tuple[dict[str, int], bool] | None:
+    """Returns ISO times by text, and whether they have an offset; None unless all are alike."""
+    # `fromisoformat` alone would take 20260301 and 2026-03-01;12 too.
+    shapes = [
+        _ISO_SHAPE.fullmatch(each) for each in set("\n".join(texts).translate(_SHAPE).split("\n"))
+    ]
+    if not shapes[0] or not all(shapes):
         return None
-    offset_us = int(match[2]) * HOUR_US + int(match[3] or 0) * 60 * SECOND_US
-    return None if offset_us >= DAY_US else -offset_us if match[1] == "-" else offset_us
+    has_zone = bool(shapes[0]["zone"])
+    epoch = WALL_EPOCH.replace(tzinfo=UTC) if has_zone else WALL_EPOCH
+    try:
+        spans: Any = map(sub, map(datetime.fromisoformat, texts), repeat(epoch))
+        times = dict(zip(texts, map(floordiv, spans, repeat(MICROSECOND)), strict=True))
+    except (ValueError, TypeError):  # such as 24:00, or times with and without an offset
+        return None
+    is_in_calendar = min(times.values()) in CALENDAR_US and max(times.values()) in CALENDAR_US
+    return (times, has_zone) if is_in_calendar else None
+
+
+def spreadsheet_time(days: Decimal) -> Time:
+    """Returns the whole second that these days were rounded from, or else the millisecond."""
+    seconds = (days - _EXCEL_DAYS_TO_1970) * 86_400
+    precision = Decimal(1).scaleb(int(days.as_tuple().exponent)) * 86_400
+    if abs(seconds - round(seconds)) <= precision / 2:
+        return Time(round(seconds) * SECOND_US)
+    return Time(round(seconds * 1000) * 1000)
+
+
+def patterned_time(text: str, pattern: str) -> Time:
+    """Reads a time by a pattern of `strptime`, or raises ValueError."""
+    is_compact = text.isdigit() and pattern.replace("%", "").isalpha()
+    if is_compact and len(text) != len(_formatted(WALL_EPOCH, pattern)):
+        raise ValueError(text)  # strptime would read 2026111 as one of two days
+    return Time.of(datetime.strptime(text, pattern))  # noqa: DTZ007 - the zone comes later
+
+
+def _formatted(time: datetime, pattern: str) -> str:
+    # On Windows, strftime refuses the characters that the locale lacks, such as those of Japanese.
+    return re.sub(r"[ -~]+", lambda part: time.strftime(part[0]), pattern)
+
+
+def check_pattern(pattern: str) -> None:
+    """Raises BAD_REQUEST unless a pattern gives whole times."""
+    # Without a year, strptime takes 1900; %Z is parsed and then dropped; %I needs %p.
+    is_valid = bool(re.search("%[YyG]", pattern)) and "%Z" not in pattern
+    try:
+        if is_valid:  # Python 3.13 warns of a pattern without a year
+            datetime.strptime(_formatted(WALL_EPOCH.replace(tzinfo=UTC), pattern), pattern)  # noqa: DTZ007
+    except (ValueError, re.error):
+        is_valid = False
+    if not is_valid or ("%I" in pattern) != ("%p" in pattern):
+        detail = (
+            "--time-format takes s, ms, us, ns, excel, dmy, mdy, ymd or a pattern with a year, such"
+            f" as '%d.%m.%Y %H:%M' (without %Z, and %I only with %p),"
+            f" not '{printable(pattern, 60)}'"
+        )
+        raise LedgerError(Code.BAD_REQUEST, detail)

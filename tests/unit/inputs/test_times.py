@@ -6,16 +6,10 @@ from itertools import pairwise
 import pytest
 
 from twinledger.client import LedgerError
-from twinledger.exchange.tables.dates import parse_date_and_clock
-from twinledger.inputs.times import microseconds, parse_time, rfc_3339
-from twinledger.inputs.zones import (
-    Steps,
-    iso_time,
-    local_microseconds,
-    local_text,
-    zone_name,
-    zone_named,
-)
+from twinledger.inputs.dates import parse_date_and_clock
+from twinledger.inputs.steps import Steps
+from twinledger.inputs.times import iso_time, microseconds, parse_time, rfc_3339
+from twinledger.inputs.zones import local_microseconds, local_text, zone_name, zone_named
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.limits import HOUR_US
 

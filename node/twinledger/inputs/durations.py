@@ -1,0 +1,29 @@
+"""Reads lengths of time, such as 30s, and times that are counted from now, such as now-2h."""
+
+import re
+from typing import Final, NamedTuple
+
+from twinledger.ledger.limits import DAY_US, UNITS_US
+
+WAIT: Final = re.compile(r"([1-9][0-9]{0,4})([smhd])")
+"""The dialect of an option that says how long."""
+STEP: Final = re.compile(r"([1-9][0-9]{0,4})(ms|s|m|h|d|w|mo|y)")
+"""That of a bucket's length."""
+FROM_NOW: Final = re.compile(r"now(?:([+-][0-9]{1,7})([smhd]))?")
+_LENGTHS_US: Final = UNITS_US | {"w": 7 * DAY_US, "mo": 30 * DAY_US, "y": 360 * DAY_US}
+
+
+class Duration(NamedTuple):
+    """A length as it is written, and in microseconds, where a month has 30 days."""
+
+    number: int
+    unit: str
+    us: int
+
+
+def read_duration(text: str, dialect: re.Pattern[str]) -> Duration | None:
+    """Returns the duration that a text is in one of this module's dialects, or None."""
+    if (match := dialect.fullmatch(text)) is None:
+        return None
+    number, unit = int(match[1] or 0), match[2] or "s"
+    return Duration(number, unit, number * _LENGTHS_US[unit])
