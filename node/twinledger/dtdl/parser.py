@@ -221,7 +221,8 @@ def _compile(
             if error.code is Code.MODEL_TOO_LARGE:
                 report.add(_position(interfaces, model_id, ""), Rule.CAPACITY, error.detail)
             else:
-                part, _, message = error.detail.removeprefix(f"in {model_id}, ").partition(": ")
+                part = error.fields.get("part", "")
+                message = error.fields.get("problem", error.detail)
                 report.add(_position(interfaces, model_id, part), Rule.MODEL, message)
     return order
 

@@ -30,6 +30,10 @@ class ModelDocument(NamedTuple):
     content: bytes
 
 
+Units: TypeAlias = "str | Mapping[str | int, Units]"
+"""The unit that a file states for a value, or those of its fields or items."""
+
+
 @dataclass(slots=True)
 class TwinEntry:
     """A twin with its properties.
@@ -44,6 +48,8 @@ class TwinEntry:
         successor: The twin that replaced a retired one, if any.
         is_from_table: Whether the types were read off text cells. The twin's model then decides
             whether ``71`` is a number or a text.
+        units: The units that the file states, by path.
+        texts: By path, the cells whose values are usually spelled otherwise, such as ``2.50``.
     """
 
     position: Position
@@ -54,10 +60,12 @@ class TwinEntry:
     retired: bool = False
     successor: str = ""
     is_from_table: bool = False
+    units: Mapping[str, Units] = field(default_factory=dict)
+    texts: Mapping[str, str] = field(default_factory=dict)
 
 
 class RelationshipEntry(NamedTuple):
-    """A relationship from one twin to another. `is_from_table` is as in `TwinEntry`."""
+    """A relationship from one twin to another. The last three fields are as in `TwinEntry`."""
 
     position: Position
     source: str
@@ -65,6 +73,8 @@ class RelationshipEntry(NamedTuple):
     target: str
     properties: Mapping[str, Any] = {}
     is_from_table: bool = False
+    units: Mapping[str, Units] = {}
+    texts: Mapping[str, str] = {}
 
 
 @dataclass(slots=True)
@@ -82,6 +92,8 @@ class SampleRun:
         lines: The line or row of each sample.
         is_from_ledger: Whether a ledger held exactly these samples. Several for one time are then
             neither repeats nor conflicts.
+        unit: The unit that the file states.
+        texts: The cell of each sample, if the file's cells have no types.
     """
 
     file: str
@@ -91,6 +103,8 @@ class SampleRun:
     values: list[Any]
     lines: list[int]
     is_from_ledger: bool = False
+    unit: str = ""
+    texts: Sequence[str] = field(default=(), compare=False)
 
 
 RUN_SAMPLES_MAX = 100_000

@@ -105,6 +105,14 @@ class ResolvedModel:
         """Returns the unit at a path; empty if it has none."""
         return printable(_declared(self.parts, slot, path)[0].unit, 64)
 
+    def word_kind(self, slot: Slot, path: str) -> type | None:
+        """Returns str for a string, and the type of an enum's values; None for other schemas."""
+        quantity, schemas = _declared(self.parts, slot, path)
+        if not quantity.schema.HasField("complex"):
+            return str if quantity.schema.standard == "string" else None
+        entries = schemas[quantity.schema.complex].enum.values
+        return type(from_wire(entries[0].value, WIDEST_LIMITS)) if entries else None
+
     def fit(
         self, slot: Slot, path: str, value: CanonicalValue, *, unit: str = "", text: str = ""
     ) -> CanonicalValue:
@@ -157,7 +165,7 @@ def _declared(
 def _measure(text: str, *, takes_unit: bool) -> tuple[CanonicalValue, str]:
     """Reads a text that must be a number, such as +5 or 212 °F. Any other stays a text."""
     numeral = numbers.numeral_of(text)
-    if numeral and (not numeral.unit or (takes_unit and units.read_unit(numeral.unit))):
+    if numeral and (not numeral.unit or takes_unit):
         number = values.read_value(numeral.digits + numeral.exponent, numbers.LOGGER)
         if not isinstance(number, str):
             return number, numeral.unit
@@ -169,7 +177,7 @@ def _adapted(
 ) -> CanonicalValue:
     """Returns a value in the form that a schema asks for, at any depth, or else unchanged."""
     if not schema.HasField("complex"):
-        return _standard(_retyped(value, schema.standard, text), schema.standard)
+        return standard_form(_retyped(value, schema.standard, text), schema.standard)
     inner = schemas[schema.complex]
     if isinstance(value, list):
         return [_adapted(item, inner.array, schemas) for item in value]
@@ -184,10 +192,11 @@ def _adapted(
     # A text that is one value of an enum and the name of another is the value.
     if isinstance(word, str) and (word in named or word in named.values()):
         return word if word in named.values() else named[word]
-    return _standard(_measure(text, takes_unit=False)[0] if value == text else value, "integer")
+    return standard_form(_measure(text, takes_unit=False)[0] if value == text else value, "integer")
 
 
-def _standard(value: CanonicalValue, kind: str) -> CanonicalValue:
+def standard_form(value: CanonicalValue, kind: str) -> CanonicalValue:
+    """Returns a value in the form that a standard schema asks for, or else unchanged."""
     if kind in ("integer", "long") and isinstance(value, float):
         return int(value) if value.is_integer() and abs(value) <= _EXACT_MAX else value
     if kind == "dateTime" and isinstance(value, str):

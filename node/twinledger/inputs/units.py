@@ -70,6 +70,7 @@ percent %RH %rH %rF, newton N, newtonMetre Nm, lux lx, lumen lm, decibel dB, wat
 _PLAIN: Final = str.maketrans("²³º\u03bc", "23°µ", " ^")
 _HOMONYMS: Final = {("C", "coulomb"), ("F", "farad"), ("g", "gForce")}
 """Symbols that mean another unit than usual if the model has that one."""
+_HEADER_UNIT: Final = re.compile(r"(\([^(]{1,40}\)|\[[^[]{1,40}\]|°[CF]|(?<= in )\S{1,40})$")
 _MAY_BE_LABEL: Final = re.compile(r"\(([A-Za-z]|min|in|day|hour)\)")
 """As in the headers "Voltage (A)" and "Flow (min)": a unit only if it is of the right kind."""
 _MAGNITUDE_MAX: Final = 2**63
@@ -161,6 +162,11 @@ def read_unit(text: str) -> str | None:
     return _NAMES.get(text) or _NAMES.get(_plain(text))
 
 
+def unit_in(header: str) -> str:
+    """Returns the known unit at the end of a header such as "Flow [l/s]"; empty if none."""
+    return next(filter(read_unit, _HEADER_UNIT.findall(header)), "")
+
+
 def unit_named(text: str) -> str:
     """Returns what `read_unit` does, or raises ValueError."""
     if (name := read_unit(text)) is None:
@@ -208,3 +214,11 @@ def converted(value: CanonicalValue, unit: str, model_unit: str) -> CanonicalVal
     if abs(top) >= _MAGNITUDE_MAX * bottom:
         raise LedgerError(Code.UNIT_MISMATCH, f"it is too large in {model_unit}")
     return top // bottom if isinstance(value, int) and not top % bottom else top / bottom
+
+
+def unit_note(unit: str, model_unit: str) -> str:
+    """Returns what becomes of a stated unit, as the end of a sentence; empty if it is the same."""
+    if unit and not model_unit:
+        return f"is stored as written, without its unit {excerpt(unit)}: no model gives it a unit"
+    is_converted = conversion(unit, model_unit) not in (None, SAME)
+    return f"is converted from {read_unit(unit)} to {model_unit}" if is_converted else ""

@@ -7,7 +7,6 @@ words stay texts, unless the reader of tables finds that they are booleans or nu
 
 import csv
 import io
-import math
 import re
 import sys
 import tempfile
@@ -18,7 +17,6 @@ from functools import cached_property
 from pathlib import Path
 from typing import Final
 
-from twinledger.cli.shell.arguments import value_of
 from twinledger.cli.shell.numerals import doubtful_numerals
 from twinledger.client.samples import Samples, sample_of
 from twinledger.client.wire import PropertyValue
@@ -39,16 +37,14 @@ from twinledger.exchange.tables.samples import SampleReader
 from twinledger.exchange.tables.table import WRONG_WIDTH, Table, quoted
 from twinledger.files.text import as_utf8
 from twinledger.files.user_files import errors_naming, read_file
-from twinledger.inputs.numbers import numeral_of
+from twinledger.inputs.numbers import LOGGER, numeral_of, read_number
 from twinledger.inputs.times import parse_time
-from twinledger.ledger import json_form
+from twinledger.inputs.units import unit_in
+from twinledger.inputs.values import read_value
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import shortened
 
-_INT: Final = re.compile(r"[+-]?\d{1,19}", re.ASCII)
-_DOUBLE: Final = re.compile(r"(?ai)[+-]?((\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?|nan|inf|infinity)")
-"""More than JSON's numbers, because spreadsheets and loggers write more."""
 _FOREIGN_SEPARATOR: Final = re.compile(r"[;|\t]")
 """ISO 8601 would read the date and the value in 2026-03-01;12,5 as a time."""
 _EARLIEST_BARE_US: Final = 10**14
@@ -57,15 +53,9 @@ _STANDARD_INPUT: Final = "standard input"
 _FILE_CODES: Final = (Code.FILE_AMBIGUOUS, Code.FILE_UNREADABLE, Code.FILE_TOO_LARGE)
 """Programs know these faults of a file of samples as BAD_REQUEST."""
 _REFUSALS: Final = {
-    times.NO_TIME: (
-        Code.BAD_REQUEST,
-        "is not a time like 2027-03-01 08:00:00; --time-format takes another pattern",
-    ),
-    values.NO_NUMBER: (
-        Code.BAD_VALUE,
-        "is not a number, but other values are; --gap TEXT leaves it out",
-    ),
-    values.NOT_FINITE: (Code.NOT_FINITE, "is not finite; --gap TEXT leaves it out"),
+    times.NO_TIME: "is not a time like 2027-03-01 08:00:00; --time-format takes another pattern",
+    values.NO_NUMBER: "is not a number, but other values are; --gap TEXT leaves it out",
+    values.NOT_FINITE: "is not finite; --gap TEXT leaves it out",
 }
 
 
@@ -83,6 +73,7 @@ class SampleFile:
         gaps: The number of rows that are left out for having no reading.
         notes: How the file was read, if it is more than plain CSV with a time and a value.
         has_small_times: Whether a time is a bare number that hardly means microseconds.
+        units: The unit that the file states for a line, if any.
     """
 
     name: str
@@ -94,6 +85,7 @@ class SampleFile:
     gaps: int = 0
     notes: list[str] = field(default_factory=list)
     has_small_times: bool = False
+    units: dict[int, str] = field(default_factory=dict)
 
     @property
     def words(self) -> dict[int, str]:
@@ -144,8 +136,8 @@ class SampleSource:
             return plain
         if plain is not None:
             return self._table if _is_refinement(self._table, plain) else plain
-        words = self._table.words.values()
-        if (fault := self._plain_fault) and any(map(_DOUBLE.fullmatch, words)) and not self.as_text:
+        are_numbers = (read_number(it, LOGGER) is not None for it in self._table.words.values())
+        if (fault := self._plain_fault) and any(are_numbers) and not self.as_text:
             raise fault  # NaN among texts
         return self._table
 
@@ -219,10 +211,11 @@ def read_source(path: Path, mapping: TableMapping, series: str, *, as_text: bool
 
 def _plain_samples(name: str, raw: bytes, *, as_text: bool) -> SampleFile | None:
     """Reads a plain file. Another form gives None, a ValueError or a csv.Error."""
-    samples = SampleFile(name)
+    samples, unit = SampleFile(name), ""
     rows = csv.reader(io.StringIO(as_utf8(raw).decode(), newline=""), strict=True)
     for position, row in enumerate(filter(None, rows)):
         if position == 0 and not any(map(str.isdigit, row[0])):
+            unit = unit_in(row[-1].strip())
             continue
         time_text, text = map(str.strip, row)
         if _FOREIGN_SEPARATOR.search(time_text):
@@ -238,7 +231,7 @@ def _plain_samples(name: str, raw: bytes, *, as_text: bool) -> SampleFile | None
         samples.lines.append(rows.line_num)
         samples.zoneless |= zoneless
         samples.has_small_times |= time_text.isdecimal() and time_us < _EARLIEST_BARE_US
-    words = samples.words
+    words, samples.units = samples.words, dict.fromkeys(samples.lines if unit else (), unit)
     if words and samples.numerals:
         line = min(words)
         detail = f"{_quoted(words[line])} is not a number, but other values are"
@@ -318,6 +311,7 @@ def _is_plain(note: str, table: Table) -> bool:
 
 
 def _add(samples: SampleFile, run: SampleRun) -> None:
+    samples.units |= dict.fromkeys(run.lines if run.unit else (), run.unit)
     for line, *sample in zip(run.lines, run.times_us, run.values, strict=True):
         try:
             time_us, value = sample_of(*sample)
@@ -329,10 +323,8 @@ def _add(samples: SampleFile, run: SampleRun) -> None:
 
 
 def _error_of(refusal: Refusal, table: Table) -> LedgerError:
-    code, words = _REFUSALS.get(refusal.cause) or (
-        Code.BAD_VALUE if refusal.cause in values.CAUSES else Code.BAD_REQUEST,
-        f"is one of the {refusal.cause}",
-    )
+    code = values.CODES.get(refusal.cause, Code.BAD_REQUEST)
+    words = _REFUSALS.get(refusal.cause, f"is one of the {refusal.cause}")
     detail = f"{refusal.detail} {words}"
     if refusal.cause == WRONG_WIDTH:
         expected = f"{len(table.header)} cells"
@@ -345,22 +337,14 @@ def _error_of(refusal: Refusal, table: Table) -> LedgerError:
 
 
 def sample_value(text: str, *, as_text: bool = False) -> PropertyValue:
-    """Parses a sample's value: a number, or else as `value_of` does; or takes it `as_text`.
+    """Parses a sample's value as loggers write it, or takes it `as_text`.
 
     Raises:
         LedgerError: NOT_FINITE, or BAD_VALUE for an empty text or an int beyond 64 bits.
     """
     if not text:
         raise LedgerError(Code.BAD_VALUE, "the value is missing")
-    if as_text:
-        return text
-    if _INT.fullmatch(text):
-        return json_form.value_from_json(int(text))
-    if text.lstrip("+-").isdigit() or not _DOUBLE.fullmatch(text):
-        return value_of(text)
-    if not math.isfinite(float(text)):
-        raise LedgerError(Code.NOT_FINITE, _quoted(text))
-    return float(text)
+    return text if as_text else read_value(text, LOGGER)
 
 
 def numerals_in(text: str, value: PropertyValue) -> list[str]:

@@ -1,21 +1,27 @@
 """The shared state and the planned writes of comparing twins, relationships and samples."""
 
 from collections import Counter
-from collections.abc import Sequence
-from typing import Final, NamedTuple
+from collections.abc import Hashable, Sequence
+from typing import Any, Final, NamedTuple
 
 from twinledger.client.importing.corrections import PlannedCorrections
 from twinledger.client.importing.findings import Problems
-from twinledger.client.importing.fitting import KnownModel
 from twinledger.client.importing.lookups import ModelLibrary
 from twinledger.client.importing.plan import OnConflict
 from twinledger.client.importing.staging import Staging
 from twinledger.client.operations import Operation
 from twinledger.client.records.twins import TwinSummary
 from twinledger.client.sending.packing import Cost
-from twinledger.exchange.records import Position, Refusal
+from twinledger.exchange.records import Position, Refusal, RelationshipEntry, TwinEntry, Units
+from twinledger.inputs.fitting import ResolvedModel, Slot
+from twinledger.inputs.positions import check_positions
+from twinledger.inputs.units import converted, unit_note
+from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.escapes import path_name
 from twinledger.ledger.limits import Limits
+from twinledger.twins.models.describing import Part, part_at
 
+_UNIT_NOTES_MAX: Final = 10
 _LISTED_CONFLICTS_MAX: Final = 100_000
 """A wrong time zone makes every sample a conflict, and listing millions would help nobody."""
 
@@ -100,13 +106,58 @@ class Comparison:
         self.refusals: Problems = Problems(staging.refusals.grouped())
         self.conflicts: Problems = Problems()
         self._listed_conflicts = 0
+        self._unit_paths: dict[tuple[str, str], set[str]] = {}
         staging.spool.forget_comparison()
         staging.routes.clear()
 
-    def model_of(self, twin_id: str) -> KnownModel | None:
+    def model_of(self, twin_id: str) -> ResolvedModel | None:
         """Returns the registered model of a twin that exists or will be created, if it has one."""
         route = self.staging.routes.get(twin_id)
         return self.library.get(route.model if route else self.models[twin_id])
+
+    def fitted(
+        self,
+        model: ResolvedModel | None,
+        slot: Slot,
+        name: str,
+        value: Any,
+        entry: TwinEntry | RelationshipEntry,
+    ) -> Any:
+        """Returns a property of an entry as it will be stored, or raises as `fit` does."""
+        path = f"{entry.name}/{name}" if isinstance(entry, RelationshipEntry) else name
+        if units := entry.units.get(name):
+            part, keys = part_at(model.parts if model else {}, path)
+            value = self._converted(path, value, units, part, keys)
+        if model:
+            is_guess = entry.is_from_table and isinstance(value, int | float | Timestamp)
+            text = entry.texts.get(name) or str(value) if is_guess else ""
+            value = model.fit(slot, path, value, text=text)
+        if type(value) in (list, dict):
+            check_positions(value)
+        return value
+
+    def _converted(
+        self, path: str, value: Any, units: Units, part: Part | None, keys: tuple[str | int, ...]
+    ) -> Any:
+        if isinstance(units, str):
+            self.note_unit(path, units, model_unit := part.unit(keys) if part else "")
+            return converted(value, units, model_unit)
+        value = value.copy()
+        for key, inner in units.items():
+            value[key] = self._converted(path, value[key], inner, part, (*keys, key))
+        return value
+
+    def note_unit(self, path: str, unit: str, model_unit: str) -> None:
+        """Has the plan say what becomes of a stated unit, for the first few paths that have it."""
+        paths = self._unit_paths.setdefault((unit, model_unit), set())
+        # Units that no model has are many, and must not hide the conversions.
+        has_room = len(paths) < _UNIT_NOTES_MAX and (
+            model_unit or len(self.notes) < _UNIT_NOTES_MAX
+        )
+        if has_room and path not in paths:
+            paths.add(path)
+            if note := unit_note(unit, model_unit):
+                self.notes.append(f"{path_name(path)} {note}")
 
     def is_retired(self, twin_id: str) -> bool:
         """Returns whether the ledger has a twin as retired."""
@@ -139,3 +190,21 @@ class Comparison:
             refusal = Refusal(position, f"conflict: {cause}", detail)
             self.staging.spool.add_refusal(refusal, is_of_file=False)
         return is_written
+
+
+def text_of_sample(value: Any, model: ResolvedModel, series: str) -> str:
+    """Returns the text of a sample whose cell is not at hand, if no digits can have been lost."""
+    is_flag = type(value) is float and value in (0, 1) and not model.word_kind(Slot.SERIES, series)
+    return str(value) if is_flag or type(value) in (int, Timestamp) else ""
+
+
+def identity(value: Any) -> Hashable:
+    """Returns what equal values share: 5 equals 5.0, but not true."""
+    if type(value) is list:
+        return list, tuple(map(identity, value))
+    if type(value) is dict:
+        return dict, frozenset((key, identity(item)) for key, item in value.items())
+    if type(value) is Timestamp:
+        return Timestamp, value.us
+    hashable: Hashable = (bool, value) if type(value) is bool else value
+    return hashable

@@ -4,12 +4,15 @@ from typing import Any, Final
 
 from twinledger.client.importing.plan import ImportProblem
 from twinledger.exchange.records import Position
-from twinledger.ledger.errors import LedgerError
+from twinledger.exchange.tables.values import CODES
+from twinledger.inputs.findings import Finding, Weight
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import value_to_json
 from twinledger.ledger.untrusted import shortened
 
 _CAUSES_MAX: Final = 1_000
 _OTHER_CAUSES: Final = "other causes"
+_STRIP: Final = "in a table, --strip-units removes a unit that is not known"
 _VALUE_LENGTH_MAX: Final = 60
 
 TWIN_REFUSED: Final = "a twin that it needs is refused"
@@ -34,12 +37,27 @@ class Problems:
     def grouped(self) -> tuple[ImportProblem, ...]:
         """Returns the groups, the largest first."""
         causes = sorted(self._counts, key=lambda it: (it == TWIN_REFUSED, -self._counts[it]))
-        return tuple(ImportProblem(it, self._counts[it], self._examples[it]) for it in causes)
+        return tuple(
+            ImportProblem(it, self._counts[it], self._examples[it], _code(it)) for it in causes
+        )
 
 
 def cause_of(error: LedgerError) -> str:
     """Returns the words that all errors with this code share."""
-    return LedgerError(error.code).summary.removesuffix(".")
+    return Finding(error.code, LedgerError(error.code).summary.removesuffix("."), Weight.STOP)
+
+
+def cause_and_detail(error: LedgerError) -> tuple[str, str]:
+    """Returns how a value's error is listed. A misfit's detail is general: it has no value."""
+    if error.code is Code.MODEL_VIOLATION:
+        return Finding(error.code, error.detail, Weight.STOP), ""
+    if error.code is Code.UNIT_MISMATCH:
+        return Finding(error.code, f"{cause_of(error)}: {error.detail}; {_STRIP}", Weight.STOP), ""
+    return cause_of(error), error.detail
+
+
+def _code(cause: str) -> str:
+    return cause.code if isinstance(cause, Finding) else str(CODES.get(cause, ""))
 
 
 def value_text(value: Any) -> str:

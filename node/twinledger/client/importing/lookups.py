@@ -8,14 +8,13 @@ from itertools import chain
 from typing import Final, TypeVar
 
 from twinledger.client.connection.failures import cancel_and_wait
-from twinledger.client.importing.fitting import KnownModel
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.model_records import with_needed
 from twinledger.client.reading.twin_lists import READ_AHEAD
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin, TwinSummary
 from twinledger.client.wire import PAGE_SIZE
-from twinledger.inputs.fitting import RelationshipTypes
+from twinledger.inputs.fitting import ResolvedModel
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.twins.models import CompiledModel, compile_model, read_model
 from twinledger.twins.models.describing import all_parts
@@ -98,7 +97,7 @@ class ModelLibrary:
         self._reads = reads
         self._models: dict[str, Model] = {}
         self._compiled: dict[str, CompiledModel] = {}
-        self._known: dict[str, KnownModel] = {}
+        self._known: dict[str, ResolvedModel] = {}
 
     def add(self, models: Iterable[Model]) -> None:
         """Adds the models that the import will register."""
@@ -112,11 +111,11 @@ class ModelLibrary:
         records = await with_needed(self._reads, missing, timeout_seconds) if missing else {}
         self._models |= {model_id: each.model for model_id, each in records.items()}
 
-    def get(self, model_id: str) -> KnownModel | None:
+    def get(self, model_id: str) -> ResolvedModel | None:
         """Returns a model; None for a free label or an unknown id."""
         if model_id not in self._known and (compiled := self._compile(model_id)):
             parts = {each.path: each for each in all_parts(model_id, self._models)}
-            self._known[model_id] = KnownModel(compiled, parts, RelationshipTypes(compiled, parts))
+            self._known[model_id] = ResolvedModel(parts, compiled)
         return self._known.get(model_id)
 
     def _compile(self, model_id: str) -> CompiledModel | None:

@@ -89,11 +89,13 @@ class ImportProblem:
         cause: The cause, with the option that helps if there is one.
         count: How many rows, twins, relationships, properties or samples it concerns.
         example: The first of them, with its file and line.
+        code: The error code that other ways of writing give this mistake; empty if there is none.
     """
 
     cause: str
     count: int
     example: str
+    code: str = field(default="", compare=False)
 
     def __str__(self) -> str:
         return printable(f"{self.count:,} x {self.cause} (first: {self.example})")

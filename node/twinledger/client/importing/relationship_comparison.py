@@ -5,9 +5,12 @@ from collections.abc import Mapping
 from typing import Any, Final, TypeAlias
 
 from twinledger.client.connection.session import Session
-from twinledger.client.importing.comparison import Comparison, Write
-from twinledger.client.importing.findings import TWIN_REFUSED, cause_of, value_text
-from twinledger.client.importing.fitting import identity
+from twinledger.client.importing.comparison import Comparison, Write, identity
+from twinledger.client.importing.findings import (
+    TWIN_REFUSED,
+    cause_and_detail,
+    value_text,
+)
 from twinledger.client.importing.lookups import whole
 from twinledger.client.operations import Operation
 from twinledger.client.reading import twin_requests
@@ -16,7 +19,8 @@ from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.sending.packing import Cost
 from twinledger.client.wire import to_message
 from twinledger.exchange.records import Position
-from twinledger.inputs.positions import check_positions
+from twinledger.inputs.findings import Finding
+from twinledger.inputs.fitting import Slot
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import relationship_name, twin_name
 from twinledger.ledger.untrusted import excerpt
@@ -57,8 +61,7 @@ class RelationshipComparison:
             elif not (cause := self._fault_of_ends(source, target) or self._fault(*key)):
                 self._create(key, position)
         except LedgerError as error:
-            is_general = error.code is Code.MODEL_VIOLATION  # its detail never has the value
-            cause, detail = (error.detail, "") if is_general else (cause_of(error), error.detail)
+            cause, detail = cause_and_detail(error)
         if cause:
             text = " ".join(_cells(key)) + (detail and f": {detail}")
             comparison.refuse(position, cause, text, _cells(key))
@@ -108,11 +111,7 @@ class RelationshipComparison:
         model = comparison.model_of(key[0]) if entries and key[0] in comparison.models else None
         for entry in entries:
             for name, written in entry.properties.items():
-                value = written
-                if model is not None:
-                    value_type = model.relationships.type_of(key[1], name)
-                    value = model.fitted(value_type, f"{key[1]}/{name}", value, entry.is_from_table)
-                check_positions(value)
+                value = comparison.fitted(model, Slot.RELATIONSHIP, name, written, entry)
                 if identity(values.setdefault(name, value)) != identity(value):
                     raise LedgerError(
                         Code.BAD_VALUE, f"{excerpt(name)} has two values in the import"
@@ -169,10 +168,12 @@ class RelationshipComparison:
                 trace = await PlainReads(session).trace(request, timeout_seconds)
                 count = sum(each.target_id == target for each in trace.relationships)
                 if count + trace.truncated + gain > limit:
-                    self._comparison.warnings.append(
+                    text = (
                         f"{twin_name(target)} is the target of {count:,} relationships or more, and"
                         f" gains {gain:,}. One member may add {limit:,}; {_RAISE}."
                     )
+                    finding = Finding("RELATIONSHIPS_NEAR_LIMIT", text, twin=target)
+                    self._comparison.warnings.append(finding)
 
 
 def _cells(key: _Key) -> list[str]:

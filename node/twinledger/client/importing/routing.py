@@ -12,7 +12,7 @@ from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Any, Final
 
-from twinledger.client.importing.comparison import Comparison, Write
+from twinledger.client.importing.comparison import Comparison, Write, text_of_sample
 from twinledger.client.importing.lookups import whole
 from twinledger.client.importing.route_steps import completed, is_from_rule
 from twinledger.client.importing.routes import PRESENT, Route
@@ -23,6 +23,8 @@ from twinledger.client.reading.best_effort import some
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.exchange.archive.earlier_models import units_of
 from twinledger.exchange.records import EarlierModels, TwinEntry
+from twinledger.inputs.findings import findings
+from twinledger.inputs.fitting import Slot
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import twin_name
 from twinledger.twins.models.records import CHECKED_PREFIX
@@ -97,7 +99,9 @@ class Router:
             if stages := set(route.earlier()):
                 self._admit(twin_id, route, stages)
         await self._check_rights(known)
-        comparison.warnings += [it.format(some([*of])) for it, of in self._doubts.items()]
+        comparison.warnings += findings(
+            "EARLIER_MODEL_UNCERTAIN", (it.format(some([*of])) for it, of in self._doubts.items())
+        )
 
     async def _check_rights(self, known: Sequence[str]) -> None:
         """Closes the routes of twins that would be stuck with an earlier model.
@@ -158,11 +162,10 @@ class Router:
         def takes(stage: int, value: Any) -> bool:
             model = known[stage]
             try:
-                value_type = model.compiled.series_type(path)
                 if entry.is_from_table and stage == PRESENT:
-                    model.fitted(value_type, path, value, True)
+                    model.fit(Slot.SERIES, path, value, text=text_of_sample(value, model, path))
                 else:
-                    value_type.conform(value)
+                    model.compiled.series_type(path).conform(value)
             except LedgerError:
                 return False
             return True

@@ -14,10 +14,9 @@ from typing import Any, Final, TypeAlias
 
 from twinledger.client.connection.session import Session
 from twinledger.client.content.private_paths import has_private_name
-from twinledger.client.importing.comparison import Comparison
+from twinledger.client.importing.comparison import Comparison, identity, text_of_sample
 from twinledger.client.importing.corrections import CORRECTIONS_MAX
-from twinledger.client.importing.findings import TWIN_REFUSED, value_text
-from twinledger.client.importing.fitting import KnownModel, identity
+from twinledger.client.importing.findings import TWIN_REFUSED, cause_and_detail, value_text
 from twinledger.client.importing.lookups import whole
 from twinledger.client.importing.plan import OnConflict
 from twinledger.client.importing.routes import PRESENT
@@ -40,6 +39,9 @@ from twinledger.client.reading.series.recorded_samples import read_samples
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.exchange.records import Position
+from twinledger.inputs.findings import Finding, Weight
+from twinledger.inputs.fitting import ResolvedModel, Slot
+from twinledger.inputs.units import SAME, to_model
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError
@@ -89,15 +91,20 @@ class SampleComparison:
     async def add(self, series: StagedSeries) -> None:
         """Plans one series."""
         comparison, spool = self._comparison, self._comparison.staging.spool
-        hours = spool.staged(series.number, str(series))
         if cause := self._fault(series):
-            count = sum(len(each.lines) for each in hours)
+            count = sum(len(each.lines) for each in spool.staged(series.number, str(series)))
             detail = f"{series}, all {count:,} samples"
             comparison.refuse(series.position, cause, detail, count=count)
             self._note(count)
             return
         before = comparison.new["samples"]
-        for window in _windows(hours):
+        model = comparison.model_of(series.twin_id)
+        for unit in series.units:
+            model_unit = model.unit_of(Slot.SERIES, series.path) if model else ""
+            comparison.note_unit(series.path, unit, model_unit)
+        as_written = model is not None and model.word_kind(Slot.SERIES, series.path) is str
+        as_written &= series.twin_id not in comparison.staging.routes
+        for window in _windows(spool.staged(series.number, str(series), as_written=as_written)):
             wanted = [self._wanted(series, each) for each in window]
             new = await self._new(series, [each for each in wanted if each.lines])
             if new and comparison.is_retired(series.twin_id):
@@ -122,7 +129,8 @@ class SampleComparison:
             try:
                 model.compiled.series_type(series.path)
             except LedgerError as error:
-                return f"{error.detail}; --column renames a column, and --ignore leaves it out"
+                advice = "--column renames a column, and --ignore leaves it out"
+                return Finding(error.code, f"{error.detail}; {advice}", Weight.STOP)
         twin = whole(comparison.existing.get(twin_id))
         if twin and not comparison.is_public and has_private_name(twin, series.path):
             return _PRIVATE
@@ -166,27 +174,31 @@ class SampleComparison:
         self._comparison.repeats += len(hour.lines) - len(firsts)
         return selected(hour, [*firsts.values()])
 
-    def _fitted(self, series: StagedSeries, hour: Hour, model: KnownModel) -> Hour:
+    def _fitted(self, series: StagedSeries, hour: Hour, model: ResolvedModel) -> Hour:
         route = self._comparison.staging.routes.get(series.twin_id)
         stages = route.stages(series.path, hour) if route else []
         if route and PRESENT not in stages:
             return hour
         value_type = model.compiled.series_type(series.path)
+        model_unit = model.unit_of(Slot.SERIES, series.path)
         with suppress(LedgerError):  # the loop below finds the samples
-            for value in hour.values:
-                value_type.conform(value)
-            return hour
-        fitting = []
+            if all(to_model(each, model_unit) is SAME for each in series.units):
+                for value in hour.values:
+                    value_type.conform(value)
+                return hour
+        fitting, units = [], self._comparison.staging.units
         for index, value in enumerate(hour.values):
             try:
                 if not stages or stages[index] == PRESENT:
-                    hour.values[index] = model.fitted(value_type, series.path, value, True)
+                    unit, text = units[hour.files[index]], text_of_sample(value, model, series.path)
+                    fitted = model.fit(Slot.SERIES, series.path, value, unit=unit, text=text)
+                    hour.values[index] = fitted
                 fitting.append(index)
             except LedgerError as error:
                 names = twin_name(series.twin_id), path_name(series.path)
                 cells = sample_cells(*names, hour.times_us[index], value)
-                position = self._position(hour, index)
-                self._comparison.refuse(position, error.detail, value_text(value), cells)
+                position, (cause, _) = self._position(hour, index), cause_and_detail(error)
+                self._comparison.refuse(position, cause, value_text(value), cells)
         return selected(hour, fitting)
 
     async def _new(self, series: StagedSeries, hours: list[Hour]) -> list[Hour]:

@@ -6,7 +6,7 @@ The database is SQLite's temporary one: it has no name, and vanishes however the
 import pickle
 import sqlite3
 import weakref
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import groupby
 from operator import itemgetter
@@ -45,14 +45,16 @@ class Spool:
         weakref.finalize(self, self._database.close)
         self._database.executescript(_SCHEMA)
 
-    def stage(self, series: int, hours: Iterable[tuple[int, Hour]]) -> None:
-        """Adds samples that were read. An hour, numbered from 1970, may come in many parts."""
-        rows = ((series, number, pickle.dumps(tuple(hour))) for number, hour in hours)
+    def stage(self, series: int, hours: Iterable[tuple[int, Hour, Sequence[str]]]) -> None:
+        """Adds samples with their cells. An hour, numbered from 1970, may come in many parts."""
+        rows = ((series, n, pickle.dumps((*hour, "\0".join(texts)))) for n, hour, texts in hours)
         with _room_needed():
             self._database.executemany("INSERT INTO staged VALUES (?, ?, ?)", rows)
 
-    def staged(self, series: int, name: str) -> Iterator[Hour]:
+    def staged(self, series: int, name: str, *, as_written: bool = False) -> Iterator[Hour]:
         """Yields the hours of a series in the order of time, each in the order of the files.
+
+        With `as_written`, a number or a boolean is the text of its cell, if it had one.
 
         Raises:
             LedgerError: FILE_TOO_LARGE, which calls the series `name`.
@@ -61,7 +63,11 @@ class Spool:
         for _, rows in groupby(self._database.execute(query, (series,)), itemgetter(0)):
             hour = Hour([], [], [], [])
             for _, content in rows:
-                for column, part in zip(hour, _loaded(content), strict=True):
+                *parts, cells = _loaded(content)
+                if as_written and cells and len(texts := cells.split("\0")) == len(parts[1]):
+                    pairs = zip(parts[1], map(str.strip, texts), strict=True)
+                    parts[1] = [text if isinstance(it, int | float) else it for it, text in pairs]
+                for column, part in zip(hour, parts, strict=True):
                     column.extend(part)
                 if len(hour.times_us) > HOUR_SAMPLES_MAX:
                     detail = f"{name} has more than {HOUR_SAMPLES_MAX:,} samples in one hour"

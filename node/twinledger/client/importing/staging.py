@@ -2,8 +2,9 @@
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import lru_cache
 from operator import le
 from typing import Any, Final
 
@@ -25,6 +26,7 @@ from twinledger.exchange.records import (
     SampleRun,
     TwinEntry,
 )
+from twinledger.inputs.findings import Finding, Weight
 from twinledger.inputs.positions import check_positions
 from twinledger.ledger import escapes, names
 from twinledger.ledger.canonical import Timestamp
@@ -36,8 +38,11 @@ from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 ENTRIES_MAX: Final = 2_000_000
 """The most twins, relationships and series of one import. Unlike samples they stay in memory."""
 _NOTES_MAX: Final = 40
+_UNITS_MAX: Final = 100
 _LOSSES_MAX: Final = 100
-_FUTURE: Final = "the time is in the future; is the zone right?"
+_FUTURE: Final = Finding(
+    Code.BAD_SAMPLE_TIME, "the time is in the future; is the zone right?", Weight.STOP
+)
 
 
 @dataclass(slots=True)
@@ -49,6 +54,7 @@ class StagedSeries:
     path: str
     position: Position
     is_from_ledger: bool = False
+    units: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         return f"{escapes.path_name(self.path)} of {escapes.twin_name(self.twin_id)}"
@@ -67,12 +73,15 @@ class Staging:
         earlier_models: The models of their samples, where an archive tells them.
         routes: The routes of the latest comparison, by twin.
         files: The names of the files with samples; an `Hour` has their numbers.
+        units: The unit that each of them states. A file is listed once for each of its units.
         sample_count: The number of samples in the spool.
     """
 
     def __init__(self, limits: Limits, now_us: int, entries_max: int | None) -> None:
         self._limits, self._entries_max = limits, entries_max or ENTRIES_MAX
         self._latest_us = now_us + SAMPLE_LEAD_US_MAX
+        depth = limits.max_path_depth
+        self._path = lru_cache(4096)(lambda name: names.path(escapes.escape_path(name), depth))
         self.spool: Spool = Spool()
         self.documents: dict[str, bytes] = {}
         self.twins: dict[str, list[TwinEntry]] = {}
@@ -83,6 +92,8 @@ class Staging:
         self.earlier_models: dict[tuple[str, str], EarlierModels] = {}
         self.routes: dict[str, Route] = {}
         self.files: list[str] = []
+        self.units: list[str] = []
+        self._file_numbers: dict[tuple[str, str], int] = {}
         self.sample_count: int = 0
         self.gaps: int = 0
         self._entry_count = 0
@@ -148,6 +159,10 @@ class Staging:
         twin_id = ""
         try:
             twin_id = names.twin_id(escapes.escape_twin_id(entry.id))
+            if entry.units or entry.texts:  # a column without values may have any name
+                used = entry.units.keys() & {*entry.reported, *entry.desired}
+                entry.units = self._by_path({name: entry.units[name] for name in used})
+                entry.texts = self._by_path(entry.texts)
             entry.reported, entry.desired = map(self._by_path, (entry.reported, entry.desired))
             entry.successor = entry.successor and escapes.escape_twin_id(entry.successor)
         except LedgerError as error:
@@ -162,9 +177,6 @@ class Staging:
             raise LedgerError(Code.BAD_PATH, "two properties have the same name")
         return by_path
 
-    def _path(self, name: str) -> str:
-        return names.path(escapes.escape_path(name), self._limits.max_path_depth)
-
     def _add_relationship(self, entry: RelationshipEntry) -> None:
         try:
             source = names.twin_id(escapes.escape_twin_id(entry.source))
@@ -175,7 +187,9 @@ class Staging:
         else:
             self.relationships.setdefault((source, name, target), entry.position)
             if entry.properties:
-                self.described.setdefault((source, name, target), []).append(entry)
+                self.described.setdefault((source, name, target), []).append(
+                    entry._replace(name=name)
+                )
 
     def _add_samples(self, run: SampleRun) -> None:
         try:
@@ -194,16 +208,22 @@ class Staging:
         if key not in self.series:
             position = Position(run.file, run.lines[0])
             self.series[key] = StagedSeries(len(self.series), *key, position)
-        if self.files[-1:] != [run.file]:
+        file = self._file_numbers.setdefault((run.file, run.unit), len(self.files))
+        if file == len(self.files):
             self.files.append(run.file)
+            self.units.append(run.unit)
         series = self.series[key]
+        if run.unit and run.unit not in series.units:
+            series.units += (run.unit,)
+            if len(series.units) > _UNITS_MAX:
+                raise LedgerError(Code.FILE_TOO_LARGE, f"{series} has over {_UNITS_MAX} units")
         series.is_from_ledger |= run.is_from_ledger
         self.sample_count += len(run.lines)
-        self.spool.stage(series.number, _by_hour(run, len(self.files) - 1))
+        self.spool.stage(series.number, _by_hour(run, file))
 
     def _valid_part(self, run: SampleRun) -> SampleRun:
         """Refuses the samples that no ledger takes, and returns the others."""
-        valid = replace(run, times_us=[], values=[], lines=[])
+        valid = []
         texts: set[str] = set()
         for index, (time_us, value) in enumerate(zip(run.times_us, run.values, strict=True)):
             try:
@@ -218,10 +238,8 @@ class Staging:
                 continue
             if type(value) is str:
                 texts.add(value)
-            valid.times_us.append(time_us)
-            valid.values.append(value)
-            valid.lines.append(run.lines[index])
-        return valid
+            valid.append(index)
+        return run if len(valid) == len(run.lines) else _part(run, valid)
 
     def _check_sample(self, time_us: int, value: Any) -> None:
         sample_of(Timestamp(time_us), value)
@@ -259,11 +277,19 @@ def selected(hour: Hour, indexes: list[int]) -> Hour:
     return Hour._make([column[index] for index in indexes] for column in hour)
 
 
-def _by_hour(run: SampleRun, file: int) -> Iterator[tuple[int, Hour]]:
-    samples = in_order_of_time(Hour(run.times_us, run.values, run.lines, [file] * len(run.lines)))
+def _part(run: SampleRun, indexes: list[int]) -> SampleRun:
+    columns: list[Any] = [run.times_us, run.values, run.lines, run.texts]
+    times_us, values, lines, texts = (it and [it[index] for index in indexes] for it in columns)
+    return replace(run, times_us=times_us, values=values, lines=lines, texts=texts)
+
+
+def _by_hour(run: SampleRun, file: int) -> Iterator[tuple[int, Hour, Sequence[str]]]:
+    if not all(map(le, run.times_us, run.times_us[1:])):
+        run = _part(run, sorted(range(len(run.lines)), key=run.times_us.__getitem__))
+    samples = Hour(run.times_us, run.values, run.lines, [file] * len(run.lines))
     times_us, start = samples.times_us, 0
     while start < len(times_us):
         number = times_us[start] // HOUR_US
         end = bisect_left(times_us, (number + 1) * HOUR_US, start)
-        yield number, Hour._make([column[start:end] for column in samples])
+        yield number, Hour._make([column[start:end] for column in samples]), run.texts[start:end]
         start = end

@@ -3,9 +3,8 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, TypeAlias
 
-from twinledger.client.importing.comparison import Comparison, Write
-from twinledger.client.importing.findings import cause_of, value_text
-from twinledger.client.importing.fitting import identity
+from twinledger.client.importing.comparison import Comparison, Write, identity
+from twinledger.client.importing.findings import cause_and_detail, value_text
 from twinledger.client.importing.lateness import date_update
 from twinledger.client.importing.lookups import whole
 from twinledger.client.operations import Change, Operation
@@ -14,8 +13,8 @@ from twinledger.client.records.twins import Twin
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.wire import to_message
 from twinledger.exchange.records import Position, TwinEntry
-from twinledger.inputs.positions import check_positions
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.inputs.fitting import Slot
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import path_name, segment_name, twin_name
 from twinledger.ledger.names import Section
 from twinledger.twins.models.records import CHECKED_PREFIX
@@ -28,6 +27,7 @@ _SECTIONS: Final = {
     Section.REPORTED: operation_pb2.SECTION_REPORTED,
     Section.DESIRED: operation_pb2.SECTION_DESIRED,
 }
+_SLOTS: Final = {each: Slot(each.value) for each in _SECTIONS}
 _ABSENT: Final = object()
 _EARLIER_MODEL: Final = (
     "the twin still has an earlier model; import that model's samples with --skip-refused, then"
@@ -71,8 +71,7 @@ class TwinComparison:
         except _RefusedError as refusal:
             cause, detail = refusal.args
         except LedgerError as error:
-            is_general = error.code is Code.MODEL_VIOLATION  # its detail never has the value
-            cause, detail = (error.detail, "") if is_general else (cause_of(error), error.detail)
+            cause, detail = cause_and_detail(error)
         else:
             return
         comparison.refused_twins.add(twin_id)
@@ -197,12 +196,7 @@ class TwinComparison:
         model, values, left_out = self._comparison.model_of(twin_id), _Values(), set[_Key]()
         for entry in entries:
             for key, written in _items(entry):
-                value = written
-                if model is not None:
-                    value_type = model.compiled.property_type(*key)
-                    value = model.fitted(value_type, key[1], value, entry.is_from_table)
-                if type(value) in (list, dict):
-                    check_positions(value)
+                value = self._comparison.fitted(model, _SLOTS[key[0]], key[1], written, entry)
                 if key in values and identity(values[key]) != identity(value):
                     both = f"{value_text(values[key])} and {value_text(value)}"
                     cause = "the property has different values in the import itself"

@@ -19,6 +19,7 @@ from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.typed.parts import Properties
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.untrusted import printable
@@ -107,7 +108,7 @@ class ModelChecks:
                 )
             else:
                 return
-        warn([printable(text)], may_raise=False)
+        warn([Finding("CLASS_UNCHECKED", text, twin=twin_id)], may_raise=False)
 
     async def _read(self, twin_id: str, seconds: float | None) -> str | None:
         """Returns a twin's model; None if the twin is absent, or hidden from this identity."""

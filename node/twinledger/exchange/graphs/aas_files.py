@@ -25,7 +25,7 @@ from basyx.aas.adapter.xml import read_aas_xml_file_into
 from basyx.aas.adapter.xml.xml_deserialization import REQUIRED_NAMESPACES
 from lxml import etree  # type: ignore[import-untyped]
 
-from twinledger.exchange.graphs.aas_twins import OF_A_MIRROR, twins_of
+from twinledger.exchange.graphs.aas_twins import OF_A_MIRROR, UNIT, twins_of
 from twinledger.exchange.graphs.documents import (
     begins_like_json,
     check_size,
@@ -87,6 +87,13 @@ class _Environment:
         self._store = model.DictIdentifiableStore[model.Identifiable]()
         self._losses = Counter[str]()
         self._is_of_mirror = False
+        self._units: dict[str, str] = {}
+        """The unit of each concept description."""
+
+    def _unit(self, element: Any) -> str:
+        """Returns the unit that an element of JSON or XML states, or else its concept."""
+        own = _first(element, "embeddedDataSpecifications", "dataSpecificationContent", "unit")
+        return own or self._units.get(_first(element, "semanticId", "keys", "value"), "")
 
     def _note_id(self, identifier: object) -> None:
         """Takes note of the shell or submodel whose parts are adjusted next."""
@@ -112,16 +119,21 @@ class _Environment:
             if not isinstance(content.get(key), list | None):
                 raise TypeError(f"{key} is not a list")
         self._losses[_UNKNOWN] += len(content.keys() - _LISTS.values())
+        for each in content.get("conceptDescriptions") or ():
+            self._units[_first(each, "id")] = self._unit(each)
         self._adjust_json(content)
         read_aas_json_file_into(self._store, io.StringIO(json.dumps(content)), failsafe=False)
 
     def _adjust_json(self, content: Any) -> None:
         if isinstance(content, dict):
             self._note_id(content.get("id"))
+            unit = "valueType" in content and self._unit(content)
             for key, value in list(content.items()):
                 size = len(value) if isinstance(value, list) else 1
                 if value is None or self._is_dropped(key, size):
                     del content[key]
+            if unit:
+                content.setdefault("extensions", []).append({"name": UNIT, "value": unit})
             if kind := content.get("modelType"):
                 self._losses[_UNKNOWN] += len(content.keys() - _ATTRIBUTES)
             if kind == "MultiLanguageProperty":
@@ -138,6 +150,8 @@ class _Environment:
         root = _xml(_VERSION_3_0.sub(rb"\1" + namespace.encode(), text), self._name)
         if (actual := etree.QName(root).namespace) != namespace:
             raise ValueError(f"its XML has the namespace {actual}")
+        for each in root.iterfind("{*}conceptDescriptions/*"):
+            self._units[_first(each, "id")] = self._unit(each)
         self._adjust_xml(root, f"{{{namespace}}}")
         read_aas_xml_file_into(self._store, io.BytesIO(etree.tostring(root)), failsafe=False)
 
@@ -145,9 +159,16 @@ class _Environment:
         kind = element.tag.removeprefix(prefix)
         children = {child.tag.removeprefix(prefix): child for child in element}
         self._note_id(element.findtext(f"{prefix}id"))
+        unit = "valueType" in children and self._unit(element)
         for key, child in children.items():
             if self._is_dropped(key, len(child)):
                 element.remove(child)
+        if unit:
+            if (extensions := element.find(f"{prefix}extensions")) is None:
+                extensions = etree.SubElement(element, f"{prefix}extensions")
+            extension = etree.SubElement(extensions, f"{prefix}extension")
+            for tag, text in (("name", UNIT), ("value", unit)):
+                etree.SubElement(extension, prefix + tag).text = text
         if "idShort" in children:
             self._losses[_UNKNOWN] += len(children.keys() - _ATTRIBUTES)
         if kind == "multiLanguageProperty":
@@ -162,6 +183,17 @@ class _Environment:
     def records(self) -> list[Record]:
         """Returns the twins, their relationships, and what is lost."""
         return twins_of(list(self._store), Position(self._name), self._losses)
+
+
+def _first(part: Any, *keys: str) -> str:
+    """Returns the first text below some keys in JSON or XML, whatever lists lie between them."""
+    if etree.iselement(part):
+        return str(part.findtext("//".join(f"{{*}}{key}" for key in keys), "")).strip()
+    if isinstance(part, list):
+        return next(filter(None, (_first(each, *keys) for each in part)), "")
+    if keys:
+        return _first(part.get(keys[0]), *keys[1:]) if isinstance(part, dict) else ""
+    return part.strip() if isinstance(part, str) else ""
 
 
 def _adjust_json_values(content: dict[str, Any]) -> None:

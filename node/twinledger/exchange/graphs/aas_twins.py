@@ -14,8 +14,8 @@ from typing import Any, Final
 
 from basyx.aas import model
 
-from twinledger.exchange.graphs.properties import Properties, is_label, loss_records
-from twinledger.exchange.records import Note, Position, Record, RelationshipEntry, TwinEntry
+from twinledger.exchange.graphs.properties import Measured, Properties, is_label, loss_records
+from twinledger.exchange.records import Note, Position, Record, RelationshipEntry, TwinEntry, Units
 from twinledger.ledger.canonical import EPOCH, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DEFAULT_LIMITS
@@ -23,6 +23,8 @@ from twinledger.ledger.limits import DEFAULT_LIMITS
 ELEMENTS_MAX: Final = 1_000_000
 """Of one file. A submodel counts once for each shell that refers to it."""
 
+UNIT: Final = "twinledger:unit"
+"""The extension in which `aas_files` passes an element's unit through BaSyx."""
 _SHELL: Final = "shell"
 """The segment below which a twin has what its shell says about the asset."""
 OF_A_MIRROR: Final = re.compile(r"urn:twinledger:[0-9a-f]{16}:(?:shell|submodel):([^/]+)(?:/.+)?")
@@ -101,6 +103,7 @@ class _Reader:
                 self._spread(reported, (_SHELL,), self._asset(shell, is_labelled=bool(label)))
             for name, submodel in _by_name(submodels).items():
                 self._spread(reported, (name,), self._collection(submodel.submodel_element))
+        entry.units = desired.units | reported.units
         self.twins += [entry, *reported.refusals, *desired.refusals]
 
     def _asset(self, shell: model.AssetAdministrationShell, *, is_labelled: bool) -> _Collection:
@@ -118,14 +121,14 @@ class _Reader:
             for key, item in value.items():
                 self._spread(properties, (*keys, key), item)
         else:
-            properties.put(keys, value)
+            properties.put(keys, value, _units(value))
 
     def _restore(self, element: Any, twin: str, sections: dict[str, Properties]) -> None:
         """Puts what a mirror wrote at the path that its extension `key` states."""
         section, _, path = _extensions(element).get("key", "").partition("/")
         if section in sections:
             if (value := self._value(element, "")) is not None:
-                sections[section].put(tuple(path.split("/")), value)
+                sections[section].put(tuple(path.split("/")), value, _units(value))
             return
         self._count_element()
         if section == "relationship":
@@ -176,7 +179,8 @@ class _Reader:
         else:
             value = _data(element)
             if value is not None and (value != "" or self._is_of_mirror):
-                return value
+                unit = _extensions(element).get(UNIT)
+                return Measured(value, unit) if unit else value
             self._losses[_EMPTY] += 1
         return None
 
@@ -209,11 +213,22 @@ class _Reader:
         properties = Properties(self._position, source, self._losses, DEFAULT_LIMITS)
         for key, value in self._collection(getattr(element, "annotation", ())).items():
             properties.put_entry(key, value)
+            if units := _units(value):
+                properties.units[key] = units
         if properties.values or (source, name, target) not in self._related:
             self._related.add((source, name, target))
             entry = RelationshipEntry(self._position, source, name, target, properties.values)
-            self.relationships.append(entry)
+            self.relationships.append(entry._replace(units=properties.units))
         self.relationships += properties.refusals
+
+
+def _units(value: Any) -> Units:
+    if isinstance(value, Measured):  # both ends of a range have its unit
+        return dict.fromkeys(value.value, value.unit) if type(value.value) is dict else value.unit
+    if not isinstance(value, dict | list):
+        return ""
+    items = value.items() if isinstance(value, dict) else enumerate(value)
+    return {key: units for key, item in items if (units := _units(item))}
 
 
 def _is_mixed_list(collection: model.SubmodelElementCollection) -> bool:

@@ -5,9 +5,9 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from decimal import Decimal
 from functools import lru_cache
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
-from twinledger.exchange.records import Loss, Position, Refusal
+from twinledger.exchange.records import Loss, Position, Refusal, Units
 from twinledger.ledger import names
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.errors import LedgerError
@@ -22,24 +22,33 @@ class _UnfitError(Exception):
     """A property cannot be stored. Its argument is the cause."""
 
 
+class Measured(NamedTuple):
+    """A value, or a part of one, with the unit that its file states."""
+
+    value: Any
+    unit: str
+
+
 class Properties:
     """One section of one twin, or the properties of one of its relationships.
 
     Attributes:
         values: By their paths, which are escaped already.
+        units: Their units, likewise.
         refusals: One for each property that was left out.
     """
 
-    __slots__ = ("_limits", "_losses", "_position", "_twin", "refusals", "values")
+    __slots__ = ("_limits", "_losses", "_position", "_twin", "refusals", "units", "values")
 
     def __init__(
         self, position: Position, twin: str, losses: Counter[str], limits: Limits = WIDEST_LIMITS
     ) -> None:
         self.values: dict[str, Any] = {}
+        self.units: dict[str, Units] = {}
         self.refusals: list[Refusal] = []
         self._position, self._twin, self._losses, self._limits = position, twin, losses, limits
 
-    def put(self, keys: tuple[str, ...], value: Any) -> None:
+    def put(self, keys: tuple[str, ...], value: Any, units: Units = "") -> None:
         """Adds a value. Each key is one segment of its path, even if it has a slash."""
         if value is None:
             self._losses[_NULLS] += 1
@@ -47,6 +56,8 @@ class Properties:
         try:
             path = self._free_path(keys)
             self.values[path] = self._storable(value, self._limits.max_value_depth)
+            if units:
+                self.units[path] = units
         except _UnfitError as error:
             cause, *more = error.args
             where = f"{'/'.join(map(excerpt, keys))} of {excerpt(self._twin)}"
@@ -83,7 +94,7 @@ class Properties:
             if not value.is_finite() or Decimal(repr(float(value))) != value:
                 raise _UnfitError("a decimal has more digits than a double; write it as a text")
             return float(value)
-        return value
+        return self._storable(value.value, depth_left) if type(value) is Measured else value
 
     def _storable_container(self, value: dict[str, Any] | list[Any], depth_left: int) -> Any:
         if not depth_left:

@@ -55,9 +55,9 @@ class Heading:
         if not any(self.header):
             table.heading_remarks.append("no header")
         for line, cells in self.units:
-            table.units = table.units or list(map(written, cells))
+            table.units.append(list(map(written, cells)))
             units = listed(printable(each, 20) for each in map(written, cells) if each)
-            table.notes.append(f"line {line} is taken for units, which are not stored: {units}")
+            table.notes.append(f"line {line} is taken for units: {units}")
         return table
 
 

@@ -12,6 +12,7 @@ from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.midnights import midnight_option
 from twinledger.exchange.tables.table import Block, Doubts, Table, folded, listed, quoted
 from twinledger.inputs.dates import CLOCK, date_in, looks_like_time
+from twinledger.inputs.units import read_unit
 
 _ROW_NUMBERS: Final = re.compile(r"|Unnamed: 0|index|level_0|__index_level_0__")
 _COUNTERS: Final = ("#", "RECORD")
@@ -45,7 +46,7 @@ class Layout:
         twin: The column with each row's twin.
         series: The column with each row's series or tag, which makes the table long.
         quality: The column with each row's quality.
-        unit: In a long table, the column with each row's unit.
+        unit: The column with each row's unit, beside a single column of values.
         unused: The columns that are left out although no option says so.
         notes: Sentences about the other columns that are left out.
     """
@@ -187,8 +188,9 @@ def find_layout(
     if not is_pair:
         _take_usual(table, columns, mapping, layout, chosen)
         _check_quality(table, columns, mapping, layout, doubts, has_values=bool(chosen))
+    units = [it for it in columns.free if folded(table.header[it]) in ("unit", "units", "uom")]
     if layout.series is not None:
-        _take_long_values(table, columns, layout, chosen, doubts)
+        _take_long_values(table, columns, layout, chosen, units, doubts)
     else:
         _take_wide_values(columns, layout, chosen, one_series)
         if not mapping.column and not (mapping.value_column and mapping.series):
@@ -199,7 +201,10 @@ def find_layout(
         _name_series(table, columns, mapping, layout, doubts, one_series)
     if one_series is None:
         _check_twin(table, mapping, layout, doubts)
-    layout.unused += columns.free
+    if layout.series is None:  # in a wide table, a "unit" may be a part of a plant
+        units = columns.mostly(read_unit, (each for each in units if each not in layout.values))
+    layout.unit = units[0] if units and len(layout.values) == 1 else None
+    layout.unused += (each for each in columns.free if each != layout.unit)
     return layout
 
 
@@ -304,12 +309,13 @@ def _check_quality(
 
 
 def _take_long_values(
-    table: Table, columns: Columns, layout: Layout, chosen: dict[int, str], doubts: Doubts
+    table: Table,
+    columns: Columns,
+    layout: Layout,
+    chosen: dict[int, str],
+    units: list[int],
+    doubts: Doubts,
 ) -> None:
-    units = [
-        each for each in columns.free if folded(table.header[each]) in ("unit", "units", "uom")
-    ]
-    layout.unit = units[0] if units else None
     candidates = list(chosen) or [
         each for each in columns.free if each not in units and columns.cells(each)
     ]

@@ -1,7 +1,7 @@
 """Turns tables without times into records: registers of twins, relationships, and tags."""
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, Final
 
 from twinledger.exchange.records import Loss, Note, Position, Record, RelationshipEntry, TwinEntry
@@ -99,13 +99,10 @@ class RegisterReader:
         self._id = columns.take(id_column, "--id")
         self._model = columns.take_optional(mapping.model_column, "--model-column")
         self._relations = [_relation(columns, each) for each in mapping.relate]
-        self._properties = columns.take_rest(columns.take_chosen())
-        columns.check_names(self._properties)
-        self._forced = _forced_kinds(table, mapping, self._properties)
         self._names = _Names(table, mapping, doubts)
-        self._values = ValueReader(
-            table, mapping, Style.REGISTER, doubts, self._all_cells, self._subject
-        )
+        names = columns.take_rest(columns.take_chosen())
+        columns.check_names(names)
+        self._properties = _PropertyColumns(table, mapping, names, doubts, self._blocks_of_twins)
 
     def records(self) -> Iterator[Record]:
         """Yields the twins and their relationships, and then the notes on how they were read."""
@@ -121,21 +118,17 @@ class RegisterReader:
             del examples[1:-1]
             yield from records
         self._doubts.stop_if_any()
-        yield from map(Note, table.summary(self._values.remarks))
+        yield from map(Note, table.summary(self._properties.reader.remarks))
         for example in examples:
             values = [f"{key} = {value_label(it, 200)}" for key, it in example.reported.items()]
             text = printable("   ".join(filter(None, (example.id, example.model, *values))), 200)
             yield Note(f"line {example.position.line} is read as   {text}")
-        for each in (*table.notes, *self._columns.notes, *self._values.notes):
+        for each in (*table.notes, *self._columns.notes, *self._properties.reader.notes):
             yield Note(f"{table.name}: {each}")
 
-    def _subject(self, column: int) -> Subject:
-        return Subject(self._table.label(column), self._forced.get(column))
-
-    def _all_cells(self) -> Iterator[tuple[int, Sequence[int], Sequence[Any]]]:
-        for whole in self._table.blocks():
-            block = whole.only([not self._fault_of(whole, i) for i in range(len(whole.lines))])
-            yield from ((each, block.lines, block.columns[each]) for each in self._properties)
+    def _blocks_of_twins(self) -> Iterator[Block]:
+        for block in self._table.blocks():
+            yield block.only([not self._fault_of(block, i) for i in range(len(block.lines))])
 
     def _fault_of(self, block: Block, index: int) -> str | None:
         """Returns why a row is no twin, if it is none."""
@@ -156,18 +149,13 @@ class RegisterReader:
         table = self._table
         yield from table.misfits(block)
         yield from unused_cells(table, block, self._columns.free)
-        values = {each: self._column(each, block.columns[each]) for each in self._properties}
-        for index in range(len(block.lines)):
+        for index, values in enumerate(self._properties.read(block)):
             row = block.row(index)
             if cause := self._fault_of(block, index):
                 if any(map(written, row[1])):
                     yield table.refusal(row, cause)
             else:
-                yield from self._twin(row, {each: it[index] for each, it in values.items()})
-
-    def _column(self, index: int, cells: Sequence[Any]) -> list[Any]:
-        is_typed = self._table.has_typed_columns and index not in self._forced
-        return _column(self._values, index, cells, is_typed=is_typed)
+                yield from self._twin(row, values)
 
     def _twin(self, row: Row, values: dict[int, Any]) -> Iterator[Record]:
         table, (line, cells) = self._table, row
@@ -183,9 +171,11 @@ class RegisterReader:
             yield Loss("cells that mark a missing value, such as N/A", markers)
         position, twin = Position(table.name, line), self._names.one(cells[self._id])
         model = "" if self._model is None else self._names.one(cells[self._model])
-        reported = {self._properties[i]: it for i, it in values.items() if it is not GAP}
-        model = model or self._mapping.model or ""
-        yield TwinEntry(position, twin, model, reported, is_from_table=True)
+        reported, texts = self._properties.named(values, cells)
+        model, units = model or self._mapping.model or "", self._properties.units
+        yield TwinEntry(
+            position, twin, model, reported, is_from_table=True, units=units, texts=texts
+        )
         for name, index in self._relations:
             for target in self._names.targets(cells[index], line):
                 yield RelationshipEntry(position, twin, name, target)
@@ -204,17 +194,23 @@ def _forced_kinds(table: Table, mapping: TableMapping, columns: Iterable[int]) -
 
 
 class _PropertyColumns:
-    """The columns of a table of relationships that --column names, which hold their properties."""
+    """The columns that hold the properties of twins or of relationships.
+
+    Attributes:
+        units: Their units by name, once a block was read.
+    """
 
     def __init__(
-        self, table: Table, mapping: TableMapping, columns: Columns, doubts: Doubts
+        self,
+        table: Table,
+        mapping: TableMapping,
+        names: dict[int, str],
+        doubts: Doubts,
+        blocks: Callable[[], Iterator[Block]],
     ) -> None:
-        self._table = table
-        named = (it for text in mapping.column for it in (text, text.partition("=")[0]))
-        is_meant = any(table.find(each) is not None for each in named)  # else for another file
-        self._names = columns.take_chosen() if is_meant else {}
-        columns.check_names(self._names)
-        self._forced = _forced_kinds(table, mapping, self._names) if self._names else {}
+        self._table, self._names, self._blocks = table, names, blocks
+        self._forced = _forced_kinds(table, mapping, names) if names else {}
+        self.units: dict[str, str] = {}
         self.reader = ValueReader(
             table, mapping, Style.REGISTER, doubts, self._all_cells, self._subject
         )
@@ -223,26 +219,35 @@ class _PropertyColumns:
         return Subject(self._table.label(column), self._forced.get(column))
 
     def _all_cells(self) -> Iterator[tuple[int, Sequence[int], Sequence[Any]]]:
-        for block in self._table.blocks():
+        for block in self._blocks():
             yield from ((each, block.lines, block.columns[each]) for each in self._names)
 
-    def read(self, block: Block) -> list[dict[str, Any]]:
-        """Returns the values of each row by name, without gaps. A value may be a `Fault`."""
-        rows: list[dict[str, Any]] = [{} for _ in block.lines]
+    def read(self, block: Block) -> Iterator[dict[int, Any]]:
+        """Yields the values of each row by column. A value may be a `Fault`."""
+        columns = {each: self._column(each, block.columns[each]) for each in self._names}
         for index, name in self._names.items():
-            cells = block.columns[index]
-            is_typed = self._table.has_typed_columns and index not in self._forced
-            values = _column(self.reader, index, cells, is_typed=is_typed)
-            for row, value in zip(rows, values, strict=True):
-                if value is not GAP:
-                    row[name] = value
-        return rows
+            if unit := self.reader.unit(index, self._table.unit(index)):
+                self.units[name] = unit
+        for row in range(len(block.lines)):
+            yield {index: values[row] for index, values in columns.items()}
 
+    def _column(self, index: int, cells: Sequence[Any]) -> list[Any]:
+        is_typed = self._table.has_typed_columns and index not in self._forced
+        if is_typed and all(type(each) is str for each in cells):
+            return [each or GAP for each in cells]
+        return self.reader.read(index, cells)[0]
 
-def _column(reader: ValueReader, index: int, cells: Sequence[Any], *, is_typed: bool) -> list[Any]:
-    if is_typed and all(type(each) is str for each in cells):
-        return [each or GAP for each in cells]
-    return reader.read(index, cells)[0]
+    def named(
+        self, values: dict[int, Any], cells: Sequence[Any]
+    ) -> tuple[dict[str, Any], dict[str, str]]:
+        """Returns a row's values by name, without gaps, and the `texts` of its entry."""
+        texts = {
+            self._names[index]: text
+            for index, value in values.items()
+            if isinstance(value, int | float) and index not in self.reader.cell_units
+            if (text := written(cells[index])) != str(value)
+        }
+        return {self._names[i]: it for i, it in values.items() if it is not GAP}, texts
 
 
 def _relation(columns: Columns, text: str) -> tuple[str, int]:
@@ -265,12 +270,16 @@ def relationship_records(table: Table, mapping: TableMapping) -> Iterator[Record
         if kind is None:
             doubts.add("the relationships have no name: add --name-column or --relationship")
     names, example = _Names(table, mapping, doubts), None
-    described = _PropertyColumns(table, mapping, columns, doubts)
+    named = (it for text in mapping.column for it in (text, text.partition("=")[0]))
+    is_meant = any(table.find(each) is not None for each in named)  # else for another file
+    columns.check_names(chosen := columns.take_chosen() if is_meant else {})
+    described = _PropertyColumns(table, mapping, chosen, doubts, table.blocks)
     for block in table.blocks():
         yield from table.misfits(block)
         yield from unused_cells(table, block, columns.free)
-        for index, values in enumerate(described.read(block)):
+        for index, by_column in enumerate(described.read(block)):
             line, cells = block.row(index)
+            values, spelled = described.named(by_column, cells)
             start, targets = names.one(cells[source]), names.targets(cells[target], line)
             name = ("" if kind is None else names.one(cells[kind])) or mapping.relationship
             doubts.stop_if_any()
@@ -284,7 +293,14 @@ def relationship_records(table: Table, mapping: TableMapping) -> Iterator[Record
                 texts = [f"{key} = {value_label(value, 200)}" for key, value in values.items()]
                 example = "   ".join([f"line {line} is read as", start, name, targets[0], *texts])
             entry = RelationshipEntry(
-                Position(table.name, line), start, name, "", values, bool(values)
+                Position(table.name, line),
+                start,
+                name,
+                "",
+                values,
+                bool(values),
+                described.units,
+                spelled,
             )
             yield from (entry._replace(target=each) for each in targets)
     yield from map(Note, table.summary(described.reader.remarks))

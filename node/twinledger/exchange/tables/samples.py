@@ -3,8 +3,8 @@
 import re
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterator, Mapping, Sequence
-from functools import lru_cache
-from itertools import chain, compress
+from functools import cache, lru_cache
+from itertools import chain, compress, groupby
 from operator import itemgetter
 from typing import Any, Final, NamedTuple, TypeAlias
 
@@ -31,6 +31,7 @@ from twinledger.exchange.tables.table import (
 )
 from twinledger.exchange.tables.times import NO_TIME, TimeReader, Times
 from twinledger.exchange.tables.values import GAP, Fault, Style, Subject, ValueReader
+from twinledger.inputs.units import SAME, conversion
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
@@ -89,6 +90,7 @@ class SampleReader:
         self._name_in = lru_cache(maxsize=65_536, typed=True)(name_in)
         self._keys: set[_Key] = set()
         self._units: dict[_Key, str] = {}
+        self._unit_above = cache(table.unit)
         self._unlisted: set[str] = set()
         self._bad_qualities: Counter[str] = Counter()
 
@@ -230,9 +232,12 @@ class SampleReader:
         if names is None:
             yield self._unlisted_tag(key.series, len(cells))
             return
-        self._check_unit(key, block, rows)
+        units = self._row_units(key, block, rows)
         values, has_faults = (cells, False) if numbers else self._values.read(key, cells)
         times_us, lines = _picked(times_us, rows), _picked(block.lines, rows)
+        texts = _picked(block.columns[key.column], rows) if numbers else cells
+        if not self._table.separator or key in self._values.cell_units:
+            texts = []
         if has_faults:
             keep = [type(each) is not Fault for each in values]
             faults = [(i, values[i]) for i, is_kept in enumerate(keep) if not is_kept]
@@ -243,11 +248,17 @@ class SampleReader:
                     yield self._table.refusal(row, fault.cause, quoted(cells[index]) + where)
             if gaps := sum(fault is GAP for _, fault in faults):
                 yield Gaps(gaps)
-            times_us, values, lines = (list(compress(it, keep)) for it in (times_us, values, lines))
+            columns = times_us, values, lines, texts, units
+            times_us, values, lines, texts, units = (list(compress(it, keep)) for it in columns)
             if is_from_mirror(self._table) and self._table.separator:
                 values = [_MIRROR_GUARD.sub("", it) if type(it) is str else it for it in values]
-        if values:
-            yield SampleRun(self._table.name, names[0], names[1], times_us, values, lines)
+        start, above = 0, self._unit_above(key.column)
+        counts = [(unit, len(list(equal))) for unit, equal in groupby(units)]
+        for beside, count in counts or [("", len(values))] if values else ():
+            part = slice(start, start := start + count)
+            unit = self._values.unit(key, beside, above)
+            samples = times_us[part], values[part], lines[part]
+            yield SampleRun(self._table.name, *names, *samples, unit=unit, texts=texts[part])
 
     def _unlisted_tag(self, tag: str, count: int) -> Loss:
         if len(self._unlisted) < _NAMED_MAX:
@@ -255,16 +266,23 @@ class SampleReader:
         which = f"the tag {quoted(tag)}" if tag in self._unlisted else "further tags"
         return Loss(f"readings of {which}, which the file of tags does not list", count)
 
-    def _check_unit(self, key: _Key, block: Block, rows: list[int] | None) -> None:
+    def _row_units(self, key: _Key, block: Block, rows: list[int] | None) -> list[str]:
+        """Returns a series' cells in the column of units. An empty one repeats the one before."""
         if self.layout.unit is None:
-            return
-        cells = _picked(block.columns[self.layout.unit], rows)
-        for unit in filter(None, map(written, dict.fromkeys(cells))):
-            if (first := self._units.setdefault(key, unit)) != unit:
+            return []
+        units: list[str] = []
+        for cell, equal in groupby(_picked(block.columns[self.layout.unit], rows)):
+            previous = self._units.get(key, "")
+            unit = self._units[key] = written(cell) or previous
+            # The mirror's export of a series has each unit that the twin's models have had.
+            if conversion(previous, unit) is not SAME and not is_from_mirror(self._table):
                 self._doubts.add(
-                    f"{quoted(key.series)} has the units {quoted(first)} and {quoted(unit)}:"
-                    f" convert its values, or add --ignore {self._table.label(self.layout.unit)}"
+                    f"{quoted(key.series)} has the units {quoted(previous)} and {quoted(unit)}:"
+                    f" convert its values, or add --ignore {self._table.label(self.layout.unit)}",
+                    topic=key,
                 )
+            units += [unit] * len(list(equal))
+        return units
 
     def _example(self, records: Sequence[Record]) -> str | None:
         runs = [each for each in records if isinstance(each, SampleRun)]

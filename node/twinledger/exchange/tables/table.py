@@ -1,5 +1,6 @@
 """A table of any format: a header, and blocks of rows that can be read any number of times."""
 
+import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import compress
@@ -8,6 +9,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 from twinledger.exchange.records import Loss, Position, Refusal
 from twinledger.exchange.tables.cells import written
 from twinledger.files import shells
+from twinledger.inputs.units import read_unit, unit_in
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import first_few, printable
 
@@ -18,6 +20,8 @@ CELL_CHARACTERS_MAX: Final = 131_072
 BLOCK_CELLS: Final = 100_000
 WRONG_WIDTH: Final = "rows with a wrong number of cells"
 _NAMED_MAX: Final = 8
+_OTHER_UNIT: Final = re.compile(r"(?=.*[^\W\d_])\S{1,12}")
+"""Below a header, this is a unit even if it is unknown. A dash or a description is none."""
 
 Row: TypeAlias = tuple[int, Sequence[Any]]
 """A line's number and its cells."""
@@ -63,7 +67,7 @@ class Table:
         remarks: How its format is read, such as its separator.
         heading_remarks: What stands above its data, such as "2 title rows".
         notes: What else its user should know, as sentences.
-        units: The row of units below the header, if there is one.
+        units: The rows between the header and the data.
         separator: That of a text file; empty for the formats whose cells have types.
         has_typed_columns: Whether a column of texts is known to be meant as texts.
         is_encoding_assumed: Whether it is not Unicode, and nobody named its encoding.
@@ -75,7 +79,7 @@ class Table:
     remarks: list[str] = field(default_factory=list)
     heading_remarks: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
-    units: Sequence[str] = ()
+    units: list[list[str]] = field(default_factory=list)
     separator: str = ""
     has_typed_columns: bool = False
     is_encoding_assumed: bool = False
@@ -115,6 +119,12 @@ class Table:
         """Returns some columns for a sentence."""
         return listed(argument(self.header[each] or str(each + 1)) for each in indexes)
 
+    def unit(self, index: int) -> str:
+        """Returns the unit that stands in a column's header or below it; empty if none."""
+        below = [row[index] for row in self.units if index < len(row)]
+        known = filter(read_unit, [*below, unit_in(self.header[index])])
+        return next(known, "") or next(filter(_OTHER_UNIT.fullmatch, below[:1]), "")
+
     def summary(self, of_numbers: Sequence[str], of_times: Sequence[str] = ()) -> Iterator[str]:
         """Yields the line that says how the table is read, if there is anything to say."""
         form = ", ".join([*self.remarks, *of_numbers, *self.heading_remarks])
@@ -152,10 +162,11 @@ class Doubts:
         """Returns the error that states the doubts."""
         first, *others = self._sentences.values()
         detail = f"{self._name}{',' if first.startswith('line ') else ':'} {first}"
-        detail += "".join(f". Also, {each}" for each in others[:_NAMED_MAX])
+        questions = [detail, *others[:_NAMED_MAX]]
         if more := len(others[_NAMED_MAX:]):
-            detail += f". There are {more:,} more like these"
-        return LedgerError(Code.FILE_AMBIGUOUS, detail)
+            questions[-1] += f". There are {more:,} more like these"
+        fields = {"problem": "\n".join(questions)}
+        return LedgerError(Code.FILE_AMBIGUOUS, ". Also, ".join(questions), fields=fields)
 
 
 def check_width(name: str, width: int) -> None:

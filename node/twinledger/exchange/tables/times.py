@@ -84,7 +84,9 @@ class TimeReader:
             check_pattern(self._format or "")
         self._order = self._format if self._format in ORDERS else None
         self._is_one_series = is_one_series
-        above = [row[i] for row in (table.header, table.units) for i in columns if i < len(row)]
+        above = [
+            row[i] for row in (table.header, *table.units[:1]) for i in columns if i < len(row)
+        ]
         self._stated = next(filter(None, map(zone_in, above)), None)
         self._is_zone_given = bool(mapping.zone)
         self._zone = Zone(mapping.zone or self._stated or "UTC")

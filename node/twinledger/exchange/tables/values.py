@@ -24,10 +24,10 @@ from twinledger.exchange.tables.cells import (
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Doubts, Table, listed, quoted
 from twinledger.inputs.numbers import Numeral, numeral_of
+from twinledger.inputs.units import SAME, conversion, read_unit
 from twinledger.inputs.values import BOOLEANS, json_value
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import printable
 
 NO_NUMBER: Final = "words among numbers; --gap TEXT leaves one out, and --text reads all as texts"
 NO_BOOLEAN: Final = "words among booleans; --gap TEXT leaves one out, and --text reads all as texts"
@@ -35,7 +35,10 @@ NOT_FINITE: Final = "numbers that are not finite; --gap TEXT leaves one out"
 TOO_LONG: Final = "whole numbers beyond 64 bits; --text reads them as texts"
 ERROR_CELL: Final = "errors of a spreadsheet's formulas; --gap TEXT leaves one out"
 BAD_JSON: Final = "JSON that the ledger cannot store; --text reads it as text"
-CAUSES: Final = (NO_NUMBER, NO_BOOLEAN, NOT_FINITE, TOO_LONG, ERROR_CELL, BAD_JSON)
+CODES: Final = {
+    **dict.fromkeys((NO_NUMBER, NO_BOOLEAN, TOO_LONG, ERROR_CELL, BAD_JSON), Code.BAD_VALUE),
+    NOT_FINITE: Code.NOT_FINITE,
+}
 
 _MARKS: Final = {".": ".", ",": ",", "point": ".", "dot": ".", "comma": ","}
 _PLAIN_BYTES: Final = {mark: f"0123456789+-eE \n{mark}".encode() for mark in ".,"}
@@ -50,6 +53,7 @@ _VERSION: Final = re.compile(r"\d+\.\d+0")
 _LIKELY_GAPS: Final = frozenset({-999, -9999, -99999, -999.9, -9999.9, -32768})
 _PLAIN_MAX: Final = 10**15
 _UNITS_KEPT: Final = 9
+_NOTES_MAX: Final = 20
 
 
 class Style(Enum):
@@ -143,6 +147,7 @@ class ValueReader:
         self.remarks: list[str] = ["decimal comma"] if self._mark == "," else []
         self.notes: list[str] = []
         self.has_nulls = False
+        self.cell_units: dict[Hashable, str] = {}
 
     def _mark_for(self, numeral: Numeral) -> str:
         return self._mark if self._mark and self._mark in numeral.marks else numeral.marks[0]
@@ -160,6 +165,24 @@ class ValueReader:
             return result
         texts = {cell: self._value(cell, form) for cell in set(cells) if type(cell) is str}
         return [texts[it] if type(it) is str else self._value(it, form) for it in cells], True
+
+    def unit(self, key: Hashable, *beside: str) -> str:
+        """Returns the unit of cells that were read: their own, or the first one beside them."""
+        stated = [
+            it
+            for it in (self.cell_units.get(key), *beside)
+            if it and it.lower() not in GAPS_AMONG_NUMBERS
+        ]
+        unit = next(iter(stated), "")
+        for other in stated[1:]:
+            if conversion(other, unit) not in (None, SAME):
+                self._doubts.add(f"{quoted(unit)} contradicts the unit {quoted(other)}: remove one")
+        if unit and self._strips_units and not read_unit(unit):
+            note = f"the unit {quoted(unit)} is not known, and --strip-units removes it"
+            if note not in self.notes and len(self.notes) < _NOTES_MAX:
+                self.notes.append(note)
+            return ""
+        return unit
 
     def read_plain(self, cells: Sequence[Any]) -> list[Any] | None:
         """Returns the numbers of several subjects at once, as long as all cells have been plain."""
@@ -273,6 +296,8 @@ class ValueReader:
         for key, survey in numeric.items():
             self._check_numbers(subjects[key], survey)
             formats[key] = _ValueFormat(Kind.NUMBER, self._mark or self._mark_of(survey, marks))
+            if survey.units and self._strips_units:
+                self.cell_units[key] = next(iter(survey.units))
         if not self._mark and any(each.mark == "," for each in formats.values()):
             self.remarks.append("decimal comma")
         texts = dict.fromkeys(subjects[key].label for key in kinds if kinds[key] is Kind.WORD)
@@ -281,9 +306,6 @@ class ValueReader:
             self.notes.append(
                 f"read as texts, which have no totals: {listed(texts) or 'all values'}"
             )
-        units = dict.fromkeys(unit for each in numeric.values() for unit in each.units)
-        if units and self._strips_units:
-            self.notes.append(f"units are removed, and not stored: {listed(map(printable, units))}")
         return formats
 
     def _add(self, survey: _Survey, lines: Sequence[int], cells: Sequence[Any]) -> None:

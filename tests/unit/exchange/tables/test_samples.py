@@ -96,7 +96,6 @@ def test_tags_and_qualities_account_for_every_row(tmp_path):
     assert (reading.gaps, reading.refusals) == (1, [])
     assert reading.losses == {
         "readings of the tag 'XX-3', which the file of tags does not list": 1,
-        "cells in the column Unit of a.csv": 2,
     }
     assert "'Bad' (1)" in reading.notes[-1]
 

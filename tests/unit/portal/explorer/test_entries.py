@@ -89,7 +89,15 @@ def test_a_text_is_read_as_the_type_of_its_field(kind, text, locale, value):
 def test_a_doubtful_text_is_refused_with_its_field(kind, text, locale, words):
     with pytest.raises(LedgerError, match=words) as raised:
         typed(kind, text, locale)
-    assert (raised.value.code, "“Flow”" in raised.value.detail) == (Code.BAD_VALUE, True)
+    code = Code.NOT_FINITE if text == "NaN" or words == "too large" else Code.BAD_VALUE
+    assert (raised.value.code, "“Flow”" in raised.value.detail) == (code, True)
+
+
+def test_a_field_converts_a_typed_unit_or_refuses_it():
+    entry = Entry("v", shapes.Shape("long", "Heat", unit="degreeCelsius"), GERMAN)
+    assert repr(entry.read({"v.0": "212,0 °F"})) == "100"
+    with pytest.raises(LedgerError, match="UNIT_MISMATCH"):
+        entry.read({"v.0": "3 bar"})
 
 
 def test_only_the_touched_fields_of_an_object_replace_those_of_its_newest_value():

@@ -9,8 +9,10 @@ from datetime import tzinfo
 from enum import Enum
 from typing import Final, NamedTuple, TypeAlias
 
-from twinledger.inputs.numbers import numeral_of
+from twinledger.inputs.fitting import NUMERIC, standard_form
+from twinledger.inputs.numbers import DOUBLES, numeral_of, read_number
 from twinledger.inputs.times import iso_time
+from twinledger.inputs.units import converted
 from twinledger.inputs.values import json_value
 from twinledger.inputs.zones import instants, zone_name
 from twinledger.ledger import json_form
@@ -21,7 +23,6 @@ from twinledger.portal.explorer.editing.shapes import Shape
 from twinledger.twins.models.standard import STANDARD
 
 TEXT_MAX: Final = 20_000
-NUMBERS: Final = ("double", "float", "integer", "long")
 
 
 class Absent(Enum):
@@ -52,6 +53,10 @@ class Leaf(NamedTuple):
 
 class _UnreadableError(Exception):
     """Its text continues a sentence that begins with what was typed."""
+
+    def __init__(self, text: str, code: Code = Code.BAD_VALUE) -> None:
+        super().__init__(text)
+        self.code = code
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +89,7 @@ class Entry:
         """Returns `newest` with the fields that were changed; ABSENT if none was.
 
         Raises:
-            LedgerError: BAD_VALUE, which names the field.
+            LedgerError: BAD_VALUE, or the code of a misfit. It names the field.
         """
         result, is_touched = newest, False
         for leaf in self.leaves():
@@ -103,10 +108,10 @@ class Entry:
         try:
             value = _parsed(leaf.shape, text.strip(), self.locale)
             if kind in STANDARD and STANDARD[kind].fit(value) is None:
-                raise _UnreadableError(f"is not {STANDARD[kind].expected}")  # noqa: TRY301
+                raise _UnreadableError(f"is not {STANDARD[kind].expected}", leaf.shape.misfit)  # noqa: TRY301
         except _UnreadableError as error:
             detail = f"{excerpt(text)} in “{leaf.shape.label}” {error}"
-            raise LedgerError(Code.BAD_VALUE, detail) from None
+            raise LedgerError(error.code, detail) from None
         if isinstance(value, Timestamp) and isinstance(old, str):
             return value.isoformat()  # a model allows both, and programs may expect the one
         return value
@@ -152,7 +157,7 @@ def _text(shape: Shape, value: Maybe, zone: tzinfo) -> str:
             return str(typed.index((type(value), value))) if (type(value), value) in typed else ""
         case "dateTime":
             return _clock_text(value, zone)
-        case kind if kind in NUMBERS:
+        case kind if kind in NUMERIC:
             return repr(value).removesuffix(".0") if type(value) in (int, float) else ""
         case kind:
             text = _with_plain_newlines(value) if isinstance(value, str) else ""
@@ -174,7 +179,10 @@ def _parsed(shape: Shape, text: str, locale: Locale) -> CanonicalValue:
             try:
                 return json_value(text)
             except LedgerError as error:
-                raise _UnreadableError(f"is no JSON that can be stored: {error.detail}") from None
+                code = error.code if error.code is Code.NOT_FINITE else Code.BAD_VALUE
+                raise _UnreadableError(
+                    f"is no JSON that can be stored: {error.detail}", code
+                ) from None
         case "choice":
             options = {str(number): each for number, (_, each) in enumerate(shape.choices)}
             if text not in options:
@@ -184,16 +192,18 @@ def _parsed(shape: Shape, text: str, locale: Locale) -> CanonicalValue:
             return _instant(text, locale.zone)
         case "time":
             return f"{text:0>5}:00" if re.fullmatch(r"\d?\d:\d\d", text) else text
-        case kind if kind in NUMBERS:
-            return _number(text, locale, is_whole=kind in ("integer", "long"))
+        case kind if kind in NUMERIC:
+            return _number(text, shape, locale)
         case _:
             return text
 
 
-def _number(text: str, locale: Locale, *, is_whole: bool) -> int | float:
-    numeral = numeral_of(text)
-    if numeral is None or numeral.unit:
-        raise _UnreadableError("is not a number like 12.5, without a unit")
+def _number(text: str, shape: Shape, locale: Locale) -> CanonicalValue:
+    numeral, is_whole = numeral_of(text), shape.kind in ("integer", "long")
+    if not math.isfinite(read_number(text, DOUBLES) or 0):
+        raise _UnreadableError("is too large, or not a number", Code.NOT_FINITE)
+    if numeral is None or (numeral.unit and not shape.unit):
+        raise _UnreadableError("is not a number like 12.5, without a unit", shape.misfit)
     readings = [numeral.value(mark) for mark in numeral.marks]
     # Nobody writes 1.000 for one, whatever their browser's language.
     is_decimal = locale.has_decimal_point and re.search(r"\.\d\d[1-9]$", numeral.digits)
@@ -202,11 +212,16 @@ def _number(text: str, locale: Locale, *, is_whole: bool) -> int | float:
         decimals = f"{numeral.digits}0{numeral.exponent}"
         advice = thousands if is_whole else f"{thousands}, or {decimals} for decimals"
         raise _UnreadableError(f"may have thousands or decimals: write {advice}")
-    if is_whole and not (isinstance(readings[0], int) and INT_MIN <= readings[0] <= INT_MAX):
-        raise _UnreadableError("is not a whole number of at most 18 digits")
-    number = readings[0] if is_whole else float(str(readings[0]))
-    if not math.isfinite(number):
-        raise _UnreadableError("is too large")
+    if not math.isfinite(double := float(str(readings[0]))):
+        raise _UnreadableError("is too large", Code.NOT_FINITE)
+    try:
+        number = converted(readings[0] if is_whole else double, numeral.unit, shape.unit)
+    except LedgerError as error:
+        raise _UnreadableError(f"cannot be converted: {error.detail}", error.code) from None
+    number = standard_form(number, shape.kind)
+    if is_whole and not (isinstance(number, int) and INT_MIN <= number <= INT_MAX):
+        code = Code.BAD_VALUE if isinstance(number, int) else shape.misfit
+        raise _UnreadableError("is not a whole number of at most 18 digits", code)
     return number
 
 

@@ -259,7 +259,7 @@ def _problem(error: LedgerError) -> None:
     with Tag("div", "alarm attention", role="alert"):
         elements.line("The file can be read in more than one way.", "name")
         with Tag("ul"):
-            for each in error.detail.split(". Also, "):
+            for each in error.fields.get("problem", error.detail).splitlines():
                 Tag("li", text=in_words(each))
         elements.line(f"{step} ({error.code})")
 

@@ -7,6 +7,7 @@ from typing import Final
 
 from twinledger.client.wire import from_message
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.ledger.errors import Code
 from twinledger.ledger.untrusted import legible, printable
 from twinledger.portal.explorer.vocabulary import Vocabulary
 from twinledger.twins.models import describing
@@ -60,6 +61,7 @@ class Shape:
         expected: For JSON, what the model wants.
         choices: The words and the value of each option.
         fields: An object's fields, by name.
+        misfit: The code of a value that is of another kind.
     """
 
     kind: str
@@ -69,6 +71,7 @@ class Shape:
     expected: str = ""
     choices: tuple[tuple[str, CanonicalValue], ...] = ()
     fields: Mapping[str, "Shape"] = field(default_factory=dict)
+    misfit: Code = Code.BAD_VALUE
 
 
 def plain(kind: str, label: str) -> Shape:
@@ -122,7 +125,7 @@ class Shapes:
         if quantity.schema.HasField("complex"):
             return self._of_complex(model, model.schemas[quantity.schema.complex], label)
         if name in _SCALARS or name == "duration":
-            return replace(plain(name, label), unit=unit)
+            return replace(plain(name, label), unit=unit, misfit=Code.MODEL_VIOLATION)
         return Shape("json", label, expected=STANDARD[name].expected)
 
     def _of_complex(self, model: Model, schema: ComplexSchema, label: str) -> Shape:
