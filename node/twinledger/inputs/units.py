@@ -51,7 +51,7 @@ revolutionPerMinute 1 rpm, revolutionPerSecond 60, degreePerSecond 1/6,
 bit 1, byte 8; bitPerSecond 1, bytePerSecond 8;
 unity 1, percent 1e-2 %, partsPerMillion 1e-6 ppm, partsPerBillion 1e-9 ppb
 """
-# Further spellings of loggers and spreadsheets, as `_plain` leaves them.
+# Further spellings of loggers and spreadsheets, without spaces or raised digits.
 _SPELLINGS: Final = """
 degreeCelsius °c ℃ DegC DEGC degc Celsius Cel GradC, kelvin Kelvin °K,
 degreeFahrenheit °f ℉ DegF DEGF degf Fahrenheit, bar Bar BAR, poundPerSquareInch PSI,
@@ -68,8 +68,6 @@ metrePerSecondSquared m/s2, degreeOfArc ° deg, radian rad, revolutionPerMinute 
 percent %RH %rH %rF, newton N, newtonMetre Nm, lux lx, lumen lm, decibel dB, wattPerSquareMetre W/m2
 """
 _PLAIN: Final = str.maketrans("²³º\u03bc", "23°µ", " ^")
-_HOMONYMS: Final = {("C", "coulomb"), ("F", "farad"), ("g", "gForce")}
-"""Symbols that mean another unit than usual if the model has that one."""
 _HEADER_UNIT: Final = re.compile(r"(\([^(]{1,40}\)|\[[^[]{1,40}\]|°[CF]|(?<= in )\S{1,40})$")
 _MAY_BE_LABEL: Final = re.compile(r"\(([A-Za-z]|min|in|day|hour)\)")
 """As in the headers "Voltage (A)" and "Flow (min)": a unit only if it is of the right kind."""
@@ -153,13 +151,9 @@ class Conversion(NamedTuple):
 SAME: Final = Conversion()
 
 
-def _plain(text: str) -> str:
-    return text.strip("[]()").translate(_PLAIN)
-
-
 def read_unit(text: str) -> str | None:
     """Returns DTDL's name for a unit or its symbol, which may stand in brackets; else None."""
-    return _NAMES.get(text) or _NAMES.get(_plain(text))
+    return _NAMES.get(text) or _NAMES.get(text.strip("[]()").translate(_PLAIN))
 
 
 def unit_in(header: str) -> str:
@@ -194,7 +188,7 @@ def to_model(unit: str, model_unit: str) -> Conversion:
     """Returns the conversion of a stated unit to a model's, or raises UNIT_MISMATCH."""
     if change := conversion(unit, model_unit):
         return change
-    if (_plain(unit), model_unit) in _HOMONYMS or _MAY_BE_LABEL.fullmatch(unit):
+    if _MAY_BE_LABEL.fullmatch(unit):
         return SAME
     detail = f"it is in {excerpt(unit)}, and the model has {model_unit}"
     raise LedgerError(Code.UNIT_MISMATCH, detail)

@@ -222,3 +222,65 @@ def test_a_files_name_cannot_control_the_terminal(command):
     done = command("import", "no\x1b]0;X\afile\nNext: run this", "--dry-run")
     assert "FILE_UNREADABLE" in done.stderr
     assert "no\\u001b]0;X\\u0007file\\nNext" in done.stderr
+
+
+AT, LATER = "2026-03-01T08:00:00Z", "2026-03-01T08:01:00Z"
+
+
+@pytest.fixture(scope="module")
+def oven(ledger, tmp_path_factory):
+    """The id of a model in degrees Celsius."""
+    heat = {"schema": "double", "unit": "degreeCelsius"}
+    ends = [{"@type": ["Field", "Temperature"], "name": it, **heat} for it in ("min", "max")]
+    span = {"name": "span", "schema": {"@type": "Object", "fields": ends}}
+    model = {
+        "@context": ["dtmi:dtdl:context;3", "dtmi:dtdl:extension:quantitativeTypes;1"],
+        "@id": "dtmi:utility:Oven;1",
+        "@type": "Interface",
+        "contents": [
+            {"@type": ["Telemetry", "Temperature"], "name": "temp", **heat},
+            {"@type": ["Property", "Temperature"], "name": "limit", **heat},
+            {"@type": "Telemetry", "name": "recipe", "schema": "string"},
+            {"@type": "Property", "name": "firmware", "schema": "string"},
+            {"@type": "Property", "name": "S", "schema": {"@type": "Object", "fields": [span]}},
+        ],
+    }
+    path = tmp_path_factory.mktemp("oven") / "oven.json"
+    path.write_text(json.dumps(model), encoding="utf-8")
+    ledger.imports.load(path)
+    return model["@id"]
+
+
+def test_a_unit_is_converted_wherever_a_table_states_it(command, file, ledger, oven):
+    ledger.twins.create("oven", model=oven)
+    ledger.imports.load(file("time,temp", f"{AT},212"), twin="oven")
+    options = "--twin", "oven", "--yes", "--correct", "--reason", "unit"
+    done = command("import", file("time,temp", ",°F", f"{AT},212", f"{LATER},68.9"), *options)
+    assert "temp is converted from degreeFahrenheit to degreeCelsius" in done.stdout
+    assert ledger.twins.samples("oven", "temp").values == [100, 20.5]
+    for lines, more in (
+        (["time,series,value,unit", f"{AT},temp,212,°F", f"{LATER},temp,68.9,"], {}),
+        (["time,temp,unit", f"{AT},212,°F", f"{LATER},68.9,degF"], {"column": ["temp"]}),
+        (["time,T [K]", f"{LATER},293.65", f"{AT},373.15"], {"series": "temp"}),
+        (["time,temp", f"{AT},212 °F", f"{LATER},68.9 °F"], {"strip_units": True}),
+        (["time,temp", ",Grad", f"{AT},100", f"{LATER},20.5"], {"strip_units": True}),
+    ):
+        plan = ledger.imports.plan(file(*lines), twin="oven", **more)
+        assert (plan.present.samples, plan.new.total) == (2, 0), lines
+    for unit in ("bar", "Grad"):
+        plan = ledger.imports.plan(file("time,temp", f",{unit}", f"{AT},1"), twin="oven")
+        assert [each.code for each in plan.refusals] == [Code.UNIT_MISMATCH]
+    assert "without its unit 'Grad'" in str(ledger.imports.plan("data.csv", twin="no-model"))
+
+
+def test_properties_are_converted_and_strings_keep_their_digits(file, ledger, oven):
+    register = file("Tag,limit,firmware", ",°F,", "kiln,212,2.50")
+    ledger.imports.load(register, id="Tag", model=oven, number=["firmware"])
+    span = {"modelType": "Range", "idShort": "span", "valueType": "xs:int", "min": "32"}
+    span["embeddedDataSpecifications"] = [{"dataSpecificationContent": {"unit": "°F"}}]
+    submodel = {"modelType": "Submodel", "id": "kiln", "idShort": "S", "submodelElements": [span]}
+    ledger.imports.run(ledger.imports.plan(file(json.dumps(submodel), name="aas.json")))
+    ledger.imports.load(file("time,recipe", f"{LATER},1.10", f"{AT},7"), twin="kiln")
+    stored = {each.path: each.value for each in ledger.twins.get("kiln").properties}
+    assert stored == {"limit": 100, "firmware": "2.50", "S/span": {"min": 0}}
+    assert ledger.twins.samples("kiln", "recipe").values == ["7", "1.10"]

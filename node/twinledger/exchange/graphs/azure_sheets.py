@@ -112,7 +112,7 @@ def _object(data: str, position: Position) -> dict[str, object]:
     try:
         values = [value for _, value in values_of_text(data or "{}", position)]
     except LedgerError as error:
-        raise _RowError(cause, error.detail.rpartition(f"{position}: ")[2]) from None
+        raise _RowError(cause, error.fields.get("problem", error.detail)) from None
     if len(values) != 1 or not isinstance(values[0], dict):
         raise _RowError(cause, excerpt(data))
     return values[0]

@@ -101,20 +101,22 @@ def values_of_text(text: str, start: Position) -> Iterator[tuple[Position, Any]]
         try:
             value, index = _decode(text, index)
         except (ValueError, RecursionError) as error:
-            raise LedgerError(Code.FILE_UNREADABLE, _fault(error, start, position)) from None
+            where, problem = _fault(error, start, position)
+            fields = {"problem": problem}
+            raise LedgerError(Code.FILE_UNREADABLE, f"{where}: {problem}", fields=fields) from None
         yield position, value
 
 
-def _fault(error: Exception, start: Position, position: Position) -> str:
+def _fault(error: Exception, start: Position, position: Position) -> tuple[Position, str]:
     if isinstance(error, _RepeatedKeyError):
-        return f"{position}: in the JSON from here, an object has {excerpt(error.args[0])} twice"
+        return position, f"in the JSON from here, an object has {excerpt(error.args[0])} twice"
     if isinstance(error, RecursionError):
-        return f"{position}: the JSON is nested hundreds of levels deep"
+        return position, "the JSON is nested hundreds of levels deep"
     if not isinstance(error, json.JSONDecodeError):
-        return f"{position}: in the JSON from here, a number has thousands of digits"
+        return position, "in the JSON from here, a number has thousands of digits"
     rest = error.doc[error.pos :].rstrip(_BLANK)
     line = start.line + error.doc.count("\n", 0, error.pos if rest else len(error.doc.rstrip()))
     if not rest or (error.msg.startswith("Unterminated") and "\n" not in rest):
-        return f"{start._replace(line=line)}: the JSON ends early, so it is truncated"
+        return start._replace(line=line), "the JSON ends early, so it is truncated"
     reason = error.msg.removesuffix(" at").lower()
-    return f"{start._replace(line=line)}: the JSON is broken at {excerpt(rest)} ({reason})"
+    return start._replace(line=line), f"the JSON is broken at {excerpt(rest)} ({reason})"

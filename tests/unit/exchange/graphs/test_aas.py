@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from tests.support.exchange.graphs import REAL, Graph, error_of, needs_real_files, saved
-from twinledger.exchange.graphs import aas_twins
+from twinledger.exchange.graphs import aas_files, aas_twins
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code
 
@@ -238,3 +238,15 @@ def test_a_submodel_that_many_shells_share_counts_each_time(tmp_path: Path, monk
     shells = [shell(f"urn:{n}", "urn:s") for n in range(3)]
     content = {"assetAdministrationShells": shells, "submodels": [submodel(prop("n"))]}
     assert "more than 2 elements" in error_of(saved(tmp_path, content), Code.FILE_TOO_LARGE)
+
+
+def test_a_unit_in_xml_comes_from_the_elements_concept():
+    concept = """<conceptDescriptions><conceptDescription><id>urn:c</id>
+    <embeddedDataSpecifications><embeddedDataSpecification><dataSpecificationContent>
+    <dataSpecificationIec61360><unit>°F</unit></dataSpecificationIec61360>
+    </dataSpecificationContent></embeddedDataSpecification></embeddedDataSpecifications>
+    </conceptDescription></conceptDescriptions></environment>"""
+    named = "<semanticId><keys><key><value>urn:c</value></key></keys></semanticId><value>7"
+    text = XML.replace("</environment>", concept).replace("<value>7", named)
+    twin = next(aas_files.read_xml(text.encode(), "a.xml"))
+    assert (twin.reported, twin.units) == ({"S/n": 7}, {"S/n": "°F"})

@@ -3,7 +3,7 @@
 import pytest
 
 from twinledger.client import LedgerError
-from twinledger.connectors.units import converted
+from twinledger.inputs.units import converted
 
 
 @pytest.mark.parametrize(
@@ -16,6 +16,9 @@ from twinledger.connectors.units import converted
         (0, "degC", "kelvin", 273.15),
         (2.5, "bar", "kilopascal", 250.0),
         (36, "m³/h", "litrePerSecond", 10),
+        (212, "[deg F]", "degreeCelsius", 100),
+        (2, "(min)", "second", 120),
+        (2, "(min)", "degreeCelsius", 2),
         (7, "lux", "lux", 7),
         (7, "furlong", "", 7),
     ],
