@@ -68,8 +68,8 @@ _OWN_IMPORTS: Final = {
     "Self": "from typing import Self",
     "AbstractContextManager": "from contextlib import AbstractContextManager",
     "checked": "from twinledger.arguments.checking import checked",
-    "AskingTerms": "from twinledger.client.sending.asking import AskingTerms",
-    "asked_by": "from twinledger.client.sending.asking import asked_by",
+    "AskingTerms": "from twinledger.client.records.approvals import AskingTerms",
+    "asked_by": "from twinledger.client.approvals.adapter import asked_by",
     "BlockingConnector": "from twinledger.client.blocking.loop_thread import BlockingConnector",
     "LoopThread": "from twinledger.client.blocking.loop_thread import LoopThread",
 }

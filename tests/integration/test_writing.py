@@ -27,7 +27,7 @@ from twinledger.client.connection.failures import rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.ledger import writer_of
 from twinledger.client.plans import time_checks
-from twinledger.client.plans.planner import Writer
+from twinledger.client.plans.twin_models import TwinModels
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.sending.sender import Sender
 from twinledger.connectors import Kind, Reading
@@ -122,7 +122,7 @@ def test_a_change_that_has_no_other_form_keeps_its_error(ledger, twin):
 
 def test_no_field_is_lost_to_a_concurrent_writer(plant, ledger, twin, monkeypatch):
     ledger.twins.create(twin, set={"o": {}})
-    read, rivals, rival_first = Writer._twin, [{"o": {"rival": 1}}], asyncio.Lock()
+    read, rivals, rival_first = TwinModels.twin, [{"o": {"rival": 1}}], asyncio.Lock()
 
     async def outdated(writer, twin_id):
         before = await read(writer, twin_id)
@@ -138,7 +138,7 @@ def test_no_field_is_lost_to_a_concurrent_writer(plant, ledger, twin, monkeypatc
             await own.twins.update(twin, increment={"o/n": 1})
             assert await rejected_since(own, height) == 0
 
-    monkeypatch.setattr(Writer, "_twin", outdated)
+    monkeypatch.setattr(TwinModels, "twin", outdated)
     asyncio.run(run())
     assert ledger.twins.get(twin).reported == {"o": {"rival": 1, "n": 11}}
 
@@ -168,14 +168,14 @@ def test_a_node_that_denies_a_write_cannot_have_it_applied_twice(plant, twin, mo
 
 def test_a_field_that_loses_every_race_says_why(ledger, twin, monkeypatch):
     ledger.twins.create(twin, set={"o": {}})
-    read = Writer._twin
+    read = TwinModels.twin
 
     async def outdated(writer, twin_id):
         before = await read(writer, twin_id)
         await asyncio.to_thread(ledger.twins.update, twin, increment={"n": 1})
         return before
 
-    monkeypatch.setattr(Writer, "_twin", outdated)
+    monkeypatch.setattr(TwinModels, "twin", outdated)
     with pytest.raises(Rejected, match=r"VERSION_MISMATCH.*in the form in which it is stored"):
         ledger.twins.update(twin, set={"o/a": 1})
 
@@ -192,7 +192,10 @@ def test_only_objects_wait_for_their_turn_and_not_beyond_their_timeout(plant, le
     ledger.twins.create(twin, model=PACK, set={"cells": {"a": 1}})
 
     async def run() -> None:
-        async with plant.connect() as own, writer_of(own)._turns.setdefault(twin, asyncio.Lock()):
+        async with (
+            plant.connect() as own,
+            writer_of(own).planner.forms.turns.setdefault(twin, asyncio.Lock()),
+        ):
             await own.twins.update(twin, set={"status": "Reused"})
             with pytest.raises(LedgerError, match=r"VERSION_MISMATCH.*was not sent"):
                 await writer_of(own)._take_turn(twin, AsyncExitStack(), 0.01)

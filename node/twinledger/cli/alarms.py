@@ -6,14 +6,17 @@ from typing import Final
 import click
 
 from twinledger.cli.shell.arguments import escaping, unless_assignment
+from twinledger.cli.shell.asking.options import ask, asking_terms
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
 from twinledger.cli.shell.output import print_json, print_sentence, wants_json, warnings_json
-from twinledger.client import ClosedAlarms
+from twinledger.client import ClosedAlarms, Ledger
+from twinledger.client.alarms import closing
+from twinledger.client.ledger import writer_of
 from twinledger.ledger.canonical import INT_MAX
-from twinledger.ledger.escapes import escape_path
+from twinledger.ledger.escapes import escape_path, escape_twin_id
 from twinledger.ledger.json_form import to_json
 from twinledger.proofs.wording.phrases import plural
 
@@ -65,11 +68,14 @@ def close(
     To close rule-failed, rule-migrated or rule-unrelated, the parties of the twin's rules must
     agree: use --ask or --also-sign.
     """
-    closed = connection.run_up_to_date(
-        lambda ledger: ledger.twins.close_alarm(
-            twin_id, name, through_version=through, reason=reason
-        )
-    )
+
+    async def work(ledger: Ledger) -> ClosedAlarms:
+        if asking_terms():
+            request = escape_twin_id(twin_id), escape_path(name), through, reason
+            await ask(ledger, (await closing(writer_of(ledger), request, None))[:1])
+        return await ledger.twins.close_alarm(twin_id, name, through_version=through, reason=reason)
+
+    closed = connection.run_up_to_date(work)
     if wants_json():
         print_json(to_json(closed) | warnings_json([]))
     else:

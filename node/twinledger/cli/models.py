@@ -8,6 +8,7 @@ from typing import Any, NoReturn
 
 import click
 
+from twinledger.cli.shell.asking.options import ask, asking_terms, refuse_to_ask
 from twinledger.cli.shell.connection import (
     Connection,
     connection_options,
@@ -27,9 +28,10 @@ from twinledger.cli.shell.output import (
     warnings_json,
 )
 from twinledger.cli.shell.proving import proof_options, write_proof
-from twinledger.client import InvalidDocuments, Ledger, proofs
+from twinledger.client import AddedModels, InvalidDocuments, Ledger, proofs
 from twinledger.client.connection.warning import warn
-from twinledger.client.models import read_documents
+from twinledger.client.ledger import writer_of
+from twinledger.client.models import read_documents, read_models, registrations
 from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, parse
 from twinledger.dtdl.problems import PROBLEMS_MAX, Problem
 from twinledger.dtdl.python_source import FIRST_LINE, python_source
@@ -128,10 +130,18 @@ def add(paths: tuple[Path, ...], dry_run: bool, connection: Connection) -> None:
     may build on registered models. Models that are registered already with the same content are
     skipped, so you can run it again.
     """
+
+    async def work(ledger: Ledger) -> AddedModels:
+        if asking_terms():
+            writer = writer_of(ledger)
+            parts = await registrations(writer, await read_models(writer.reads, paths, None), None)
+            if len(parts) > 1:
+                refuse_to_ask(f"the models need {len(parts)} transactions")
+            await ask(ledger, parts[0] if parts else ())
+        return await ledger.models.add(*paths, dry_run=dry_run)
+
     try:
-        outcome = connection.run_up_to_date(
-            lambda ledger: ledger.models.add(*paths, dry_run=dry_run)
-        )
+        outcome = connection.run_up_to_date(work)
     except InvalidDocuments as invalid:
         _exit_with_problems(invalid.problems)
     if wants_json():

@@ -37,6 +37,7 @@ from twinledger.client.operations import Change as Change
 from twinledger.client.operations import Operation as Operation
 from twinledger.client.plans.consequences.rule_rights import MissingRight as MissingRight
 from twinledger.client.plans.consequences.rule_rights import RuleRights as RuleRights
+from twinledger.client.plans.plan import Plan as Plan
 from twinledger.client.predictions import InputSamples as InputSamples
 from twinledger.client.proofs import Proof as Proof
 from twinledger.client.proofs import Question as Question
@@ -100,6 +101,8 @@ from twinledger.credentials.identity import Identity as Identity
 from twinledger.credentials.profile import Profile as Profile
 from twinledger.credentials.profile import TrustedNode as TrustedNode
 from twinledger.exchange.archive.manifest import LeftOut as LeftOut
+from twinledger.inputs.findings import Finding as Finding
+from twinledger.inputs.findings import Weight as Weight
 from twinledger.ledger.canonical import Timestamp as Timestamp
 from twinledger.ledger.content.reference import Reference as Reference
 from twinledger.ledger.content.statement import Statement as Statement

@@ -12,11 +12,11 @@ from twinledger.client.connection.warning import warn
 from twinledger.client.models import Models
 from twinledger.client.plans.consequences.rule_rights import lineage
 from twinledger.client.plans.consequences.terms import sale_warning
+from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.twin_rules import following
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.sending.sender import Sender
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName, member_of
@@ -37,9 +37,9 @@ class AccessControl:
     example `Rejected` with ACCESS_DENIED or SIGN_OFF_MISSING.
     """
 
-    def __init__(self, session: Session, sender: Sender, reads: Reads) -> None:
+    def __init__(self, session: Session, writer: Writer, reads: Reads) -> None:
         self._session = session
-        self._sender = sender
+        self._writer = writer
         self._reads = reads
 
     async def grant(
@@ -61,7 +61,7 @@ class AccessControl:
         permissions = await self._known(permissions, timeout_seconds)
         rule = operations.rule(subject, permissions, path=path, expires_at=expires_at)
         operation = operations.put_rule(twin_id, rule, expected_version=expected_version)
-        return await self._sender.commit(operation, timeout_seconds, authors)
+        return await self._writer.commit(operation, timeout_seconds, authors)
 
     async def revoke(
         self,
@@ -85,7 +85,7 @@ class AccessControl:
             subject, permissions, path=path, effect=Effect.REVOKE, expires_at=expires_at
         )
         operation = operations.put_rule(twin_id, rule, expected_version=expected_version)
-        return await self._sender.commit(operation, timeout_seconds, authors)
+        return await self._writer.commit(operation, timeout_seconds, authors)
 
     async def drop(
         self,
@@ -106,7 +106,7 @@ class AccessControl:
         operation = operations.delete_rule(
             twin_id, subject, path=path, effect=effect, expected_version=expected_version
         )
-        return await self._sender.commit(operation, timeout_seconds, authors)
+        return await self._writer.commit(operation, timeout_seconds, authors)
 
     async def grant_fleet(
         self,
@@ -124,7 +124,7 @@ class AccessControl:
         ADMINISTER guards. It needs protocol 2 and an admin, and every identity can see it.
         """
         rule = operations.rule(subject, permissions, path=path, expires_at=expires_at)
-        return await self._sender.commit(operations.put_fleet_rule(model, rule), timeout_seconds)
+        return await self._writer.commit(operations.put_fleet_rule(model, rule), timeout_seconds)
 
     async def revoke_fleet(
         self,
@@ -140,7 +140,7 @@ class AccessControl:
         rule = operations.rule(
             subject, permissions, path=path, effect=Effect.REVOKE, expires_at=expires_at
         )
-        return await self._sender.commit(operations.put_fleet_rule(model, rule), timeout_seconds)
+        return await self._writer.commit(operations.put_fleet_rule(model, rule), timeout_seconds)
 
     async def drop_fleet(
         self,
@@ -157,7 +157,7 @@ class AccessControl:
             Rejected: NO_SUCH_POLICY_ENTRY among others.
         """
         operation = operations.delete_fleet_rule(model, subject, path=path, effect=effect)
-        return await self._sender.commit(operation, timeout_seconds)
+        return await self._writer.commit(operation, timeout_seconds)
 
     async def fleet_rules(
         self, model: str = "", *, owner: str = "", timeout_seconds: Seconds | None = None
@@ -169,7 +169,7 @@ class AccessControl:
         Raises:
             LedgerError: MEMBER_NOT_FOUND or MODEL_NOT_FOUND.
         """
-        owner = owner or member_of(self._sender.signer().identity)
+        owner = owner or member_of(self._writer.sender.signer().identity)
         agreed = await self._reads.consortium(timeout_seconds, allow_uncertified=False)
         if agreed.consortium.member(MemberName(owner)) is None:
             raise LedgerError(Code.MEMBER_NOT_FOUND, owner)
@@ -177,7 +177,7 @@ class AccessControl:
         rules = await self._reads.fleet_rules(owner, timeout_seconds) if has_any else ()
         wanted = {model}
         if model != fleet_name(model):
-            models = Models(self._sender, self._reads)
+            models = Models(self._writer, self._reads)
             records = await models.resolve(model, timeout_seconds=timeout_seconds)
             wanted = lineage(model, {key: each.model.extends for key, each in records.items()})
         return tuple(each for each in rules if not model or each.model in wanted)
@@ -203,7 +203,7 @@ class AccessControl:
             required, parties, permissions, path=path, expires_at=expires_at
         )
         operation = operations.put_sign_off(twin_id, sign_off, expected_version=expected_version)
-        return await self._sender.commit(operation, timeout_seconds, authors)
+        return await self._writer.commit(operation, timeout_seconds, authors)
 
     async def lift(
         self,
@@ -222,7 +222,7 @@ class AccessControl:
         operation = operations.delete_sign_off(
             twin_id, path=path, expected_version=expected_version
         )
-        return await self._sender.commit(operation, timeout_seconds, authors)
+        return await self._writer.commit(operation, timeout_seconds, authors)
 
     async def transfer(
         self,
@@ -244,16 +244,10 @@ class AccessControl:
         Raises:
             Rejected: RULES_NOT_AGREED or PARTY_MISSING among others.
         """
-        if rules is None:
-            coming = await following(self._session, twin_id, new_owner, timeout_seconds)
-            rules = [each.id for each in coming]
-            if rules:
-                warn([sale_warning(twin_id, new_owner, rules)])
-        operation = operations.transfer_twin(
-            twin_id, new_owner, expected_version=expected_version, rules=rules
+        operation = await transferring(
+            self._session, twin_id, new_owner, rules, expected_version, timeout_seconds
         )
-        warn(await kept_content_warnings(self._session, [operation]))
-        return await self._sender.commit(operation, timeout_seconds, authors)
+        return await self._writer.commit(operation, timeout_seconds, authors)
 
     async def policy(
         self, twin_id: TwinName, *, timeout_seconds: Seconds | None = None
@@ -293,3 +287,24 @@ class AccessControl:
             return listed
         agreed = await self._reads.consortium(timeout_seconds, allow_uncertified=False)
         return [permissions_under(agreed.protocol_in_force)]
+
+
+async def transferring(
+    session: Session,
+    twin_id: str,
+    new_owner: str,
+    rules: Sequence[str] | None,
+    expected_version: int | None,
+    timeout_seconds: float | None,
+) -> operations.Operation:
+    """Returns the operation of `AccessControl.transfer`."""
+    if rules is None:
+        coming = await following(session, twin_id, new_owner, timeout_seconds)
+        rules = [each.id for each in coming]
+        if rules:
+            warn([sale_warning(twin_id, new_owner, rules)])
+    operation = operations.transfer_twin(
+        twin_id, new_owner, expected_version=expected_version, rules=rules
+    )
+    warn(await kept_content_warnings(session, [operation]))
+    return operation

@@ -6,15 +6,15 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from twinledger.client import operations
-from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
+from twinledger.client.plans.writer import Writer
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.twins import TwinUpdate
-from twinledger.client.sending.sender import Sender
 from twinledger.credentials.identity import Identity
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.proofs.wording.phrases import moment
@@ -98,16 +98,11 @@ class _Survey:
         return sorted(each for each in self.times_us if each > max(self.closed, self.withheld))
 
 
-async def close(
-    session: Session,
-    sender: Sender,
-    reads: Reads,
-    request: tuple[str, str, int | None, str],
-    timeout_seconds: float | None,
-    *,
-    authors: Sequence[Identity] = (),
-) -> ClosedAlarms:
-    """Does the work of `Twins.close_alarm`, given its twin, name, version and reason."""
+async def closing(
+    writer: Writer, request: tuple[str, str, int | None, str], timeout_seconds: float | None
+) -> tuple[operations.Operation, _Survey, int]:
+    """Returns the operation of `close`, the alarms that were read, and the twin's version."""
+    session, reads = writer.session, writer.reads
     twin_id, name, given, reason = request
     survey, version = _Survey(reads, twin_id, name), 0
     if given is None:
@@ -120,8 +115,20 @@ async def close(
     if is_known and not any(each <= through for each in survey.open_versions()):
         detail = f"{name} of {twin_id}" + ("" if given is None else f" up to version {given}")
         raise LedgerError(Code.NO_OPEN_ALARM, detail)
-    operation = operations.close_alarm(twin_id, name, through, reason)
-    receipt = await sender.commit(operation, timeout_seconds, authors)
+    return operations.close_alarm(twin_id, name, through, reason), survey, version
+
+
+async def close(
+    writer: Writer,
+    request: tuple[str, str, int | None, str],
+    timeout_seconds: float | None,
+    authors: Sequence[Identity],
+) -> ClosedAlarms:
+    """Does the work of `Twins.close_alarm`, given its twin, name, version and reason."""
+    (twin_id, name, given, _), session = request, writer.session
+    operation, survey, version = await closing(writer, request, timeout_seconds)
+    through = operation.close_alarm.through_version
+    receipt = await writer.commit(operation, timeout_seconds, authors)
     is_exact, previous = False, receipt.events[0].version - 1
     async with best_effort(session, timeout_seconds):
         if version and previous > version:  # somebody else may have closed them meanwhile
@@ -131,6 +138,6 @@ async def close(
     if given is None:
         text = "no version was named, so this also closed any alarm that you have not seen."
         newest = f" The newest is dated {moment(survey.times_us[closed[-1]])}." if closed else ""
-        warn([text + newest])
+        warn([Finding("ALARMS_UNSEEN", text + newest, twin=twin_id, name=name)])
     later = len(survey.open_versions()) - len(closed)
     return ClosedAlarms(twin_id, name, through, len(closed), is_exact, later, receipt)

@@ -5,7 +5,7 @@ not prove that, so it merely tells them when to read the state again.
 """
 
 import asyncio
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
 from enum import StrEnum
 from typing import Any, Final
@@ -13,13 +13,11 @@ from typing import Any, Final
 from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
+from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.streams import after_block
 from twinledger.client.reading.verified_reads import Reads
-from twinledger.client.records.receipts import TransactionStatus, Wait
 from twinledger.client.records.twins import Twin
-from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.client.wire import PropertyValue
-from twinledger.credentials.identity import Identity
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.json_form import record_to_json, value_to_json
@@ -70,28 +68,6 @@ class CommandOutcome:
         return record_to_json(self, result=value_to_json(self.result))
 
 
-async def send(
-    sender: Sender,
-    reads: Reads,
-    request: operations.Operation,
-    authors: Sequence[Identity],
-    timeout_seconds: float | None,
-) -> int:
-    """Submits a request, and returns its number from a proven receipt.
-
-    With an unproven one, a node could have the caller wait for the answer to another request.
-    """
-
-    async def attempt(sent: Sequence[operations.Operation]) -> TransactionStatus:
-        transaction = await sender.sign(sent, authors)
-        return await sender.submit(
-            transaction, Wait.CERTIFIED, timeout_seconds, prove_receipt=reads.prove_receipt
-        )
-
-    status = await sender.write([request], attempt, timeout_seconds, authors=authors)
-    return receipt_of(status).events[0].version
-
-
 async def open_requests(
     session: Session, reads: Reads, twin_id: str, *, follow: bool
 ) -> AsyncGenerator[Command, None]:
@@ -117,7 +93,7 @@ async def open_requests(
 
 
 async def outcome(
-    session: Session, sender: Sender, reads: Reads, twin_id: str, number: int
+    session: Session, writer: Writer, reads: Reads, twin_id: str, number: int
 ) -> CommandOutcome:
     """Waits until a request is answered, or until a block at its deadline has it unanswered."""
     while True:
@@ -134,7 +110,7 @@ async def outcome(
         left_us = request.deadline_us - session.time.now_us
         if left_us <= 0:
             try:
-                left_us = request.deadline_us - await _cause_block(sender, request)
+                left_us = request.deadline_us - await _cause_block(writer, request)
             except LedgerError as error:
                 # A test ledger may be advanced past the transaction's lifetime while it travels.
                 if not (session.time.may_jump and error.code is Code.EXPIRED):
@@ -157,14 +133,14 @@ def _require_active(twin: Twin) -> None:
         raise LedgerError(Code.TWIN_RETIRED, f"{twin.id}; no request to it can be answered")
 
 
-async def _cause_block(sender: Sender, request: Command) -> int:
+async def _cause_block(writer: Writer, request: Command) -> int:
     """Returns the time of a new block: on an idle ledger, block time stands still.
 
     The transaction answers request 0, which never exists, so it is rejected and changes nothing.
     """
     operation = operations.answer_command(request.twin_id, request.name, 0)
     try:
-        receipt = await sender.commit(operation, None)
+        receipt = await writer.sender.commit([operation])
     except Rejected as rejected:
         receipt = rejected.receipt
     return receipt.block_time_us

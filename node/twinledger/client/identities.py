@@ -9,14 +9,15 @@ from twinledger.client import operations
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import rotate_key
 from twinledger.client.plans.consequences.needed_parties import check_revocation, settled
+from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.consortium.identities import IdentityRecord, endorse_admin
 from twinledger.credentials.identity import Identity
 from twinledger.ledger import names
+from twinledger.ledger.heads.endorsement import KeyEndorsement
 from twinledger.ledger.roles import Role
 from twinledger.v1 import consortium_service_pb2
 
@@ -25,9 +26,9 @@ from twinledger.v1 import consortium_service_pb2
 class Identities:
     """A ledger's identities, as `ledger.identities`. Changing them needs an admin of the member."""
 
-    def __init__(self, session: Session, sender: Sender, reads: Reads) -> None:
+    def __init__(self, session: Session, writer: Writer, reads: Reads) -> None:
         self._session = session
-        self._sender = sender
+        self._writer = writer
         self._reads = reads
 
     async def admit(
@@ -47,17 +48,13 @@ class Identities:
         bound, and an admin has no bounds. A new admin is endorsed by this client's identity and
         needs its `Identity.key_proof`.
         """
-        endorsement = None
-        if role is Role.ADMIN:
-            signer, name = self._sender.signer(), names.identity(identity)
-            state = await self._session.read(read_consortium, timeout_seconds)
-            endorsement = endorse_admin(
-                state.consortium, self._session.chain_id, signer, name, public_key
-            )
+        endorsement = await endorsement_for(
+            self._writer, identity, public_key, role, timeout_seconds
+        )
         operation = operations.admit_identity(
             identity, public_key, role, valid_from, valid_until, endorsement, key_proof
         )
-        return await self._sender.commit(operation, timeout_seconds)
+        return await self._writer.commit(operation, timeout_seconds)
 
     async def revoke(
         self, identity: str, *, force: bool = False, timeout_seconds: Seconds | None = None
@@ -77,7 +74,7 @@ class Identities:
             await check_revocation(self._session, [identity], seconds)
             seconds -= min(time.monotonic() - began_s, seconds / 2)
         with settled([identity]):
-            return await self._sender.commit(operation, seconds)
+            return await self._writer.commit(operation, seconds)
 
     async def rotate(
         self,
@@ -93,7 +90,7 @@ class Identities:
         The signer (`author`, by default this client's identity) must be the identity itself or an
         admin of its member. An admin's new key needs its `Identity.key_proof`.
         """
-        signer, name = self._sender.signer(author), names.identity(identity)
+        signer, name = self._writer.sender.signer(author), names.identity(identity)
         state, endorsement = await self._session.read(read_consortium, timeout_seconds), None
         member = state.consortium.member(names.member_of(name))
         if member and name in map(member.identity, member.admins):
@@ -101,7 +98,7 @@ class Identities:
                 state.consortium, self._session.chain_id, signer, name, public_key
             )
         operation = rotate_key(name, public_key, endorsement, key_proof)
-        return await self._sender.commit(operation, timeout_seconds, [author] if author else [])
+        return await self._writer.commit(operation, timeout_seconds, [author] if author else [])
 
     def list(self, *, member: str = "", after: str = "") -> AsyncGenerator[IdentityRecord, None]:
         """Yields identities by name, including revoked ones; pages are fetched as needed.
@@ -114,3 +111,14 @@ class Identities:
             after_identity=after,
         )
         return self._reads.identities(request)
+
+
+async def endorsement_for(
+    writer: Writer, identity: str, public_key: bytes, role: Role, timeout_seconds: float | None
+) -> KeyEndorsement | None:
+    """Returns a client's endorsement of a new identity, if its role needs one."""
+    if role is not Role.ADMIN:
+        return None
+    signer, name = writer.sender.signer(), names.identity(identity)
+    state = await writer.session.read(read_consortium, timeout_seconds)
+    return endorse_admin(state.consortium, writer.session.chain_id, signer, name, public_key)

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterable, Sequence
+from dataclasses import replace
 from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -11,15 +12,16 @@ from twinledger.arguments.forms import Count, FiniteSeconds, Seconds
 from twinledger.arguments.names import TwinPrefix
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import LedgerWarning, warn
 from twinledger.client.content.opening import Opener, opened_proof
 from twinledger.client.delivery.pipeline import Pipeline, Source, results_of
 from twinledger.client.delivery.window import TransactionResult
 from twinledger.client.exporting.result import Export, ExportProgress
 from twinledger.client.models import Models
 from twinledger.client.operations import Operation
-from twinledger.client.plans.consequences.lookout import Lookout
-from twinledger.client.plans.planner import Writer
-from twinledger.client.plans.rehearsing.history_guard import HistoryGuard
+from twinledger.client.plans.plan import Plan, plan_or_operations
+from twinledger.client.plans.planner import Planner
+from twinledger.client.plans.writer import Writer
 from twinledger.client.proofs import (
     Proof,
     Question,
@@ -40,20 +42,17 @@ from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.records.receipts import Cursor, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import TwinUpdate
+from twinledger.client.sending.asking import current_adapter
 from twinledger.client.sending.consent import consenting
 from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.client.sending.signing import sign_together
-from twinledger.client.sending.transactions import (
-    SignedTransaction,
-    TransactionInput,
-    unsent_operations,
-)
+from twinledger.client.sending.transactions import SignedTransaction, TransactionInput, read_body
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.proposals import Proposal
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
 from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import watched_id
 from twinledger.ledger.heads.endorsement import KeyEndorsement
 
@@ -65,7 +64,6 @@ if TYPE_CHECKING:
     from twinledger.client import rules as rules_module
     from twinledger.client import twins as twins_module
     from twinledger.client.approvals import approvals as approvals_module
-    from twinledger.client.approvals import asker
     from twinledger.client.content import contents
     from twinledger.client.correcting import proving
     from twinledger.client.importing import imports as imports_module
@@ -76,7 +74,6 @@ else:
     evidence_records = deferred("twinledger.client.records.evidence")
     access_module = deferred("twinledger.client.access")
     approvals_module = deferred("twinledger.client.approvals.approvals")
-    asker = deferred("twinledger.client.approvals.asker")
     contents = deferred("twinledger.client.content.contents")
     proving = deferred("twinledger.client.correcting.proving")
     identities_module = deferred("twinledger.client.identities")
@@ -98,35 +95,35 @@ notebook.install()
 class Ledger:
     """A connected client. Its parts, such as `twins`, are loaded when they are first used."""
 
-    def __init__(self, session: Session, reads: Reads) -> None:
+    def __init__(
+        self, session: Session, reads: Reads, shared: tuple[Writer, Opener] | None = None
+    ) -> None:
         """Use `connect`, which also checks that the nodes serve the expected chain."""
         self._session = session
-        self._sender = sender = Sender(session)
         self._reads = reads
-        sender.rule_warnings = lookout = Lookout(session)
-        self._lookout: Lookout | None = lookout
-        self._opener = Opener(session, reads)
-        sender.writer = self._writer = Writer(session, reads)
-        history = HistoryGuard(session, reads, lookout.cache, self._writer.model)
-        sender.history = self._history = history
-        sender.asker = lambda: self._asker
+        if shared is None:
+            sender = Sender(session)
+            writer = Writer(session, reads, Planner(session, reads, sender), sender)
+            shared = writer, Opener(session, reads)
+        self._writer, self._opener = shared
+        self._sender = self._writer.sender
 
     @cached_property
     def twins(self) -> "twins_module.Twins":
         """Changes and reads twins."""
         return twins_module.Twins(
-            self._session, self._sender, self._reads, self._past, self._opener
+            self._session, self._writer, self._reads, self._past, self._opener
         )
 
     @cached_property
     def content(self) -> "contents.Contents":
         """Writes, reads, shares and erases private properties and files."""
-        return contents.Contents(self._session, self._sender, self._reads, self._opener)
+        return contents.Contents(self._session, self._writer, self._reads, self._opener)
 
     @cached_property
     def models(self) -> Models:
         """Registers and reads the models of twins."""
-        return Models(self._sender, self._reads)
+        return Models(self._writer, self._reads)
 
     @cached_property
     def typed(self) -> "calls.TypedTwins":
@@ -136,36 +133,34 @@ class Ledger:
     @cached_property
     def rules(self) -> "rules_module.RuleRegistry":
         """Adds, accepts and reads the rules that act by themselves."""
-        return rules_module.RuleRegistry(self._session, self._sender, self._reads, self.models)
+        return rules_module.RuleRegistry(self._session, self._writer, self._reads)
 
     @cached_property
     def predictions(self) -> "predictions_module.Predictions":
         """Records forecasts and anomaly scores."""
-        return predictions_module.Predictions(self._session, self._sender, self._reads)
+        return predictions_module.Predictions(self._session, self._writer, self._reads)
 
     @cached_property
     def identities(self) -> "identities_module.Identities":
         """Admits, revokes and lists identities."""
-        return identities_module.Identities(self._session, self._sender, self._reads)
+        return identities_module.Identities(self._session, self._writer, self._reads)
 
     @cached_property
     def imports(self) -> "imports_module.Imports":
         """Brings files and DataFrames in."""
-        return imports_module.Imports(self._session, self._sender, self._reads, self._history)
+        return imports_module.Imports(
+            self._session, self._writer, self._reads, self._writer.planner.history
+        )
 
     @cached_property
     def access(self) -> "access_module.AccessControl":
         """Changes, reads and explains the policies of twins."""
-        return access_module.AccessControl(self._session, self._sender, self._reads)
+        return access_module.AccessControl(self._session, self._writer, self._reads)
 
     @cached_property
     def approvals(self) -> "approvals_module.Approvals":
         """Asks other identities to agree to a change, and answers them."""
-        return approvals_module.Approvals(self._session, self._sender, self._reads, self._asker)
-
-    @cached_property
-    def _asker(self) -> "asker.Asker":
-        return asker.Asker(self._session, self._sender, self.content)
+        return approvals_module.Approvals(self._session, self._writer, self._reads)
 
     @cached_property
     def _past(self) -> Past:
@@ -230,16 +225,37 @@ class Ledger:
         """
         return sign_together([self._sender.draft_of(item) for item in items])
 
-    async def submit(
+    async def plan(
         self,
         *operations: Operation,
+        authors: Sequence[Identity] = (),
+        public: bool = False,
+        allow_commands: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> Plan:
+        """Returns what `submit` would sign for these arguments, and its findings. It only reads.
+
+        `submit`, `simulate` and `Approvals.ask` take the plan, and use exactly its operations.
+
+        Raises:
+            LedgerError: an operation is impossible, whatever its twin holds.
+        """
+        with consenting(public, allow_commands):
+            plan = await self._writer.planner.plan(
+                operations, timeout_seconds, authors, dry_run=True, is_thorough=True
+            )
+        return replace(plan, meant=())
+
+    async def submit(
+        self,
+        *operations: Operation | Plan,
         authors: Sequence[Identity] = (),
         certified: bool = False,
         public: bool = False,
         allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
-        """Submits operations that succeed or fail together, and waits until they are in a block.
+        """Submits a plan, or operations that succeed or fail together, and waits for their block.
 
         With `certified` it waits until a quorum of the members has signed a head that covers the
         block, and the receipt is proven. Otherwise the receipt is only the node's claim.
@@ -247,21 +263,21 @@ class Ledger:
 
         Raises:
             Rejected: the transaction is in a block, but had no effect; or it is kept out of
-                blocks, because it has a plain value for a private path.
+                blocks, because a value does not fit its model or is for a private path.
             Expired: it is in no block, and the ledger's time has passed its expiry.
             OutcomeUnknown: a node may have it; `send(error.transaction)` asks again.
             LedgerError: it was refused, and no node has accepted it.
         """
-
-        async def attempt(sent: Sequence[Operation]) -> TransactionStatus:
-            transaction = await self._sender.sign(sent, authors, timeout_seconds)
-            return await self._send(transaction, wait, timeout_seconds)
-
         wait = Wait.CERTIFIED if certified else Wait.COMMITTED
-        with consenting(public, allow_commands):
-            await self._sender.check_history([operations], timeout_seconds, authors=authors)
-            status = await self._sender.write(operations, attempt, timeout_seconds, authors=authors)
-        return await self._sender.warn_after(receipt_of(status))
+        if not isinstance(what := plan_or_operations(operations), Plan):
+            with consenting(public, allow_commands):
+                return await self._writer.commit_all(what, timeout_seconds, authors, wait)
+        if authors or public or allow_commands:
+            raise LedgerError(Code.BAD_REQUEST, "pass authors, public and allow_commands to `plan`")
+        if ask := current_adapter():
+            await ask(self._writer, what, ())
+        with consenting(what.public):
+            return await self._writer.submit(what, timeout_seconds, wait)
 
     async def send(
         self,
@@ -277,28 +293,20 @@ class Ledger:
         """
         wait = Wait.CERTIFIED if certified else Wait.COMMITTED
         status = await self._warn_and_send(transaction, wait, timeout_seconds)
-        return await self._sender.warn_after(receipt_of(status))
+        return await self._writer.warn_after(receipt_of(status))
 
     async def _warn_and_send(
         self, transaction: SignedTransaction, wait: Wait, timeout_seconds: float | None
     ) -> TransactionStatus:
-        if self._lookout:
-            await self._lookout.before_item(transaction, timeout_seconds)
-        operations = unsent_operations(transaction) if self._writer.warns else ()
-        await self._writer.warn_of(operations, timeout_seconds)
+        planner, body = self._writer.planner, read_body(transaction)
+        if transaction.deliveries.open:  # it may have been sent, and would repeat only itself
+            body.Clear()
         try:
-            return await self._send(transaction, wait, timeout_seconds)
-        except LedgerError:
-            self._writer.forget(operations)
+            warn(await planner.of_bodies([body], timeout_seconds))
+            return await self._writer.relay(transaction, wait, timeout_seconds)
+        except (LedgerError, LedgerWarning):
+            planner.forget(body.operations)
             raise
-
-    async def _send(
-        self, transaction: SignedTransaction, wait: Wait, timeout_seconds: float | None
-    ) -> TransactionStatus:
-        prove_receipt = self._reads.prove_receipt if wait is Wait.CERTIFIED else None
-        return await self._sender.submit(
-            transaction, wait, timeout_seconds, prove_receipt=prove_receipt
-        )
 
     async def post(
         self, transaction: SignedTransaction, *, timeout_seconds: Seconds | None = None
@@ -312,7 +320,7 @@ class Ledger:
 
     async def simulate(
         self,
-        *operations: Operation,
+        *operations: Operation | Plan,
         co_authors: Sequence[str] = (),
         public: bool = False,
         timeout_seconds: Seconds | None = None,
@@ -327,8 +335,11 @@ class Ledger:
             Rejected: it would have no effect; the error is the one that `submit` would raise.
             LedgerError: it would be refused; ACCESS_DENIED if this identity may not simulate it.
         """
+        if isinstance(what := plan_or_operations(operations), Plan):
+            public |= what.public
+            co_authors = co_authors or self._writer.co_authors(what.authors)
         with consenting(public):
-            return await self._sender.simulate(operations, timeout_seconds, co_authors)
+            return await self._writer.simulate(what, timeout_seconds, co_authors)
 
     async def prove(
         self,
@@ -403,15 +414,7 @@ class Ledger:
         timeout_seconds: Seconds | None = None,
     ) -> Pipeline:
         """Returns the pipeline behind `submit_many`, for callers that drive it with `sign_many`."""
-        return Pipeline(
-            self._session,
-            self._reads.prove_receipt,
-            window=window,
-            wait=wait,
-            timeout_seconds=timeout_seconds,
-            rule_warnings=self._lookout,
-            writer=self._writer,
-        )
+        return Pipeline(self._writer, window=window, wait=wait, timeout_seconds=timeout_seconds)
 
     async def transaction(
         self, transaction_id: bytes, *, timeout_seconds: Seconds | None = None
@@ -608,25 +611,26 @@ class Ledger:
         return operated_node.OperatedNode(self._session, name)
 
 
-def relay_only(ledger: Ledger) -> None:
-    """Stops all warnings, for a client that sends the transactions of others."""
-    ledger._lookout = ledger._sender.rule_warnings = None  # noqa: SLF001 - its own module
-    sender_of(ledger).history, writer_of(ledger).warns = None, False
+def with_sender(ledger: Ledger, sender: Sender) -> Ledger:
+    """Returns the same client with another sender. It refuses a private value that does not fit."""
+    old = writer_of(ledger)
+    writer = Writer(old.session, old.reads, old.planner, sender, refuses_misfits=True)
+    return Ledger(old.session, old.reads, (writer, ledger._opener))  # noqa: SLF001 - its own module
 
 
 def writer_of(ledger: Ledger) -> Writer:
-    """Returns a client's writer, for the parts of twinledger that sign before they send."""
+    """Returns a client's write path, for the parts of twinledger that take its steps apart."""
     return ledger._writer  # noqa: SLF001 - its own module
 
 
-def history_guard_of(ledger: Ledger) -> HistoryGuard:
-    """Returns a client's check of old samples, for a command that signs before it sends."""
-    return ledger._history  # noqa: SLF001 - its own module
+def planner_of(ledger: Ledger) -> Planner:
+    """Returns the planner of that path."""
+    return writer_of(ledger).planner
 
 
 def sender_of(ledger: Ledger) -> Sender:
-    """Returns a client's sender, for the parts of twinledger that sign for others."""
-    return ledger._sender  # noqa: SLF001 - its own module
+    """Returns the sender of that path."""
+    return writer_of(ledger).sender
 
 
 def session_of(ledger: Ledger) -> Session:

@@ -5,33 +5,27 @@ same checks. Execution knows no units: that none changes under a stored value is
 """
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
 from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
-from twinledger.client.models import Models
 from twinledger.client.operations import Change, Operation
-from twinledger.client.plans.fitting import may_have_names, with_enum_values
+from twinledger.client.plans.fitting import fitted
 from twinledger.client.plans.objects import reshaped
-from twinledger.client.reading.verified_reads import Reads
-from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.records.simulations import Simulation
+from twinledger.client.plans.writer import Attempt, Result, Writer
 from twinledger.client.records.twins import ChangedProperty, Twin
-from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import PropertyValue
-from twinledger.credentials.identity import Identity
-from twinledger.inputs.fitting import RelationshipTypes
+from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.escapes import escape_relationship, escape_twin_id
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.names import Section
 from twinledger.ledger.untrusted import printable
 from twinledger.twins.access_rules import RELATIONSHIPS
-from twinledger.twins.models import CompiledModel
-from twinledger.twins.models.describing import Part, parts_by_path, unit_at
-from twinledger.twins.models.records import CHECKED_PREFIX, compiled_key, decode_compiled
+from twinledger.twins.models.describing import unit_at
 from twinledger.twins.records import Action
 from twinledger.v1 import operation_pb2
 
@@ -66,21 +60,34 @@ class DoesNotFit(LedgerError):  # noqa: N818 - named like its code
         self.misfits: tuple[Misfit, ...] = tuple(misfits)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True)
 class Migration:
     """One call of `twins.migrate`."""
 
-    sender: Sender
-    reads: Reads
+    writer: Writer
     twin_id: str
     model: str
     changes: Sequence[Change]
     unrelate: Sequence[tuple[str, str]]
-    authors: Sequence[Identity]
     timeout_seconds: float | None
 
-    async def run(self, *, dry_run: bool) -> TransactionReceipt | Simulation:
-        """Submits or simulates the migration, again while the twin's lists change under it."""
+    @classmethod
+    def of(
+        cls,
+        writer: Writer,
+        update: Operation,
+        model: str,
+        unrelate: Iterable[str],
+        seconds: float | None,
+    ) -> "Migration":
+        """Takes the twin and the changes from an update. `unrelate` has each NAME/TARGET."""
+        ends = (each.partition("/") for each in unrelate)
+        links = [(escape_relationship(name), escape_twin_id(target)) for name, _, target in ends]
+        twin_id, changes = update.update_twin.twin_id, update.update_twin.changes
+        return cls(writer, twin_id, model, changes, links, seconds)
+
+    async def run(self, attempt: Attempt[Result]) -> Result:
+        """Attempts the migration, again while the twin's lists change under it."""
         attempts_left = _ATTEMPTS
         while True:
             attempts_left -= 1
@@ -89,7 +96,7 @@ class Migration:
                 raise DoesNotFit(await self._misfits())
             transaction = await self._operations(twin)
             try:
-                return await (self._simulate if dry_run else self._submit)(transaction)
+                return await attempt(transaction)
             except Rejected as rejected:
                 if rejected.code is Code.TWIN_DOES_NOT_FIT and (misfits := await self._misfits()):
                     raise DoesNotFit(misfits) from rejected
@@ -97,16 +104,8 @@ class Migration:
                 if not is_outdated or not attempts_left:
                     raise
 
-    async def _simulate(self, transaction: Sequence[Operation]) -> Simulation:
-        own = self.sender.signer().identity
-        others = [each.name for each in self.authors if each.name != own]
-        return await self.sender.simulate(transaction, self.timeout_seconds, others)
-
-    async def _submit(self, transaction: Sequence[Operation]) -> TransactionReceipt:
-        return await self.sender.commit_all(transaction, self.timeout_seconds, self.authors)
-
     async def _twin(self, twin_id: str) -> Twin:
-        return await self.reads.twin(twin_id, self.timeout_seconds)
+        return await self.writer.reads.twin(twin_id, self.timeout_seconds)
 
     async def _operations(self, twin: Twin) -> list[Operation]:
         migration = Operation(
@@ -114,9 +113,9 @@ class Migration:
                 twin_id=self.twin_id, model=self.model, changes=self.changes
             )
         )
-        if may_have_names(migration) and self.model.startswith(CHECKED_PREFIX):
-            with suppress_codes(Code.MODEL_NOT_FOUND):  # the ledger rejects that
-                migration = with_enum_values(migration, await self._parts(self.model))
+        with suppress_codes(Code.MODEL_NOT_FOUND):  # the ledger rejects that
+            if self.changes and (model := await self._model_after(self.twin_id)):
+                migration = fitted(migration, model)
         removals = [operations.unrelate(self.twin_id, *each) for each in self.unrelate]
         transaction = reshaped([*removals, migration], self.twin_id, twin)
         message = transaction[-1].migrate_twin
@@ -152,7 +151,7 @@ class Migration:
         changes = (await self._operations(twin))[-1].migrate_twin.changes
         for (section, path), value in self._values_after(twin, changes).items():
             try:
-                model.property_type(section, path).conform(value)
+                model.compiled.property_type(section, path).conform(value)
             except LedgerError as error:
                 refusals[f"{section}/{path}"] = error
         relationships = self._relationships_after(twin)
@@ -160,30 +159,33 @@ class Migration:
         described: dict[tuple[str, str], Mapping[str, PropertyValue]] = {
             (it.name, it.target_id): it.properties for it in twin.relationships if it.properties
         }
-        types = RelationshipTypes(model, await self._parts(model.id) if described else {})
         for name, target_id in relationships:
             try:
-                rule = model.relationship_rule(name)
+                rule = model.compiled.relationship_rule(name)
                 for key, value in described.get((name, target_id), {}).items():
-                    types.type_of(name, key).conform(value)
+                    if value_type := model.type_of(Slot.RELATIONSHIP, f"{name}/{key}"):
+                        value_type.conform(value)
                 if rule.target is not None:
-                    rule.check_target(target_id, await self._model_after(target_id))
+                    target = await self._model_after(target_id)
+                    rule.check_target(target_id, target.compiled if target else None)
                 rule.check_count(counts[name])
             except LedgerError as error:
                 if error.code is Code.MODEL_VIOLATION:
                     refusals[f"{RELATIONSHIPS}/{name}/{target_id}"] = error
                 elif error.code is not Code.TWIN_NOT_FOUND:  # only the ledger sees a hidden target
                     raise
-        named = f"in {model.id}, "
         rules = await self._changed_units(twin)
-        rules |= {key: error.detail.removeprefix(named) for key, error in refusals.items()}
+        rules |= {
+            key: "{path} {problem}".format_map(it.fields) if "problem" in it.fields else it.detail
+            for key, it in refusals.items()
+        }
         return [Misfit(key, rules[key]) for key in sorted(rules)]
 
     async def _changed_units(self, twin: Twin) -> dict[str, str]:
         """Returns, by key, a rule for each value that stays and would be read in another unit."""
-        if not all(each.startswith(CHECKED_PREFIX) for each in (twin.model, self.model)):
+        old = await self.writer.planner.models.get(twin.model)
+        if not (old and (new := await self._model_after(self.twin_id))):
             return {}
-        old, new = await self._parts(twin.model), await self._parts(self.model)
         changed = {(c.section, c.path) for c in map(ChangedProperty.from_message, self.changes)}
         kept: list[tuple[str, str, PropertyValue, str]] = [
             (f"{each.section}/{each.path}", each.path, each.value, "set it")
@@ -208,21 +210,14 @@ class Migration:
             key: f"{inner} is in {before}, and would be read as {after}; {advice}"
             for key, path, value, advice in kept
             for inner in _paths_in(path, value)
-            if (before := unit_at(old, inner)) and (after := unit_at(new, inner))
+            if (before := unit_at(old.parts, inner)) and (after := unit_at(new.parts, inner))
             if before != after
         }
 
-    async def _parts(self, model_id: str) -> dict[str, Part]:
-        models = Models(self.sender, self.reads)
-        records = await models.resolve(model_id, timeout_seconds=self.timeout_seconds)
-        return parts_by_path(model_id, records)
-
-    async def _model_after(self, twin_id: str) -> CompiledModel | None:
+    async def _model_after(self, twin_id: str) -> ResolvedModel | None:
         """Returns the model that a twin has after the migration; None for a free label."""
         model_id = self.model if twin_id == self.twin_id else (await self._twin(twin_id)).model
-        is_checked = model_id.startswith(CHECKED_PREFIX)
-        raw = await self.reads.state_record(compiled_key(model_id)) if is_checked else None
-        return None if raw is None else decode_compiled(model_id, raw)
+        return await self.writer.planner.models.get(model_id)
 
 
 def _paths_in(path: str, value: PropertyValue) -> Iterator[str]:

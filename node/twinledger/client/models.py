@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 from collections.abc import AsyncGenerator, Container, Iterable, Mapping, Sequence
+from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
@@ -12,11 +13,11 @@ from twinledger.arguments.forms import Seconds
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Operation, register_model
+from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.model_records import completed, resolve, with_needed
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.asking import refuse_if_asking
-from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.consortium.namespaces import require_namespaces
 from twinledger.files.user_files import hidden_model_files, read_model_files
@@ -81,8 +82,8 @@ class AddedModels:
 class Models:
     """A ledger's models, as `ledger.models`. Every identity may read all of them."""
 
-    def __init__(self, sender: Sender, reads: Reads) -> None:
-        self._sender = sender
+    def __init__(self, writer: Writer, reads: Reads) -> None:
+        self._writer = writer
         self._reads = reads
 
     async def add(
@@ -100,24 +101,20 @@ class Models:
             LedgerError: MODEL_EXISTS if an id is registered with other content; NAMESPACE_DENIED,
                 naming every missing namespace; the errors of `Ledger.submit`.
         """
-        texts, skipped = await asyncio.to_thread(_texts, documents)
-        warn(skipped)
-        models = await parse_documents(self._reads, texts, timeout_seconds)
+        models = await read_models(self._reads, documents, timeout_seconds)
         if dry_run:
-            plan = await self._plan(models, timeout_seconds)
-            await self._sender.warn_before(
-                [it for each in plan for it in each], (), timeout_seconds
-            )
-            new = {each.register_model.model.id for transaction in plan for each in transaction}
+            every = [*chain(*await registrations(self._writer, models, timeout_seconds))]
+            warn(await self._writer.planner.consequences(every, timeout_seconds))
+            new = {each.register_model.model.id for each in every}
             return _added(models, new, [])
         receipts: list[TransactionReceipt] = []
         for repeats_left in reversed(range(len(models) + 1)):
             try:
-                plan = await self._plan(models, timeout_seconds)
+                plan = await registrations(self._writer, models, timeout_seconds)
                 if len(plan) > 1:
                     refuse_if_asking(f"the models need {len(plan)} transactions")
                 for transaction in plan:
-                    receipt = await self._sender.commit_all(transaction, timeout_seconds)
+                    receipt = await self._writer.commit_all(transaction, timeout_seconds)
                     receipts.append(receipt)
                 break
             except Rejected as rejected:
@@ -186,17 +183,27 @@ class Models:
         )
         return self._reads.model_list(request)
 
-    async def _plan(
-        self, models: Sequence[Model], timeout_seconds: float | None
-    ) -> Sequence[Sequence[Operation]]:
-        """Checks the models against the ledger; returns the transactions for those it lacks."""
-        new = await new_models(self._reads, models, timeout_seconds)
-        if not new:
-            return []
-        member = names.member_of(self._sender.signer().identity)
-        agreed = (await self._reads.consortium(timeout_seconds, allow_uncertified=False)).consortium
-        require_namespaces(agreed, member, [each.id for each in new])
-        return packed(new, agreed.limits)
+
+async def registrations(
+    writer: Writer, models: Sequence[Model], timeout_seconds: float | None
+) -> Sequence[Sequence[Operation]]:
+    """Checks the models against the ledger; returns the transactions for those it lacks."""
+    new = await new_models(writer.reads, models, timeout_seconds)
+    if not new:
+        return []
+    member = names.member_of(writer.sender.signer().identity)
+    agreed = (await writer.reads.consortium(timeout_seconds, allow_uncertified=False)).consortium
+    require_namespaces(agreed, member, [each.id for each in new])
+    return packed(new, agreed.limits)
+
+
+async def read_models(
+    reads: Reads, documents: Sequence[Document], timeout_seconds: float | None
+) -> tuple[Model, ...]:
+    """Does what `parse_documents` does, for the arguments of `Models.add`."""
+    texts, skipped = await asyncio.to_thread(_texts, documents)
+    warn(skipped)
+    return await parse_documents(reads, texts, timeout_seconds)
 
 
 async def parse_documents(

@@ -8,11 +8,11 @@ from twinledger.arguments.forms import FiniteSeconds, Seconds, Time
 from twinledger.arguments.names import PathName, TwinName
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
+from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.series.recorded_samples import read_samples
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import Pairs, samples_by_series
-from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import Value
 from twinledger.inputs.times import microseconds
 from twinledger.ledger.errors import Code, LedgerError
@@ -50,9 +50,9 @@ class Predictions:
     this identity's member. Use one predictor for each series. The target is not changed.
     """
 
-    def __init__(self, session: Session, sender: Sender, reads: Reads) -> None:
+    def __init__(self, session: Session, writer: Writer, reads: Reads) -> None:
         self._session = session
-        self._sender = sender
+        self._writer = writer
         self._reads = reads
 
     async def read(
@@ -164,7 +164,7 @@ class Predictions:
             links, changes = (), [operations.create_twin(predictor, set=values)]
         if link not in [(each.name, each.target_id) for each in links]:
             changes.append(operations.relate(predictor, *link))
-        return await self._sender.commit_all(changes, timeout_seconds)
+        return await self._writer.commit_all(changes, timeout_seconds)
 
 
 def _columns(points: Pairs) -> tuple[tuple[int, ...], tuple[float, ...]]:

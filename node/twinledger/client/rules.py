@@ -17,25 +17,25 @@ from twinledger.client.approvals.asker import require_protocol_2
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
-from twinledger.client.models import Models
+from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences import rule_checking
 from twinledger.client.plans.consequences.firings import REFUSED_TWINS, failures
-from twinledger.client.plans.consequences.lookout import Lookout
 from twinledger.client.plans.consequences.rule_rights import (
     RuleRights,
     missing_rights,
     sampled_twins,
     visible_policy,
 )
+from twinledger.client.plans.writer import Writer
 from twinledger.client.reading import twin_rules
 from twinledger.client.reading.verified_reads import Reads, VerifiedReads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.rules import FanOutProgress, RuleRecord, TriggeredRule, TwinRule
 from twinledger.client.sending.asking import refuse_if_asking
-from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.credentials.identity import Identity
 from twinledger.files.user_files import errors_naming
+from twinledger.inputs.findings import Finding
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
@@ -87,12 +87,11 @@ class RuleRegistry:
     member means a rule of this client's member. For access rules see `ledger.access`.
     """
 
-    def __init__(self, session: Session, sender: Sender, reads: Reads, models: Models) -> None:
-        self._lookout = Lookout(session)
+    def __init__(self, session: Session, writer: Writer, reads: Reads) -> None:
+        self._lookout = writer.planner.lookout
         self._session = session
-        self._sender = sender
+        self._writer = writer
         self._reads = reads
-        self._models = models
 
     async def check(self, rule: RuleSource, *, timeout_seconds: Seconds | None = None) -> Checked:
         """Checks a rule against the ledger's models; returns its definition, types and explanation.
@@ -132,6 +131,16 @@ class RuleRegistry:
         Raises:
             LedgerError: as `check` and `Ledger.submit` do.
         """
+        added, changes = await self._addition(rule, offer_to, accept, timeout_seconds)
+        if changes and dry_run:
+            await self._writer.simulate(changes, timeout_seconds)
+        elif changes:
+            return replace(added, receipt=await self._writer.commit_all(changes, timeout_seconds))
+        return added
+
+    async def _addition(
+        self, rule: RuleSource, offer_to: Sequence[str], accept: bool, timeout_seconds: float | None
+    ) -> tuple[AddedRule, Sequence[Operation]]:
         text = await _text_of(rule)
         own_name, member = (await asyncio.to_thread(outline, text)).name, self._member()
         name, offer = f"{member}/{own_name}", tuple(sorted(set(offer_to) - {member}))
@@ -149,19 +158,14 @@ class RuleRegistry:
         changes = [operations.add_rule(definition, version, offer_to=offer)] if added else []
         if accept and not was_accepted:
             changes.append(operations.accept_rule(name, version))
-        receipt = None
-        if changes or was_accepted:  # the other pitfalls are found in the stored form
-            warn(f"{version_name(name, version)}: {each.message}" for each in checked.guesses)
-        if changes and dry_run:
-            await self._sender.simulate(changes, timeout_seconds)
-        elif changes:
-            receipt = await self._sender.commit_all(changes, timeout_seconds)
-        elif was_accepted:
-            warn(await self.pitfalls(version_name(name, version)))
-        else:
-            warn(f"{version_name(name, version)}: {each.message}" for each in checked.pitfalls)
+        rule_id = version_name(name, version)
+        # The other pitfalls are found in the stored form.
+        pitfalls = checked.guesses if changes or was_accepted else checked.pitfalls
+        warn(Finding("RULE_PITFALL", f"{rule_id}: {it.message}", rule=rule_id) for it in pitfalls)
+        if was_accepted and not changes:
+            warn(await self.pitfalls(rule_id))
         accepted, offered_to = accept or was_accepted, offer if tree.creates else None
-        return AddedRule(version_name(name, version), checked, offered_to, added, accepted, receipt)
+        return AddedRule(rule_id, checked, offered_to, added, accepted, None), changes
 
     async def accept(
         self,
@@ -181,11 +185,7 @@ class RuleRegistry:
             Rejected: UNKNOWN_RULE, RULE_WITHDRAWN, RULE_NOT_OFFERED, PARTY_MISSING or
                 TOO_MANY_ACCEPTED among others.
         """
-        name, number = self._split(version)
-        if not number:
-            raise LedgerError(Code.BAD_REQUEST, f"name the version to accept, as in {name}@1")
-        operation = operations.accept_rule(name, number)
-        return await self._sender.commit(operation, timeout_seconds, authors)
+        return await self._writer.commit(acceptance(self, version), timeout_seconds, authors)
 
     async def disable(
         self,
@@ -212,7 +212,7 @@ class RuleRegistry:
             raise LedgerError(Code.BAD_REQUEST, "give everywhere or twin_id, not both")
         else:
             operation = operations.end_rule(self.full_name(name), twin_id)
-        return await self._sender.commit(operation, timeout_seconds, authors)
+        return await self._writer.commit(operation, timeout_seconds, authors)
 
     async def trigger(
         self,
@@ -240,9 +240,7 @@ class RuleRegistry:
             while True:
                 earlier = rule.progress
                 try:
-                    signed = await self._sender.sign([operation], (), seconds)
-                    status = await self._sender.submit(signed, timeout_seconds=seconds)
-                    receipts.append(receipt_of(status))
+                    receipts.append(await self._writer.sender.commit([operation], seconds))
                 except Rejected as error:
                     if error.code is not Code.RULE_NOT_DUE or not earlier:
                         raise
@@ -355,7 +353,7 @@ class RuleRegistry:
         return checked
 
     def _member(self) -> str:
-        return names.member_of(self._sender.signer().identity)
+        return names.member_of(self._writer.sender.signer().identity)
 
     def _split(self, text: str) -> tuple[str, int]:
         """Returns the full name and the version in NAME@VERSION; the version is 0 in NAME."""
@@ -372,6 +370,21 @@ class RuleRegistry:
         request = ListRulesRequest(name=name, version=version)
         page = await self._reads.rule_page(request, timeout_seconds)
         return next((each for each in page.versions if version in (0, each.version)), None)
+
+
+def acceptance(rules: RuleRegistry, version: str) -> Operation:
+    """Returns the operation of `RuleRegistry.accept`."""
+    name, number = rules._split(version)  # noqa: SLF001 - its own module
+    if not number:
+        raise LedgerError(Code.BAD_REQUEST, f"name the version to accept, as in {name}@1")
+    return operations.accept_rule(name, number)
+
+
+async def rule_addition(
+    rules: RuleRegistry, rule: RuleSource, offer_to: Sequence[str], *, accept: bool
+) -> Sequence[Operation]:
+    """Returns the operations that `RuleRegistry.add` would submit."""
+    return (await rules._addition(rule, offer_to, accept, None))[1]  # noqa: SLF001 - its own module
 
 
 async def _text_of(rule: RuleSource) -> str:

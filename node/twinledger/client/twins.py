@@ -14,26 +14,25 @@ from twinledger.client.connection.failures import RETRYABLE, NotAccepted, NotSig
 from twinledger.client.connection.session import Session
 from twinledger.client.content.opening import Opener
 from twinledger.client.operations import Change
+from twinledger.client.plans.writer import Writer
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import warn_if_no_series
 from twinledger.client.reading.past import Moment, Past, if_created
 from twinledger.client.reading.twin_lists import Listing, whole_twins
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.differences import TwinDiff, differences
-from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.receipts import TransactionReceipt, Wait
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
 from twinledger.client.samples import Pairs, Samples, samples_by_series
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.consent import Consent, consenting
-from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import Value
 from twinledger.credentials.identity import Identity
 from twinledger.inputs.times import microseconds
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.escapes import escape_relationship, escape_twin_id
 from twinledger.queries.trace import MAX_TWINS, Direction
 from twinledger.twins.commands import Command
 from twinledger.twins.series.corrections import Correction, SampleChange
@@ -74,21 +73,21 @@ class Twins:
     """
 
     def __init__(
-        self, session: Session, sender: Sender, reads: Reads, past: Past, opener: Opener
+        self, session: Session, writer: Writer, reads: Reads, past: Past, opener: Opener
     ) -> None:
         self._session = session
-        self._sender = sender
+        self._writer = writer
         self._reads = reads
         self._past = past
         self._opener = opener
 
     @cached_property
     def _stager(self) -> "staging.Stager":
-        return staging.Stager(self._session, self._sender, self._reads, self._opener)
+        return staging.Stager(self._session, self._writer, self._reads, self._opener)
 
     @cached_property
     def _corrector(self) -> "partial[corrector_module.SeriesCorrector]":
-        return partial(corrector_module.SeriesCorrector, self._session, self._sender, self._reads)
+        return partial(corrector_module.SeriesCorrector, self._session, self._writer, self._reads)
 
     async def create(
         self,
@@ -113,15 +112,15 @@ class Twins:
         )
         if readers is None:
             self._opener.private.check(twin_id, operation.create_twin.changes)
-            return await self._sender.commit(operation, timeout_seconds)
+            return await self._writer.commit(operation, timeout_seconds)
         refuse_if_asking("it would hold a private value")
         sources = staging.value_sources(operation.create_twin.changes, self._session.limits)
         subjects = await self._stager.readers(readers)
         terms = staging.Terms(subjects, copies, None, observed_at, timeout_seconds)
         empty = operations.create_twin(twin_id, model=model, observed_at=observed_at)
-        await self._sender.commit(empty, timeout_seconds)
+        await self._writer.commit(empty, timeout_seconds)
         puts = await self._stager.stage(twin_id, sources, terms)
-        return await self._sender.commit_all(puts, timeout_seconds)
+        return await self._writer.commit_all(puts, timeout_seconds)
 
     async def update(
         self,
@@ -163,7 +162,7 @@ class Twins:
         if readers is None:
             with consenting(public):
                 self._opener.private.check(twin_id, operation.update_twin.changes)
-                receipt = await self._sender.commit(operation, timeout_seconds)
+                receipt = await self._writer.commit(operation, timeout_seconds)
             if public:
                 self._opener.private.note_public(twin_id, operation.update_twin.changes)
             return receipt
@@ -174,7 +173,7 @@ class Twins:
         sources = staging.value_sources(operation.update_twin.changes, self._session.limits)
         terms = staging.Terms(readers, copies, expected_version, observed_at, timeout_seconds)
         puts = await self._stager.stage(twin_id, sources, terms)
-        return await self._sender.commit_all(puts, timeout_seconds)
+        return await self._writer.commit_all(puts, timeout_seconds)
 
     async def relate(
         self,
@@ -205,7 +204,7 @@ class Twins:
                 *ends, expected_version=version, observed_at=observed_at, properties=properties
             )
         )
-        return await self._sender.commit_all(steps, timeout_seconds)
+        return await self._writer.commit_all(steps, timeout_seconds)
 
     async def unrelate(
         self,
@@ -221,7 +220,7 @@ class Twins:
         operation = operations.unrelate(
             source_id, name, target_id, expected_version=expected_version, observed_at=observed_at
         )
-        return await self._sender.commit(operation, timeout_seconds)
+        return await self._writer.commit(operation, timeout_seconds)
 
     async def retire(
         self,
@@ -236,7 +235,7 @@ class Twins:
         operation = operations.retire_twin(
             twin_id, successor=successor, expected_version=expected_version, observed_at=observed_at
         )
-        return await self._sender.commit(operation, timeout_seconds)
+        return await self._writer.commit(operation, timeout_seconds)
 
     async def record(
         self,
@@ -268,7 +267,7 @@ class Twins:
                 OLD_SAMPLES_WOULD_COMMAND, all of them.
             LedgerError: a sample is not valid, and nothing was sent.
         """
-        recorder = recording.Recorder(self._session, self._sender, timeout_seconds)
+        recorder = recording.Recorder(self._session, self._writer, timeout_seconds)
         given = samples_by_series(samples)
         ordered = await twin_rules.in_order_for_rules(
             self._session, twin_id, given, timeout_seconds
@@ -397,7 +396,7 @@ class Twins:
         """
         limits = max_samples, max_age_seconds, timeout_seconds
         return batcher_module.Batcher(
-            self._session, self._sender, *limits, Consent(public, allow_commands)
+            self._session, self._writer, *limits, Consent(public, allow_commands)
         )
 
     async def migrate(
@@ -427,22 +426,13 @@ class Twins:
             LedgerError: as `Ledger.submit`; MODEL_UNRELATED if it would become something else.
         """
         update = operations.update_twin(twin_id, changes, set=set, delete=delete, desired=desired)
-        migration = migrating.Migration(
-            sender=self._sender,
-            reads=self._reads,
-            twin_id=twin_id,
-            model=model,
-            changes=update.update_twin.changes,
-            unrelate=[
-                (escape_relationship(name), escape_twin_id(target))
-                for name, _, target in (each.partition("/") for each in unrelate)
-            ],
-            authors=authors,
-            timeout_seconds=timeout_seconds,
+        migration = migrating.Migration.of(self._writer, update, model, unrelate, timeout_seconds)
+        attempt = partial(
+            self._writer.apply, seconds=timeout_seconds, authors=authors, dry_run=dry_run
         )
         with consenting(public):
             self._opener.private.check(twin_id, update.update_twin.changes)
-            result = await migration.run(dry_run=dry_run)
+            result = await migration.run(attempt)
         if public and not dry_run:
             self._opener.private.note_public(twin_id, update.update_twin.changes)
         return result
@@ -474,7 +464,9 @@ class Twins:
         request = operations.send_command(twin_id, name, value, deadline=0, device=device)
         # Set last, so that a wrong argument is refused before anything else happens.
         request.send_command.deadline_us = self._session.time.now_us + round(within_seconds * 1e6)
-        number = await commands.send(self._sender, self._reads, request, authors, timeout_seconds)
+        # With an unproven number, a node could have the caller wait for another request's answer.
+        receipt = await self._writer.commit_all([request], timeout_seconds, authors, Wait.CERTIFIED)
+        number = receipt.events[0].version
         if not wait:
             return commands.CommandOutcome(commands.CommandStatus.SENT, number)
         try:
@@ -496,7 +488,7 @@ class Twins:
             LedgerError: TWIN_RETIRED if the twin was retired while the request was open;
                 COMMAND_NOT_FOUND if it has dropped the request, or this identity may not read it.
         """
-        return await commands.outcome(self._session, self._sender, self._reads, twin_id, number)
+        return await commands.outcome(self._session, self._writer, self._reads, twin_id, number)
 
     def commands(self, twin_id: TwinName, *, follow: bool = True) -> AsyncGenerator[Command, None]:
         """Yields a twin's open requests, oldest first and each once; with `follow` new ones too.
@@ -523,7 +515,7 @@ class Twins:
         operation = operations.answer_command(
             request.twin_id, request.name, request.number, result, error=error
         )
-        return await self._sender.commit(operation, timeout_seconds)
+        return await self._writer.commit(operation, timeout_seconds)
 
     async def raise_event(
         self,
@@ -536,7 +528,7 @@ class Twins:
     ) -> TransactionReceipt:
         """Adds an event to a twin's history, where watches see it, as a rule's `raise` does."""
         operation = operations.raise_event(twin_id, name, value, observed_at=observed_at)
-        return await self._sender.commit(operation, timeout_seconds)
+        return await self._writer.commit(operation, timeout_seconds)
 
     async def close_alarm(
         self,
@@ -560,9 +552,7 @@ class Twins:
                 PARTY_MISSING.
         """
         request = (twin_id, name, through_version, reason)
-        return await alarms.close(
-            self._session, self._sender, self._reads, request, timeout_seconds, authors=authors
-        )
+        return await alarms.close(self._writer, request, timeout_seconds, authors=authors)
 
     async def get(
         self,

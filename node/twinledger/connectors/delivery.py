@@ -16,7 +16,7 @@ from itertools import islice
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from twinledger.client import Expired, Ledger, Rejected, Samples
-from twinledger.client.connection.warning import redirected
+from twinledger.client.connection.warning import redirected, warn
 from twinledger.client.delivery import recording
 from twinledger.client.delivery.dividing import Divider, Part, Series, is_violation
 from twinledger.client.delivery.recording import PER_BLOCK
@@ -92,7 +92,6 @@ class Delivery:
         Raises:
             LedgerError: the ledger or the disk takes nothing now. It is safe to call again.
         """
-        writer_of(ledger).warns = False  # `_commit` reports problems instead
         with redirected(self._log_once):  # as an error, a warning would stop the readings
             return await self._send_round(ledger)
 
@@ -192,7 +191,8 @@ class Delivery:
         """Returns the rejection that one node's simulation shows, unless it is known to be none."""
         with suppress(LedgerError):  # this identity may not simulate it, so the ledger decides
             try:
-                await ledger.simulate(*load.operations)
+                writer = writer_of(ledger)
+                await writer.simulate(await writer.planner.fit(load.operations, None), None)
             except Rejected as error:
                 do_exist = all(row.subject in self._turns.recorded for row in load.rows)
                 return None if do_exist and error.code is Code.TWIN_NOT_FOUND else error
@@ -208,9 +208,10 @@ class Delivery:
                 raise failure  # if it has expired, the next round signs anew, before any later row
 
         writer, rejection = writer_of(ledger), None
-        warnings = await writer.time_checks.warnings(load.operations, None)
+        warn(await writer.planner.consequences(load.operations, None))
+        warnings = await writer.planner.time_checks.warnings(load.operations, None)
         try:
-            await writer.send(load.operations, attempt, None)
+            await writer.send(await writer.planner.fit(load.operations, None), attempt, None)
         except Rejected as error:
             rejection = error
         else:

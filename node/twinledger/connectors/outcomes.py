@@ -7,8 +7,10 @@ case the history of one of the transaction's twins decides, since it is proven t
 
 from contextlib import aclosing, suppress
 
-from twinledger.client import Expired, Ledger, Rejected, TwinUpdate, operations
+from twinledger.client import Expired, Ledger, Rejected, TwinUpdate, Wait, operations
 from twinledger.client.connection.failures import RETRYABLE, NoEffect
+from twinledger.client.ledger import writer_of
+from twinledger.client.sending.sender import receipt_of
 from twinledger.connectors.store import Pending
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 
@@ -26,7 +28,12 @@ async def settle(ledger: Ledger, pending: Pending) -> int:
     transaction = pending.transaction
     try:
         # Certified, or one node could have readings deleted from the file, or recorded twice.
-        return (await ledger.send(transaction, certified=True)).height
+        writer = writer_of(ledger)
+        return (
+            await writer.warn_after(
+                receipt_of(await writer.relay(transaction, Wait.CERTIFIED, None))
+            )
+        ).height
     except LedgerError as error:
         # After a restart a refusal proves nothing, and one of a revoked key would last for ever.
         if isinstance(error, NoEffect) or error.code in RETRYABLE - {Code.OUTCOME_UNKNOWN}:

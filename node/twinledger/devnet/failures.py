@@ -9,7 +9,7 @@ from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, NodeEntry
 from twinledger.devnet.process import NodeProcess
 from twinledger.ledger.catalogue.steps import fill_in
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.node.remedies import NodeStopped, commands_to_mend
+from twinledger.node.remedies import commands_to_mend
 
 _REPORT_BYTES: Final = 64 << 10
 """How much of the log's end is searched for the node's report; its last line may be long."""
@@ -43,7 +43,8 @@ def why_stopped(layout: Layout, node: NodeEntry, since_us: int) -> LedgerError:
         peer_address=node.peer_address,
         client_address=node.client_address,
     )
-    return NodeStopped(code, f"{node.name} stopped. {sentence}", advice)
+    message = f"{node.name} stopped. {sentence}"
+    return LedgerError(code, message, message=message, next_step=advice)
 
 
 def _report(process: NodeProcess, since_us: int) -> tuple[Code, str, str, bool] | None:

@@ -19,24 +19,6 @@ _REPLACING: Final = (
 )
 
 
-class NodeStopped(LedgerError):  # noqa: N818 - it says what happened
-    """A node's own reason for stopping, in its own words."""
-
-    def __init__(self, code: Code, sentence: str, advice: str) -> None:
-        super().__init__(code, sentence)
-        self._advice = advice
-
-    @property
-    def message(self) -> str:
-        """The node's sentence."""
-        return self.detail
-
-    @property
-    def next_step(self) -> str:
-        """The node's advice, with the commands that mend it."""
-        return self._advice
-
-
 def commands_to_mend(
     code: str,
     node_id: str,

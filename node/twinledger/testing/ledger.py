@@ -15,7 +15,7 @@ from twinledger.arguments.forms import Time
 from twinledger.client import Identity, Ledger, Rejected, Role, SyncLedger, connect, connect_sync
 from twinledger.client.blocking.loop_thread import LoopThread
 from twinledger.client.connecting import TEST_LEDGERS
-from twinledger.client.ledger import relay_only
+from twinledger.client.ledger import sender_of
 from twinledger.client.operations import withdraw
 from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.consortium.identities import find_identity
@@ -244,14 +244,13 @@ class TestLedger:
             else:
                 detail = "the test ledger needs the key of an admin to advance; `admit` one first"
                 raise LedgerError(Code.BAD_REQUEST, detail)
-        self._thread.run(self._sender(each).submit(*operations))
+        self._thread.run(sender_of(self._sender(each)).commit(operations))
 
     def _sender(self, admin: Identity) -> Ledger:
-        """Returns a client for the ledger's own transactions, which gives no warnings."""
+        """Returns a client for the ledger's own transactions."""
         if admin.name not in self._senders:
             opening = self._thread.enter(self.connect(admin.name))
             self._senders[admin.name] = self._running().enter_context(opening)
-            relay_only(self._senders[admin.name])
         return self._senders[admin.name]
 
     def _running(self) -> ExitStack:

@@ -644,6 +644,7 @@ class ListTwinsRequest(google.protobuf.message.Message):
     PAGE_SIZE_FIELD_NUMBER: builtins.int
     AFTER_ID_FIELD_NUMBER: builtins.int
     SIGN_OFF_PARTIES_FIELD_NUMBER: builtins.int
+    TWIN_IDS_FIELD_NUMBER: builtins.int
     prefix: builtins.str
     """Only ids with this prefix. Empty: all."""
     owner: builtins.str
@@ -663,6 +664,10 @@ class ListTwinsRequest(google.protobuf.message.Message):
         Nodes up to release 1.1.0 ignore it.
         """
 
+    @property
+    def twin_ids(self) -> google.protobuf.internal.containers.RepeatedScalarFieldContainer[builtins.str]:
+        """Only the twins with these ids. At most 100. Empty: all. Nodes up to release 1.1.0 ignore it."""
+
     def __init__(
         self,
         *,
@@ -673,8 +678,9 @@ class ListTwinsRequest(google.protobuf.message.Message):
         page_size: builtins.int = ...,
         after_id: builtins.str = ...,
         sign_off_parties: collections.abc.Iterable[builtins.str] | None = ...,
+        twin_ids: collections.abc.Iterable[builtins.str] | None = ...,
     ) -> None: ...
-    def ClearField(self, field_name: typing.Literal["after_id", b"after_id", "model", b"model", "only_active", b"only_active", "owner", b"owner", "page_size", b"page_size", "prefix", b"prefix", "sign_off_parties", b"sign_off_parties"]) -> None: ...
+    def ClearField(self, field_name: typing.Literal["after_id", b"after_id", "model", b"model", "only_active", b"only_active", "owner", b"owner", "page_size", b"page_size", "prefix", b"prefix", "sign_off_parties", b"sign_off_parties", "twin_ids", b"twin_ids"]) -> None: ...
 
 global___ListTwinsRequest = ListTwinsRequest
 

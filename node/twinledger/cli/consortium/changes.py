@@ -19,6 +19,7 @@ from twinledger.cli.consortium.rendering import (
 from twinledger.cli.consortium.reviewing import print_review, review_json
 from twinledger.cli.consortium.upgrading import force_option, readiness_text
 from twinledger.cli.shell.arguments import named_numbers
+from twinledger.cli.shell.asking.options import submit
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
@@ -196,6 +197,6 @@ def _propose(change: Change, reason: str, connection: Connection, *, force: bool
         nodes = [readiness_text(readiness)] if readiness else []
         words = [*meaning(change, planned.before), *nodes, *way_back_lines(planned)]
         print_before_vote(words, warnings)
-        return await ledger.submit(propose_operation(planned.ground, change, reason=reason))
+        return await submit(ledger, propose_operation(planned.ground, change, reason=reason))
 
     print_outcome(connection.run_up_to_date(work), change, warnings)

@@ -5,6 +5,7 @@ from typing import Any
 
 import click
 
+from twinledger.cli.shell.asking import options as asking
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
@@ -104,7 +105,7 @@ def submit(witness: str | None, file: Path | None, connection: Connection) -> No
 
     async def work(ledger: Ledger) -> TransactionReceipt:
         check_for_chain(content, ledger.chain_id)
-        receipt = await ledger.submit(submit_evidence(content))
+        receipt = await asking.submit(ledger, submit_evidence(content))
         async with best_effort(session_of(ledger), None):
             after = (await session_of(ledger).read(read_consortium)).consortium
             warn(certifying_warnings(after, await answering_nodes(ledger)))

@@ -52,14 +52,6 @@ twinledger genesis show genesis.json
 """
 
 
-class _OptionError(LedgerError):
-    """An option would make the draft invalid."""
-
-    @property
-    def next_step(self) -> str:
-        return "Correct that option, and try again. No file was written."
-
-
 @click.group(cls=ExampledGroup, example=_EXAMPLE)
 def genesis() -> None:
     """Founds a new ledger: creates, signs and reads its genesis file.
@@ -122,7 +114,8 @@ def create(
     try:
         raw = begin_draft(name, time.time_ns() // 1000, chosen_limits, chosen_rules, protocol)
     except LedgerError as error:
-        raise _OptionError(error.code, error.detail) from error
+        advice = "Correct that option, and try again. No file was written."
+        raise LedgerError(error.code, error.detail, next_step=advice) from error
     if join_files:
         _create_with_founders(file, raw, join_files, key)
     else:

@@ -9,6 +9,7 @@ import click
 from twinledger.cli.consortium.key_sources import KeySource, key_source_options
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import hex_bytes, time_of
+from twinledger.cli.shell.asking.options import ask, asking_terms, submit
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
@@ -20,9 +21,11 @@ from twinledger.cli.shell.output import (
     time_text,
     wants_json,
 )
-from twinledger.client import IdentityRecord, Ledger, TransactionReceipt
+from twinledger.client import IdentityRecord, Ledger, TransactionReceipt, operations
 from twinledger.client.connection.warning import warn
-from twinledger.client.ledger import session_of
+from twinledger.client.identities import endorsement_for
+from twinledger.client.ledger import session_of, writer_of
+from twinledger.client.plans.consequences.needed_parties import check_revocation, settled
 from twinledger.client.reading.single_node import read_consortium
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.credentials.external.key import ExternalKey
@@ -124,14 +127,12 @@ def add(
         key, proof = created.public_key, created.key_proof
 
     async def work(ledger: Ledger) -> TransactionReceipt:
-        return await ledger.identities.admit(
-            name,
-            key or b"",
-            Role[role.upper()],
-            valid_from=valid_from,
-            valid_until=valid_until,
-            key_proof=proof,
+        admitted = name, key or b"", Role[role.upper()]
+        endorsement = await endorsement_for(writer_of(ledger), *admitted, None)
+        operation = operations.admit_identity(
+            *admitted, valid_from, valid_until, endorsement, proof
         )
+        return await submit(ledger, operation)
 
     if public_key is None and out is not None:
         advice = (
@@ -213,8 +214,16 @@ def revoke(name: str, force: bool, connection: Connection) -> None:
     signing = connection.signing_for(name)
     if not force and [each.name for each in signing.signers] == [name]:
         _check_others_remain(name, signing)
-    run = signing.run if force else signing.run_up_to_date
-    receipt = run(lambda ledger: ledger.identities.revoke(name, force=force))
+
+    async def work(ledger: Ledger) -> TransactionReceipt:
+        if asking_terms():
+            if not force:
+                await check_revocation(session_of(ledger), [name], None)
+            with settled([name]):
+                await ask(ledger, [operations.revoke_identity(name)])
+        return await ledger.identities.revoke(name, force=force)
+
+    receipt = signing.run(work) if force else signing.run_up_to_date(work)
     print_answer(receipt, f"Revoked {name} in block {receipt.height}.")
 
 

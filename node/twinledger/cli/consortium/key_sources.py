@@ -8,11 +8,11 @@ from typing import Any, Final, NamedTuple
 
 import click
 
+from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.cli.shell.options import Command
 from twinledger.cli.shell.output import print_warnings, wants_json
 from twinledger.cli.shell.passphrases import ask_pin, new_passphrase, sealed_option
 from twinledger.client import Identity
-from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.credentials.external import ssh_agent
 from twinledger.credentials.external.pkcs11_uri import Pkcs11Uri
 from twinledger.ledger import names
@@ -55,7 +55,7 @@ class KeySource:
             LedgerError: KEY_UNSUITABLE if one of the `others` has this key; the errors of
                 `Identity.load` and `Identity.save`.
         """
-        refuse_if_asking("it would write a key file. An identity can be added by --public-key")
+        refuse_to_ask("it would write a key file. An identity can be added by --public-key")
         created = Identity(names.identity(name), self._key(out))
         for other in others:
             if other.public_key == created.public_key:

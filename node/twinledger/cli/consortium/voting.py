@@ -23,6 +23,7 @@ from twinledger.cli.consortium.reviewing import print_review, review_json
 from twinledger.cli.consortium.upgrading import force_option, readiness_text
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import hex_bytes
+from twinledger.cli.shell.asking.options import submit
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
@@ -128,7 +129,7 @@ def vote(
             warnings.extend(reviewed.warnings)
         if not wants_json():
             warn(warnings)  # the SDK finds some of them again, and each is printed once
-        return await ledger.submit(operations.vote(number, proposal.plan, approve=approve))
+        return await submit(ledger, operations.vote(number, proposal.plan, approve=approve))
 
     if (receipt := connection.run_up_to_date(work)) is not None:
         print_outcome(receipt, change, warnings)
@@ -210,7 +211,7 @@ def update_node(
         uses_tls = not connection.target.trusted.insecure
         warn(silences := await check_move(before, after, uses_tls=uses_tls, force=force))
         way_back.update(_way_back(node_id, before, after))
-        receipt = await ledger.submit(operation)
+        receipt = await submit(ledger, operation)
         if len(before.members) == 1 and not silences:
             # The profile may have learned a wrong address, and no other node would correct it.
             async with best_effort(session_of(ledger), None):
@@ -270,7 +271,7 @@ def replace_node(node_id: str, join_file: Path, force: bool, connection: Connect
         endorsement = await ledger.endorse(
             node_id, joining.witness_key, successor_id=joining.node_id
         )
-        return await ledger.submit(operations.replace_node(node_id, file.raw, endorsement))
+        return await submit(ledger, operations.replace_node(node_id, file.raw, endorsement))
 
     receipt = connection.signing_for(file.member.name).run_up_to_date(work)
     print_answer(receipt, f"Replaced {node_id} by {joining.node_id} in block {receipt.height}.")

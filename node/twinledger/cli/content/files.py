@@ -15,6 +15,7 @@ from twinledger.cli.content.rendering import (
 )
 from twinledger.cli.content.warnings import put_warnings
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
@@ -68,6 +69,7 @@ def attach(
     continues.
     """
     public_name = _public_name(source, name)
+    refuse_to_ask("it would hold a private value or a file")
 
     async def work(ledger: Ledger) -> None:
         with progress_bar() as progress:

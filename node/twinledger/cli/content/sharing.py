@@ -9,12 +9,22 @@ from twinledger.cli.content.rendering import content_name
 from twinledger.cli.content.warnings import policy_warnings
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import escaping
+from twinledger.cli.shell.asking.options import ask, asking_terms
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, writing_options
-from twinledger.cli.shell.dry_runs import dry_run_option, print_result
+from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import confirm, print_sentence
-from twinledger.client import Code, Content, Ledger, LedgerError, Twin
+from twinledger.client import (
+    Code,
+    Content,
+    Ledger,
+    LedgerError,
+    Simulation,
+    TransactionReceipt,
+    Twin,
+)
+from twinledger.client.content.contents import erasing, sharing, unsharing
 from twinledger.client.content.private_paths import is_within
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.escapes import escape_path
@@ -48,9 +58,8 @@ def share(
     """
 
     async def work(ledger: Ledger) -> None:
-        result = await ledger.content.share(
-            twin_id, name, checked_readers(readers), dry_run=dry_run
-        )
+        changes = await sharing(ledger.content, twin_id, name, checked_readers(readers), None)
+        result = await submit_or_simulate(ledger, changes, dry_run=dry_run)
         paths = [each.path for each in await ledger.content.find(twin_id, name) if not each.erased]
         warnings = await policy_warnings(ledger, twin_id, paths, readers)
         shared = f"Shared {', '.join(map(content_name, paths))}."
@@ -78,11 +87,12 @@ def unshare(
     A member that is no reader any more is asked to destroy its copies. What was read cannot be
     taken back.
     """
-    result = connection.run(
-        lambda ledger: ledger.content.unshare(
-            twin_id, name, checked_readers(readers), dry_run=dry_run
-        )
-    )
+
+    async def work(ledger: Ledger) -> TransactionReceipt | Simulation:
+        changes = await unsharing(ledger.content, twin_id, name, checked_readers(readers), None)
+        return await submit_or_simulate(ledger, changes, dry_run=dry_run)
+
+    result = connection.run(work)
     notes = [f"To see who has confirmed: {_await_step(name)}"]
     print_result(result, [_NOT_TAKEN_BACK], notes=notes)
 
@@ -122,15 +132,18 @@ def erase(
             return contents, [f"public values cannot be erased; none was looked for: {error.code}."]
         return contents, _unerasable_warnings(twin, name)
 
+    async def work(ledger: Ledger) -> TransactionReceipt | Simulation:
+        if asking_terms():
+            await ask(ledger, await erasing(ledger.content, twin_id, name, None))
+        return await ledger.content.erase(twin_id, name, everything=everything, dry_run=dry_run)
+
     contents, warnings = connection.run(look)
     if warnings and not contents:
         raise LedgerError(Code.CONTENT_NOT_FOUND, f"{name or twin_id}; {warnings[0]}")
     present = [each for each in contents if not each.erased]
     if present and not (yes or dry_run):
         _confirm(twin_id, present)
-    result = connection.run(
-        lambda ledger: ledger.content.erase(twin_id, name, everything=everything, dry_run=dry_run)
-    )
+    result = connection.run(work)
     erased = f"Erased {', '.join(content_name(each.path) for each in present)}."
     notes = [erased, f"To see who has confirmed: {_await_step(name)}"]
     print_result(result, warnings, notes=notes)

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 import click
 
+from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.consent import allow_commands_option, public_option
 from twinledger.cli.shell.examples import exampled_command
@@ -14,7 +15,6 @@ from twinledger.cli.shell.output import print_json, progress_bar, wants_json, wa
 from twinledger.cli.shell.table_options import table_options
 from twinledger.client import ImportPlan, ImportResult, LedgerError
 from twinledger.client.importing.plan import OnConflict
-from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
@@ -79,7 +79,7 @@ def import_files(
     It reads everything first, shows a plan, and asks. What the ledger already has is skipped, so
     the same command completes an import that was interrupted.
     """
-    refuse_if_asking("an import is many transactions")
+    refuse_to_ask("an import is many transactions")
     if not (yes or dry_run) and (wants_json() or "-" in files):
         raise click.UsageError("it cannot ask with --json or with -; add --yes or --dry-run")
     if choices["correct"] != bool(choices["reason"]):

@@ -50,39 +50,6 @@ class _Repair:
     damaged_heights: _Heights = ()
 
 
-class _PastKept(LedgerError):  # noqa: N818 - named like the errors of the SDK
-    """ARCHIVE_AT_RISK after all else has been repaired."""
-
-    @property
-    def message(self) -> str:
-        """The detail alone: the usual sentence says that nothing was repaired."""
-        return (
-            f"The versions of {self.detail} were left as they are. Some are false, but the mirror"
-            " cannot replay them, and the others may be the only copy. It proves none that is"
-            " false."
-        )
-
-
-class _PastAtRisk(LedgerError):  # noqa: N818 - named like the errors of the SDK
-    """ARCHIVE_AT_RISK for a mirror whose node has all of its transactions."""
-
-    @property
-    def message(self) -> str:
-        """It says how little would be lost, so that the operator can decide."""
-        return (
-            "Nothing was repaired. An emptied mirror would get its transactions back, but could no"
-            f" longer prove earlier states: {self.detail}."
-        )
-
-    @property
-    def next_step(self) -> str:
-        """The advice."""
-        return (
-            "Restore the database from a backup. Or keep it, and start the mirror on an empty one:"
-            " move its file away, or name another with --database."
-        )
-
-
 @exampled_command("check", example="twinledger mirror check --profile auditor.toml")
 @mirror_options
 @click.option(
@@ -113,7 +80,13 @@ def check_mirror(connection: Connection, files: Files, repair: bool) -> None:
         _print(checked)
         _print_repair(result)
     if result.damaged_heights:
-        raise _PastKept(Code.ARCHIVE_AT_RISK, _heights_text(result.damaged_heights))
+        heights = _heights_text(result.damaged_heights)
+        message = (
+            f"The versions of {heights} were left as they are. Some are false, but the mirror"
+            " cannot replay them, and the others may be the only copy. It proves none that is"
+            " false."
+        )
+        raise LedgerError(Code.ARCHIVE_AT_RISK, heights, message=message)
     if report.finding_count and not repair:
         raise LedgerError(Code.MIRROR_DAMAGED, plural(report.finding_count, "finding"))
     if report.height is None and not repair:
@@ -186,7 +159,14 @@ def _repair(database: Database, writer: Writer, report: Report, connection: Conn
         raise LedgerError(Code.ARCHIVE_AT_RISK, f"the node has pruned block {oldest}")
     if needs_replay and not _node_has(1, connection):
         detail = "its node joined by a snapshot, or has pruned the first blocks"
-        raise _PastAtRisk(Code.ARCHIVE_AT_RISK, detail)
+        raise LedgerError(
+            Code.ARCHIVE_AT_RISK,
+            detail,
+            message="Nothing was repaired. An emptied mirror would get its transactions back, but"
+            f" could no longer prove earlier states: {detail}.",
+            next_step="Restore the database from a backup. Or keep it, and start the mirror on an"
+            " empty one: move its file away, or name another with --database.",
+        )
     writer.clear()
     return _Repair("everything")
 

@@ -22,24 +22,13 @@ _STALLED_SECONDS: Final = 300.0
 """How long to wait for a replay that does not advance."""
 
 
-class _Behind(LedgerError):  # noqa: N818 - named like the errors of the SDK
-    """The mirror's database has yet to get to a height. No node is at fault."""
-
-    def __init__(self, code: Code, detail: str, files: Files) -> None:
-        super().__init__(code, detail)
-        self._folder, self._is_running = files.folder, read_running(files.folder) is not None
-
-    @property
-    def message(self) -> str:
-        """The detail alone: the usual sentences are about a node, or about copying."""
-        return f"This mirror cannot prove that yet: {self.detail}."
-
-    @property
-    def next_step(self) -> str:
-        """The advice. Only a mirror that runs in its folder can be seen from here."""
-        if self._is_running:
-            return "Try again later. The mirror's status says what holds it up."
-        return f"Start the mirror, and then try again: none is running in {self._folder}."
+def _behind(code: Code, detail: str, files: Files) -> LedgerError:
+    """Returns the error for a height that the database has yet to reach. No node is at fault."""
+    advice = f"Start the mirror, and then try again: none is running in {files.folder}."
+    if read_running(files.folder) is not None:
+        advice = "Try again later. The mirror's status says what holds it up."
+    message = f"This mirror cannot prove that yet: {detail}."
+    return LedgerError(code, detail, message=message, next_step=advice)
 
 
 def run_job(
@@ -61,10 +50,10 @@ def run_job(
                     detail = (
                         f"its replay of old blocks is at block {reached:,} of {replay.height:,}"
                     )
-                    raise _Behind(replay.code, detail, files) from None
+                    raise _behind(replay.code, detail, files) from None
                 progress("Waiting for the mirror to replay its old blocks", reached, replay.height)
                 time.sleep(_POLL_SECONDS)
             except LedgerError as error:
                 if error.code is not Code.HEIGHT_NOT_REACHED:
                     raise
-                raise _Behind(error.code, error.detail, files) from None
+                raise _behind(error.code, error.detail, files) from None

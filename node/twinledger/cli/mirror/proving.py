@@ -24,20 +24,12 @@ Answer = Callable[[Question, Ask], Proof]
 _SERVED_KEYS: Final = ("reported/", "desired/", "telemetry/")
 
 
-class _NoMirror(LedgerError):  # noqa: N818 - named like the errors of the SDK
-    """The nodes have pruned a block, and no mirror is at hand."""
-
-    def __init__(self, detail: str, address: str | None) -> None:
-        super().__init__(Code.PRUNED, detail)
-        self._address = address
-
-    @property
-    def next_step(self) -> str:
-        """The advice."""
-        advice = "A member's mirror proves any block. Name yours with --dir or --database"
-        if self._address is None:
-            return f"{advice}, or have this command run where that mirror is (docs/proofs.md)."
-        return f"{advice}, or download the file from it at `{self._address}` (docs/proofs.md)."
+def _no_mirror(detail: str, address: str | None) -> LedgerError:
+    advice = "A member's mirror proves any block. Name yours with --dir or --database"
+    other = "have this command run where that mirror is"
+    if address is not None:
+        other = f"download the file from it at `{address}`"
+    return LedgerError(Code.PRUNED, detail, next_step=f"{advice}, or {other} (docs/proofs.md).")
 
 
 def _address_of(question: Question) -> str | None:
@@ -75,7 +67,7 @@ def prove_at_any_age(
             raise
         if not has_mirror(files):
             address = None if trusted else _address_of(question)  # its files begin at the genesis
-            raise _NoMirror(f"{error.detail}; no mirror is in {files.folder}", address) from None
+            raise _no_mirror(f"{error.detail}; no mirror is in {files.folder}", address) from None
     try:
         return _from_mirror(request, trusted, connection, files)
     except ModuleNotFoundError as error:

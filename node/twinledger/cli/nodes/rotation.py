@@ -5,12 +5,12 @@ from typing import TYPE_CHECKING
 
 import click
 
+from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE, valid_days_option
 from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.cli.shell.passphrases import ask_passphrase
-from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.credentials.certificates import fingerprint
 from twinledger.credentials.node_keys import LOG, WITNESS
 
@@ -58,7 +58,7 @@ def rotate_key(
     --witness and --log, alone or together, change those keys instead of the certificate. The node
     hands over its work and reopens its folder with them; the old keys are never valid again.
     """
-    refuse_if_asking("it changes the keys in the node's folder")
+    refuse_to_ask("it changes the keys in the node's folder")
     if drop_old and renew:
         raise click.UsageError("--renew changes no key, so there is none to drop")
     if (witness or log) and (drop_old or renew):

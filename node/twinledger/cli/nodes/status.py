@@ -75,7 +75,7 @@ def status(
 def _last_exit(config: Path) -> dict[str, Any] | None:
     """Returns how the node stopped, with the commands that mend it; raises DATA_MISSING."""
     from twinledger.node.configuration import load
-    from twinledger.node.remedies import NodeStopped, commands_to_mend
+    from twinledger.node.remedies import commands_to_mend
     from twinledger.storage.folder.data_folder import DataFolder
 
     settings = load(config)
@@ -85,7 +85,7 @@ def _last_exit(config: Path) -> dict[str, Any] | None:
         DataFolder.require_data(node.data_dir)
     except LedgerError as missing:
         advice = missing.next_step + commands_for(missing.code, needs_replacement=True)
-        raise NodeStopped(missing.code, missing.message, advice) from None
+        raise LedgerError(missing.code, missing.detail, next_step=advice) from None
     last = DataFolder.last_exit(node.data_dir)
     if last is None:
         return None

@@ -14,6 +14,7 @@ from twinledger.cli.rules.checking import (
 )
 from twinledger.cli.rules.reading import print_text_and_needs, scope_text, twin_option
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.asking.options import ask, asking_terms, submit
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.dry_runs import dry_run_option
 from twinledger.cli.shell.examples import exampled_command
@@ -35,6 +36,7 @@ from twinledger.client import (
 )
 from twinledger.client.connection.warning import warn
 from twinledger.client.plans.consequences.terms import commitments
+from twinledger.client.rules import rule_addition
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.rules.printing import print_rule
@@ -70,11 +72,13 @@ def add(
     """
 
     async def work(ledger: Ledger) -> tuple[AddedRule, str, list[str]]:
+        if asking_terms():
+            await ask(ledger, await rule_addition(ledger.rules, file, offer_to, accept=accept))
         outcome = await ledger.rules.add(file, offer_to=offer_to, accept=accept, dry_run=dry_run)
         definition = outcome.checked.definition
-        if outcome.accepted:
-            return outcome, "", await _idle_warnings(ledger, outcome.id, definition)
-        return outcome, await _who_accepts(ledger, outcome, _member(connection)), []
+        idle = await _idle_warnings(ledger, outcome.id, definition) if outcome.accepted else []
+        who = "" if outcome.accepted else await _who_accepts(ledger, outcome, _member(connection))
+        return outcome, who, idle
 
     try:
         outcome, advice, warnings = connection.run_up_to_date(work)
@@ -264,7 +268,7 @@ def disable(
 async def _submit(ledger: Ledger, operation: Operation, dry_run: bool) -> TransactionReceipt | None:
     """Submits an operation, or only raises the error that it would get."""
     if not dry_run:
-        return await ledger.submit(operation)
+        return await submit(ledger, operation)
     await ledger.simulate(operation)
     return None
 

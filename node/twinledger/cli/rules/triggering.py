@@ -3,6 +3,7 @@
 import click
 
 from twinledger.cli.rules.reading import twin_option
+from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_json, print_sentence, wants_json, warnings_json
@@ -23,6 +24,7 @@ def trigger(name: str, twin_id: str, connection: Connection) -> None:
     A rule is due when its time has come, or while it has not reached each related twin. In that
     case this goes on until none is left. Mirrors do both by themselves. It needs protocol 2.
     """
+    refuse_to_ask("a trigger needs nobody's approval")
     is_quiet = wants_json()
 
     def report(progress: FanOutProgress) -> None:

@@ -19,7 +19,7 @@ from twinledger.cli.shell.advice import (
     next_command,
     remember_identity,
 )
-from twinledger.cli.shell.asking.options import ask_options, pointing_to_ask
+from twinledger.cli.shell.asking.options import ask_options, pointing_to_ask, submit
 from twinledger.cli.shell.options import DIRECTORY, FILE, SECONDS, Command
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.cli.shell.sending import Sending
@@ -66,18 +66,6 @@ _ABSENT: Final = frozenset(
 )
 
 Result = TypeVar("Result")
-
-
-class _AbsentFromOldState(LedgerError):  # noqa: N818 - named like the errors of the SDK
-    """A record is not in the newest certified state, which is old."""
-
-    @property
-    def next_step(self) -> str:
-        """The advice: the usual one, to create the record, may be wrong."""
-        return (
-            "It may be newer than what can be proven, so do not make it again. Ask with"
-            " --unverified for a node's word, or when enough members sign again."
-        )
 
 
 @frozen
@@ -158,9 +146,8 @@ class Connection:
                 timeout_seconds=self.timeout_seconds,
                 verify=self.verify,
             ) as ledger:
-                sending.attach(ledger)
                 try:
-                    return await sending.run(work(ledger))
+                    return await sending.run(work(sending.attach(ledger)))
                 except OutcomeUnknown as error:
                     if leaderless := await _without_leader(ledger):
                         # The write itself reports only a timeout; the missing leader is the cause.
@@ -194,7 +181,11 @@ class Connection:
         """Returns an error with the advice that only the command line can give; else itself."""
         is_absent = error.code in _ABSENT and not isinstance(error, Rejected)
         if is_absent and ledger.uncertified_height:
-            return _AbsentFromOldState(error.code, error.detail)
+            advice = (  # the usual one, to create the record, may be wrong
+                "It may be newer than what can be proven, so do not make it again. Ask with"
+                " --unverified for a node's word, or when enough members sign again."
+            )
+            return LedgerError(error.code, error.detail, next_step=advice)
         if error.code is not Code.NOT_AGREED:
             return await pointing_to_ask(ledger, error)
         own = ["--node", node] if (node := self._own_node()) else []
@@ -204,7 +195,7 @@ class Connection:
 
     def submit(self, operation: Operation) -> TransactionReceipt:
         """Submits a transaction of one operation, and returns its receipt."""
-        return self.run(lambda ledger: ledger.submit(operation))
+        return self.run(lambda ledger: submit(ledger, operation))
 
     def collect(self, listing: Callable[[Ledger], AsyncIterable[Result]]) -> list[Result]:
         """Returns all entries of a listing."""

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 import click
 
+from twinledger.cli.shell.asking.options import submit
 from twinledger.cli.shell.output import (
     print_json,
     print_sentence,
@@ -30,7 +31,7 @@ async def submit_or_simulate(
     """Submits a transaction or, in a dry run, asks what it would do."""
     if dry_run:
         return await ledger.simulate(*changes)
-    return await ledger.submit(*changes)
+    return await submit(ledger, *changes)
 
 
 def print_result(

@@ -7,26 +7,34 @@ transactions that the SDK builds by itself, and no command can forget to pass th
 import asyncio
 from collections.abc import Awaitable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 from weakref import WeakKeyDictionary
 
 import click
 
 from twinledger.cli.shell.advice import next_command
+from twinledger.cli.shell.asking.options import asking_terms
 from twinledger.cli.shell.interrupts import Interrupts
 from twinledger.client import (
     Identity,
     Ledger,
+    Operation,
     OutcomeUnknown,
     SignedTransaction,
+    TransactionStatus,
 )
 from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.client.ledger import sender_of, session_of, with_sender
+from twinledger.client.sending.asking import not_approvable
+from twinledger.client.sending.sender import Sender
+from twinledger.client.sending.signing import Draft
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.proofs.wording.phrases import plural
 
 Result = TypeVar("Result")
 
 _WAITING: Final = "Waiting for the outcome of what is in flight. Ctrl-C again stops at once."
+_OF_ASKING: Final = ("ask_approval", "recount_samples")
 _attached: Final["WeakKeyDictionary[Ledger, Sending]"] = WeakKeyDictionary()
 
 
@@ -58,25 +66,20 @@ class Sending:
         """Returns the one that a command's client is attached to."""
         return _attached[ledger]
 
-    def attach(self, ledger: Ledger) -> None:
-        """Makes the client send through this; all its parts share one sender."""
-        sender = ledger._sender  # noqa: SLF001 - not part of the public SDK
-        sender.co_signers, sender.around_submit = self.co_signers, self._submitting
-        _attached[ledger] = self
+    def attach(self, ledger: Ledger) -> Ledger:
+        """Returns a client that sends through this."""
+        attached = with_sender(ledger, _CommandSender(ledger, self))
+        _attached[attached] = self
+        return attached
 
     @staticmethod
-    @contextmanager
-    def alone(ledger: Ledger) -> Iterator[None]:
+    def alone(ledger: Ledger) -> Ledger:
         """Leaves out the further signers, whose signatures only an admin may simulate."""
-        sender = ledger._sender  # noqa: SLF001
-        co_signers, sender.co_signers = sender.co_signers, ()
-        try:
-            yield
-        finally:
-            sender.co_signers = co_signers
+        return Sending(()).attach(ledger)
 
     @contextmanager
-    def _submitting(self, transaction: SignedTransaction) -> Iterator[None]:
+    def submitting(self, transaction: SignedTransaction) -> Iterator[None]:
+        """Keeps account of a transaction while a block submits it."""
         with self.in_flight():
             is_new = not transaction.deliveries.open
             if is_new:
@@ -139,3 +142,21 @@ class Sending:
             status = next_command(Step.ASK_OUTCOME, transaction_id=each.hex())
             text = "A transaction may yet take effect. Before you repeat anything, look it up"
             click.echo(f"{text}: {status}", err=True)
+
+
+class _CommandSender(Sender):
+    def __init__(self, ledger: Ledger, sending: Sending) -> None:
+        super().__init__(session_of(ledger), sending.co_signers, sender_of(ledger))
+        self._sending = sending
+        self._only_asks = asking_terms() is not None
+
+    def draft(self, operations: Sequence[Operation], *terms: Any, **named: Any) -> Draft:
+        if self._only_asks and not all(it.WhichOneof("kind") in _OF_ASKING for it in operations):
+            raise not_approvable("it signs or sends transactions of its own")
+        return super().draft(operations, *terms, **named)
+
+    async def submit(
+        self, transaction: SignedTransaction, *terms: Any, **named: Any
+    ) -> TransactionStatus:
+        with self._sending.submitting(transaction):
+            return await super().submit(transaction, *terms, **named)

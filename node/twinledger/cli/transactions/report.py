@@ -21,11 +21,7 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.cli.shell.rendering import read_warnings
 from twinledger.cli.transactions.lines import Line
-from twinledger.client import (
-    LedgerError,
-    OutcomeUnknown,
-    TransactionResult,
-)
+from twinledger.client import LedgerError, OutcomeUnknown, TransactionResult
 from twinledger.client.sending.transactions import SignedTransaction
 
 
@@ -124,13 +120,9 @@ class Report:
         self._sent, self._last_line = self._sent + 1, line.number
         self._progress.update(self._task, total=self._sent)
 
-    def line_at(self, position: int) -> Line:
-        """Returns a line that is in flight."""
-        return self._in_flight[position][0]
-
     def add_sent_again(self, position: int, transaction: SignedTransaction) -> None:
-        """Records that a rejected line is passed to the SDK in another form."""
-        self._in_flight[position] = self.line_at(position), transaction
+        """Records that a line is sent in another form."""
+        self._in_flight[position] = self._in_flight[position][0], transaction
 
     def add_outcome(self, outcome: TransactionResult) -> None:
         """Counts and prints the outcome of one transaction."""

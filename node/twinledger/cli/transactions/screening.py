@@ -10,11 +10,11 @@ from typing import Final
 from twinledger.cli.transactions.lines import errors_in_line, groups_of
 from twinledger.client import Code, Ledger, LedgerError, Operation
 from twinledger.client.content.private_paths import TWINS_MAX, overlap
-from twinledger.client.ledger import WINDOW, history_guard_of, session_of
+from twinledger.client.ledger import WINDOW, planner_of, sender_of, session_of
 from twinledger.client.plans.rehearsing.history_guard import has_acceptance, old_series, stop
 from twinledger.client.plans.rehearsing.rehearsal import Rehearsal
 from twinledger.client.sending.consent import OLD_US, current_consent
-from twinledger.client.sending.disclosure import SERIES, Disclosure, PlainValues, TwinPath
+from twinledger.client.sending.disclosure import SERIES, PlainValues, TwinPath
 from twinledger.client.sending.guards import check_operations
 from twinledger.ledger import names
 from twinledger.ledger.limits import Limits
@@ -101,7 +101,7 @@ class Screening:
         if is_checked and not self._is_begun:
             self._is_begun, self._rehearsal = (
                 True,
-                await history_guard_of(self._ledger).begin(accepts_rules=self._accepts_rules),
+                await planner_of(self._ledger).history.begin(accepts_rules=self._accepts_rules),
             )
         if self._rehearsal is not None:
             while self._unrehearsed:
@@ -110,7 +110,7 @@ class Screening:
                 stop(self._rehearsal.firings(), dry_run=self._is_dry_run)
 
     async def _rehearse_file(self, file: io.BufferedIOBase) -> None:
-        if rehearsal := await history_guard_of(self._ledger).begin(
+        if rehearsal := await planner_of(self._ledger).history.begin(
             accepts_rules=self._accepts_rules
         ):
             async for group in groups_of(file, _GROUP):
@@ -127,11 +127,7 @@ class Screening:
         """
         start, limits = file.tell(), session_of(self._ledger).limits
         links, self._is_whole_file = _Links(limits), True
-        disclosure, series, has_history = (
-            Disclosure(session_of(self._ledger)),
-            set[TwinPath](),
-            False,
-        )
+        disclosure, series, has_history = sender_of(self._ledger).disclosure, set[TwinPath](), False
         try:
             async for group in groups_of(file, _GROUP):
                 await self.look_up(line.operations for line in group)

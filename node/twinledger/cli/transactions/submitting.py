@@ -2,20 +2,13 @@
 
 import io
 from collections.abc import AsyncIterator, Sequence
-from contextlib import suppress
-from dataclasses import replace
 from pathlib import Path
 
 import click
 
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection, Target
-from twinledger.cli.shell.output import (
-    print_json,
-    print_warnings,
-    wants_json,
-    warnings_json,
-)
+from twinledger.cli.shell.output import print_json, print_warnings, wants_json, warnings_json
 from twinledger.cli.shell.proving import print_proof, save_proof
 from twinledger.cli.shell.rendering import read_warnings
 from twinledger.cli.shell.sending import Sending
@@ -23,21 +16,24 @@ from twinledger.cli.transactions.lines import Line, groups_of, only_transaction
 from twinledger.cli.transactions.report import Report
 from twinledger.cli.transactions.screening import Screening
 from twinledger.client import (
+    Code,
     Identity,
     Ledger,
     LedgerError,
     Operation,
     Proof,
-    Rejected,
     Stage,
     TransactionReceipt,
-    TransactionResult,
+    TransactionStatus,
     Wait,
     proofs,
 )
+from twinledger.client.connection.failures import NoEffect
 from twinledger.client.connection.ledger_time import LedgerTime
+from twinledger.client.delivery.pipeline import Pipeline, results_of
 from twinledger.client.ledger import writer_of
 from twinledger.client.sending.guards import check_operations
+from twinledger.client.sending.sender import receipt_of
 from twinledger.client.sending.signing import sign_transaction
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.ledger.catalogue.steps import Step
@@ -65,44 +61,28 @@ async def submit_lines(
     if check_first:
         await screening.check_file(file)
 
+    class Reported(Pipeline):
+        def sign_again(self, position: int, operations: Sequence[Operation]) -> SignedTransaction:
+            if sending.interrupted.is_set():
+                raise NoEffect(Code.EXPIRED, "it needed another form, which was not sent any more")
+            report.add_sent_again(position, transaction := super().sign_again(position, operations))
+            return transaction
+
+    pipeline = Reported(writer_of(ledger), window=window, wait=wait, timeout_seconds=None)
+
     async def transactions() -> AsyncIterator[SignedTransaction]:
         groups = _screened(file, screening, report, window)
         while (group := await sending.unless_interrupted(anext(groups, None))) is not None:
-            signed = ledger.sign_many([line.operations for line in group])
+            signed = await pipeline.signed([pipeline.draft(line.operations) for line in group])
             for line, transaction in zip(group, signed, strict=True):
                 report.add_sent(line, transaction)
                 yield transaction
 
     with sending.in_flight():
-        async for outcome in ledger.submit_many(transactions(), window=window, wait=wait):
-            report.add_outcome(await _amended(ledger, outcome, report, wait))
+        async for outcome in results_of(pipeline, transactions()):
+            report.add_outcome(outcome)
             if report.output_error:
                 sending.interrupted.set()  # send no more, but learn the outcomes of the rest
-
-
-async def _amended(
-    ledger: Ledger, outcome: TransactionResult, report: Report, wait: Wait
-) -> TransactionResult:
-    """Sends a rejected line again if it needs only another form; returns its last outcome."""
-    if not isinstance(rejection := outcome.error, Rejected):
-        return outcome
-    position, interrupted = outcome.position, Sending.of(ledger).interrupted
-
-    async def attempt(sent: Sequence[Operation]) -> None:
-        nonlocal outcome
-        if interrupted.is_set():
-            return
-        report.add_sent_again(position, transaction := ledger.sign(*sent))
-        async for each in ledger.submit_many([transaction], wait=wait):
-            outcome = replace(each, position=position)
-        if isinstance(outcome.error, Rejected):
-            raise outcome.error
-
-    if not interrupted.is_set():
-        with suppress(Rejected):  # it is the outcome's error
-            meant = report.line_at(position).operations
-            await writer_of(ledger).send_again(meant, attempt, None, rejection)
-    return outcome
 
 
 async def _screened(
@@ -149,18 +129,20 @@ def submit_with_receipt(file: io.BufferedIOBase, out: Path, connection: Connecti
     took_effect = list[TransactionReceipt]()
 
     async def work(ledger: Ledger) -> tuple[TransactionReceipt, Proof]:
-        async def attempt(
-            sent: Sequence[Operation],
-        ) -> tuple[SignedTransaction, TransactionReceipt]:
+        async def attempt(sent: Sequence[Operation]) -> tuple[SignedTransaction, TransactionStatus]:
             signed = ledger.sign(*sent)
-            return signed, await ledger.send(signed)
+            return signed, await writer.sender.submit(signed)
 
         await Screening(ledger).check(content)
-        transaction, receipt = await writer_of(ledger).send(content, attempt, None)
+        writer = writer_of(ledger)
+        transaction, status = await writer.send(
+            await writer.planner.plan(content, None), attempt, None
+        )
+        receipt = await writer.warn_after(receipt_of(status))
         took_effect.append(receipt)
         try:
             # This sends the same bytes again, so from here on only the proof can fail.
-            receipt = await ledger.send(transaction, certified=True)
+            receipt = receipt_of(await writer.relay(transaction, Wait.CERTIFIED, None))
             return receipt, await ledger.prove(proofs.transaction(receipt.transaction_id))
         except LedgerError as error:
             detail = _with_effect_note(error.detail, receipt, proof_file=out)

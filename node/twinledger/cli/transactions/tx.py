@@ -8,6 +8,7 @@ from pathlib import Path
 import click
 
 from twinledger.cli.shell.arguments import hex_bytes
+from twinledger.cli.shell.asking.options import ask, asking_terms
 from twinledger.cli.shell.connection import (
     Connection,
     Target,
@@ -26,14 +27,9 @@ from twinledger.cli.shell.rendering import event_lines, outcome_text
 from twinledger.cli.transactions.dry_run import simulate_lines
 from twinledger.cli.transactions.lines import only_transaction
 from twinledger.cli.transactions.report import Report
-from twinledger.cli.transactions.submitting import (
-    sign_line,
-    submit_lines,
-    submit_with_receipt,
-)
+from twinledger.cli.transactions.submitting import sign_line, submit_lines, submit_with_receipt
 from twinledger.client import Identity, Wait, proofs
 from twinledger.client.ledger import WINDOW
-from twinledger.client.sending.asking import asking_terms
 from twinledger.client.sending.consent import consenting
 from twinledger.v1 import transaction_pb2
 
@@ -106,7 +102,7 @@ def submit(
         if receipt is not None:
             raise click.UsageError("an approval has its own proof: leave out --receipt")
         content = only_transaction(file, "--ask")
-        connection.run(lambda ledger: ledger.submit(*content))
+        connection.run(lambda ledger: ask(ledger, content))
     check_first = file.seekable() and file is not getattr(sys.stdin, "buffer", None)
     if dry_run:
         if receipt is not None:

@@ -1,6 +1,6 @@
 """`twinledger twin correct` and `twin corrections`: changes a sample, and lists such changes."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -9,6 +9,7 @@ from typing import Any
 import click
 
 from twinledger.cli.shell.arguments import escaping, time_of
+from twinledger.cli.shell.asking.options import ask, asking_terms
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.consent import consent_options
@@ -29,6 +30,8 @@ from twinledger.cli.twins.model_values import as_meant, fitted_to_model
 from twinledger.cli.twins.sample_types import fitted_file
 from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
 from twinledger.client import Corrected, Ledger, SampleChange, Samples, Timestamp
+from twinledger.client.correcting.corrector import SeriesCorrector, Wanted
+from twinledger.client.ledger import writer_of
 from twinledger.client.records.receipts import possible_notices, without_notices
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.escapes import escape_path, path_name, twin_name
@@ -90,25 +93,44 @@ def correct(
     typed = {"twin_id": twin_id, "name": series, "sample": value}
 
     async def send(ledger: Ledger, meant: Mapping[str, Any]) -> Corrected:
-        options: dict[str, Any] = {"reason": reason, "dry_run": dry_run}
+        wrong, samples = None, None
         if old is not None:
             as_typed = (
                 old if text else (await fitted_to_model(ledger, {**typed, "sample": old}))["sample"]
             )
-            options["old"] = sample_value(as_typed, as_text=text)
+            wrong = sample_value(as_typed, as_text=text)
         if source is not None:
             copy = await fitted_file(ledger, typed, replace(source, twin=twin_name(twin_id)))
-            options["samples"] = Samples(map(Timestamp, copy.times_us), copy.values)
-        if withdraw:
-            return await ledger.twins.withdraw(twin_id, series, Timestamp(time_us), **options)
-        new = sample_value(meant["sample"], as_text=text and meant == typed)
-        return await ledger.twins.correct(twin_id, series, Timestamp(time_us), new, **options)
+            samples = Samples(map(Timestamp, copy.times_us), copy.values)
+        new = None if withdraw else sample_value(meant["sample"], as_text=text and meant == typed)
+        wanted = Wanted.of(Timestamp(time_us), wrong, new, withdrawn=withdraw)
+        return await correct_series(
+            ledger, twin_id, series, [wanted], reason, samples, dry_run=dry_run
+        )
 
     result = connection.run(lambda ledger: as_meant(ledger, typed, partial(send, ledger)))
     if wants_json():
         print_json({"twin": twin_id, "series": series, **to_json(result), **warnings_json([])})
     else:
         print_corrected(f"{twin_id}'s {series}", result)
+
+
+async def correct_series(
+    ledger: Ledger,
+    twin_id: str,
+    series: str,
+    wanted: Iterable[Wanted],
+    reason: str,
+    copy: Samples | None = None,
+    *,
+    dry_run: bool,
+) -> Corrected:
+    """Corrects samples, or asks for the approval of that. The names are in the ledger's form."""
+    writer = writer_of(ledger)
+    corrector = SeriesCorrector(writer.session, writer, writer.reads, twin_id, series, reason, copy)
+    if asking_terms():
+        await ask(ledger, await corrector.for_approval(wanted))
+    return await corrector.run(wanted, dry_run=dry_run)
 
 
 def print_corrected(subject: str, result: Corrected) -> None:

@@ -8,6 +8,7 @@ from typing import Any
 import click
 
 from twinledger.cli.shell.arguments import escaping, seconds_of, unless_assignment, value_of
+from twinledger.cli.shell.asking.options import ask, asking_terms
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
@@ -83,10 +84,10 @@ def send_command(
 
     async def send(ledger: Ledger, meant: Mapping[str, Any]) -> CommandOutcome | Simulation:
         value = value_of(meant["request"])
-        if dry_run:
+        if dry_run or asking_terms():
             due = ledger.now_us + within * 1_000_000
             operation = operations.send_command(twin_id, name, value, deadline=due, device=device)
-            return await ledger.simulate(operation)
+            return await (ledger.simulate(operation) if dry_run else ask(ledger, [operation]))
         sent = await ledger.twins.command(
             twin_id, name, value, within_seconds=within, device=device, wait=False
         )

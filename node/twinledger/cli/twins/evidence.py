@@ -39,27 +39,21 @@ from twinledger.mirror.typed_names import split_names
 _STEM_LENGTH_MAX = 100
 
 
-class _NoMirror(LedgerError):  # noqa: N818 - named like the errors of the SDK
-    """A mirror's database cannot be read here, but a mirror makes the same file on request."""
-
-    def __init__(self, cause: LedgerError, request: CaseRequest, connection: Connection) -> None:
-        super().__init__(cause.code, cause.detail)
-        self._address, self._identity = _address_of(request), connection.target.identity
-
-    @property
-    def next_step(self) -> str:
-        """The advice. Another identity may read more, and its file would disclose that."""
-        remedy = "Name your member's mirror with --dir or --database"
-        if self.code is Code.MISSING_EXTRA:
-            remedy = "Add that extra if you can read the mirror's database"
-        if platform.is_windows():
-            remedy = "Run this on the machine of your member's mirror"
-        login = f" as {self._identity.name}" if self._identity else ""
-        return (
-            f"{remedy}, or press Download evidence on the twin's page in its explorer. Or log in to"
-            f" it{login}: `{self._address}` says what the file would disclose, and"
-            f" `{self._address}&format=proof` downloads it."
-        )
+def _no_mirror(cause: LedgerError, request: CaseRequest, connection: Connection) -> LedgerError:
+    """Returns an error with the advice to have a mirror make the same file."""
+    address, identity = _address_of(request), connection.target.identity
+    remedy = "Name your member's mirror with --dir or --database"
+    if cause.code is Code.MISSING_EXTRA:
+        remedy = "Add that extra if you can read the mirror's database"
+    if platform.is_windows():
+        remedy = "Run this on the machine of your member's mirror"
+    login = f" as {identity.name}" if identity else ""  # another's file may disclose more
+    advice = (
+        f"{remedy}, or press Download evidence on the twin's page in its explorer. Or log in to"
+        f" it{login}: `{address}` says what the file would disclose, and"
+        f" `{address}&format=proof` downloads it."
+    )
+    return LedgerError(cause.code, cause.detail, next_step=advice)
 
 
 @exampled_command(
@@ -161,7 +155,7 @@ def evidence(
 def _assemble(request: CaseRequest, connection: Connection, files: Files) -> Case:
     if not (has_mirror(files) or connection.target.devnet):
         absent = LedgerError(Code.CONFIG_INVALID, f"no mirror is in {files.folder}")
-        raise _NoMirror(absent, request, connection)
+        raise _no_mirror(absent, request, connection)
     try:  # the other commands of the group work without the mirror's libraries
         from twinledger.cli.mirror.jobs import run_job
         from twinledger.mirror.cases.assembling import assemble
@@ -169,7 +163,7 @@ def _assemble(request: CaseRequest, connection: Connection, files: Files) -> Cas
         missing = missing_extra("mirror", error)
         if not isinstance(missing, LedgerError):
             raise
-        raise _NoMirror(missing, request, connection) from error
+        raise _no_mirror(missing, request, connection) from error
     return run_job(connection, files, partial(assemble, request=request))
 
 

@@ -12,6 +12,7 @@ from typing import Any, Final
 import click
 
 from twinledger.cli.shell.arguments import time_of
+from twinledger.cli.shell.asking.options import ask, asking_terms, refuse_to_ask, submit
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
 from twinledger.cli.shell.consent import consent_options
@@ -35,7 +36,7 @@ from twinledger.cli.shell.sample_files import (
     sample_value,
 )
 from twinledger.cli.shell.table_options import series_options
-from twinledger.cli.twins.corrections import print_corrected
+from twinledger.cli.twins.corrections import correct_series, print_corrected
 from twinledger.cli.twins.file_comparison import compared, conflict_error, recorded_before
 from twinledger.cli.twins.model_values import as_meant, registered_model
 from twinledger.cli.twins.sample_types import check_readable, fitted_file, with_recorded_words
@@ -53,14 +54,14 @@ from twinledger.client import (
     TransactionReceipt,
     operations,
 )
+from twinledger.client.correcting.corrector import Wanted
 from twinledger.client.delivery.dividing import refused_row
 from twinledger.client.delivery.recording import operations_of, pack, readings
-from twinledger.client.ledger import sender_of, session_of
+from twinledger.client.ledger import planner_of, session_of
 from twinledger.client.reading.series.corrected_hours import FormerSamples
 from twinledger.client.reading.twin_rules import in_order_for_rules
 from twinledger.client.records.receipts import possible_notices, without_notices
 from twinledger.client.samples import check_not_ahead
-from twinledger.client.sending.asking import asking_terms, refuse_if_asking
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import escape_path, path_name, twin_name
@@ -181,7 +182,7 @@ def record(
         operation = operations.record(twin_id, {series: samples})
         if dry_run:
             return _Recorded(samples, [], simulation=await ledger.simulate(operation))
-        return _Recorded(samples, [await ledger.submit(operation)])
+        return _Recorded(samples, [await submit(ledger, operation)])
 
     try:
         with spinner(f"Recording {source.name}") if source else nullcontext():
@@ -294,14 +295,14 @@ async def _import(
         ledger, twin_id, series, source, file, sending
     )
     samples = Samples([file.times_us[i] for i in indexes], [file.values[i] for i in indexes])
-    corrected = None
+    corrected, reason = None, sending.correction_reason
     if changes and samples:
-        refuse_if_asking("the file has both new samples and corrections")
-    if samples and (changes or sending.dry_run):
-        await _check_history(ledger, twin_id, series, samples, changes, sending)
+        refuse_to_ask("the file has both new samples and corrections")
+    if samples and (changes or sending.dry_run or asking_terms()):
+        await _check_whole(ledger, twin_id, series, samples, changes, sending)
     if changes:
-        corrected = await ledger.twins.correct_many(
-            twin_id, series, changes, reason=sending.correction_reason, dry_run=sending.dry_run
+        corrected = await correct_series(
+            ledger, twin_id, series, map(Wanted, changes), reason, dry_run=sending.dry_run
         )
     if sending.dry_run and samples:
         first = samples[:1] if sending.one_by_one else samples
@@ -330,7 +331,7 @@ async def _import(
     return _Recorded(samples, receipts, left_out, file, None, corrected)
 
 
-async def _check_history(
+async def _check_whole(
     ledger: Ledger,
     twin_id: str,
     series: str,
@@ -338,13 +339,17 @@ async def _check_history(
     changes: Sequence[SampleChange],
     sending: _Sending,
 ) -> None:
-    """Checks a whole file before its corrections are sent, or a dry run takes its beginning."""
+    """Checks a whole file before a part of it is sent or simulated; with `--ask`, asks for it."""
     session, reason = session_of(ledger), sending.correction_reason
     ordered = await in_order_for_rules(session, twin_id, {series: samples}, None)
     parts = readings(ordered) if sending.one_by_one else [ordered]
     records = [operations_of(it) for each in parts for it in pack({twin_id: each}, session.limits)]
-    first = [[operations.correct_samples(twin_id, series, [each], reason)] for each in changes]
-    await sender_of(ledger).check_history([*first, *records], None, dry_run=sending.dry_run)
+    earlier = [[operations.correct_samples(twin_id, series, [it], reason)] for it in changes]
+    await planner_of(ledger).history.check([*earlier, *records], None, dry_run=sending.dry_run)
+    if len(records) > 1:
+        refuse_to_ask(f"the samples need {len(records):,} transactions")
+    elif asking_terms():
+        await ask(ledger, records[0])
 
 
 async def _simulated(ledger: Ledger, twin_id: str, series: str, samples: Samples) -> Simulation:

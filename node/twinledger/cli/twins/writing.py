@@ -19,16 +19,14 @@ from twinledger.cli.shell.arguments import (
     time_of,
     unless_assignment,
 )
+from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.consent import public_option
 from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_or_simulate
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.failures import error_json
-from twinledger.cli.shell.options import (
-    Command,
-    expected_version_option,
-)
+from twinledger.cli.shell.options import Command, expected_version_option
 from twinledger.cli.shell.output import print_warnings, wants_json
 from twinledger.cli.shell.rendering import fleet_notes, read_warnings
 from twinledger.cli.shell.sending import Sending
@@ -47,7 +45,7 @@ from twinledger.client import (
     TransactionReceipt,
     operations,
 )
-from twinledger.client.sending.asking import refuse_if_asking
+from twinledger.client.ledger import writer_of
 from twinledger.client.sending.consent import consenting
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.escapes import escape_path, escape_twin_id, twin_name
@@ -216,16 +214,16 @@ def _creation(typed: Mapping[str, Any]) -> Operation:
 
 async def _create_private(ledger: Ledger, typed: Mapping[str, Any], dry_run: bool) -> None:
     """Creates an empty twin and then puts its values, since content is staged for a twin."""
-    refuse_if_asking("it would hold a private value")
+    refuse_to_ask("it would hold a private value")
     twin_id, empty = typed["twin_id"], _creation({**typed, **dict.fromkeys(_VALUED, ())})
     await warn_of_digits(ledger, typed)
     if typed["model"].startswith(CHECKED_PREFIX):
         typed = await fitted_to_model(ledger, typed, strict=True)
     # A mistake should leave no empty twin behind.
-    with Sending.alone(ledger):  # a new twin has no sign-off
-        await ledger.simulate(empty)
-        puts = await _stage(ledger, typed, dry_run=True)
-        result: TransactionReceipt | Simulation = await ledger.simulate(empty, *puts)
+    alone = Sending.alone(ledger)  # a new twin has no sign-off
+    await alone.simulate(empty)
+    puts = await _stage(alone, typed, dry_run=True)
+    result: TransactionReceipt | Simulation = await alone.simulate(empty, *puts)
     warnings = []
     if not dry_run:
         await ledger.submit(empty)
@@ -354,6 +352,7 @@ async def _staged(
 async def _stage(
     ledger: Ledger, typed: Mapping[str, Any], expected_version: int | None = None, *, dry_run: bool
 ) -> list[Operation]:
+    refuse_to_ask("it would hold a private value or a file")
     return await ledger.content.stage(
         typed["twin_id"],
         assignments(typed["values"]),
@@ -452,17 +451,17 @@ def migrate(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
         await public_page.warn_if_page_ends(
             ledger, connection.target, typed["twin_id"], model=typed["model"]
         )
-        return await ledger.twins.migrate(
+        update = operations.update_twin(
             typed["twin_id"],
-            typed["model"],
             [operations.delete_property(path, Section.DESIRED) for path in typed["delete_desired"]],
             set=assignments(meant["values"]),
             delete=typed["delete"],
             desired=assignments(meant["desired"]),
-            unrelate=typed["unrelate"],
-            public=typed["public"],
-            dry_run=dry_run,
         )
+        writer = writer_of(ledger)
+        migration = migrating.Migration.of(writer, update, typed["model"], typed["unrelate"], None)
+        with consenting(typed["public"]):
+            return await migration.run(lambda it: submit_or_simulate(ledger, it, dry_run=dry_run))
 
     try:
         print_result(connection.run(send), [])

@@ -7,6 +7,7 @@ from typing import Final
 from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Count, FiniteSeconds, Seconds
 from twinledger.client import operations
+from twinledger.client.approvals.adapter import asking
 from twinledger.client.approvals.asker import Asker
 from twinledger.client.approvals.kept_policy import kept_policy_warnings
 from twinledger.client.approvals.reading import ApprovalReads
@@ -18,26 +19,23 @@ from twinledger.client.correcting.recounting import RECOUNT_NEEDED, Recounting
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.needed_parties import check_revocation, settled
 from twinledger.client.plans.consequences.terms import sale_warning
+from twinledger.client.plans.plan import Plan, plan_or_operations
+from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.verified_reads import Reads, VerifiedReads
 from twinledger.client.records.approvals import (
+    EXPIRES_SECONDS,
     SIGNATURES_MISSING,
     AnsweredApproval,
     Approval,
     ApprovalPreview,
     AskedApproval,
+    AskingTerms,
 )
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.sending.asking import (
-    EXPIRES_SECONDS,
-    Asked,
-    AskingTerms,
-    asking,
-    nothing_to_ask,
-    refuse_if_asking,
-)
+from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.consent import consenting
-from twinledger.client.sending.sender import Sender
+from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import member_of
 from twinledger.ledger.receipt import EventKind
@@ -56,10 +54,9 @@ _NOT_SENT: Final = "Your answer was not sent"
 class Approvals:
     """A ledger's approvals, as `ledger.approvals`. They need protocol 2."""
 
-    def __init__(self, session: Session, sender: Sender, reads: Reads, asker: Asker) -> None:
+    def __init__(self, session: Session, writer: Writer, reads: Reads) -> None:
         self._session = session
-        self._sender = sender
-        self._asker = asker
+        self._writer = writer
         self._series_reads = reads
         light = reads.light if isinstance(reads, VerifiedReads) else None
         self._reads = ApprovalReads(session, light)
@@ -67,7 +64,7 @@ class Approvals:
 
     async def ask(
         self,
-        *operations: Operation,
+        *operations: Operation | Plan,
         reason: str,
         approvers: Sequence[str] = (),
         expires_seconds: FiniteSeconds = EXPIRES_SECONDS,
@@ -79,7 +76,7 @@ class Approvals:
         """Puts operations up for approval, if they could succeed. It never executes them.
 
         Args:
-            operations: The operations. Recounts of samples are sent as they are, before it.
+            operations: The operations, or one `Plan`. Recounts of samples are sent before it.
             reason: Why, for the approvers.
             approvers: Subjects such as `member:recycler`, who must all approve. By default, the
                 parties whose signatures the operations need.
@@ -97,7 +94,7 @@ class Approvals:
         terms = AskingTerms(reason, tuple(approvers), expires_seconds, dry_run, timeout_seconds)
         refuse_if_asking("it is about an approval itself")
         with consenting(public, allow_commands):
-            return await self._asker.ask(operations, terms)
+            return await Asker(self._writer, terms).ask(plan_or_operations(operations))
 
     async def ask_for(
         self,
@@ -118,12 +115,9 @@ class Approvals:
                 authors, or a private value or file.
         """
         terms = AskingTerms(reason, tuple(approvers), expires_seconds, dry_run, timeout_seconds)
-        try:
-            with asking(terms):
-                await call()
-        except Asked as asked:
-            return asked.approval
-        raise nothing_to_ask()
+        with asking(terms) as asked:
+            await call()
+        return asked[0]
 
     async def get(self, number: Count, *, timeout_seconds: Seconds | None = None) -> Approval:
         """Returns an approval that this identity asked for or answered, or may read all of.
@@ -173,7 +167,7 @@ class Approvals:
         _require_open(approval, approval_hash)
         _require_executable(approval, preview)
         warn(await kept_policy_warnings(self._session, approval.operations))
-        member = member_of(self._sender.signer().identity)
+        member = member_of(self._writer.sender.signer().identity)
         sales = (each.transfer_twin for each in approval.operations if each.transfer_twin.rules)
         warn(sale_warning(it.twin_id, member, it.rules) for it in sales if it.new_owner == member)
         recount = partial(recountings_for, self._session, self._series_reads, approval.operations)
@@ -182,17 +176,16 @@ class Approvals:
         revoked = {each.revoke_identity.identity for each in approval.operations} - {""}
         if not force:
             await check_revocation(self._session, revoked, timeout_seconds)
-        if lookout := self._sender.rule_warnings:
-            with settled(revoked):
-                asker = member_of(approval.asked.identity)
-                warn(await lookout.before(approval.operations, asker, timeout_seconds))
+        with settled(revoked):
+            asker, planner = member_of(approval.asked.identity), self._writer.planner
+            warn(await planner.consequences(approval.operations, timeout_seconds, asker))
         operation = operations.approve(number, approval.hash)
         trial = await self._try(operation, timeout_seconds)
         if dry_run and recountings:
             trial = await self._try_recounted(recountings, operation, timeout_seconds)
         if dry_run:
             return await self._answered(approval, trial, dry_run=True)
-        commit = partial(self._sender.commit_all, timeout_seconds=timeout_seconds)
+        commit = partial(self._writer.commit_all, seconds=timeout_seconds)
         if not recountings:
             receipt = await commit([operation])
             recountings = await recount() if lacks_recount(receipt) else []
@@ -200,7 +193,7 @@ class Approvals:
             receipt = await approve_with(recountings, operation, commit)
         answered = await self._answered(approval, receipt)
         if preview.simulation is None and not answered.executed:
-            warn([_UNCHECKED], may_raise=False)
+            warn([Finding("NOT_CHECKED", _UNCHECKED, Weight.NOTE)], may_raise=False)
         return answered
 
     async def _try_recounted(
@@ -210,7 +203,7 @@ class Approvals:
         first, *more = await recountings[0].transactions([answer])
         if more or recountings[1:]:
             return None
-        return (await self._sender.simulate_once(first, seconds)).receipt
+        return (await self._writer.simulate_as_is(first, seconds)).receipt
 
     async def decline(
         self, number: Count, reason: str = "", *, timeout_seconds: Seconds | None = None
@@ -235,21 +228,28 @@ class Approvals:
     async def _refuse(
         self, number: int, reason: str, seconds: float | None, *, withdraws: bool
     ) -> AnsweredApproval:
-        """Sends the one operation behind both, unless it would do the other."""
+        approval, operation = await self._refusal(number, reason, seconds, withdraws=withdraws)
+        return await self._answered(approval, await self._writer.commit(operation, seconds))
+
+    async def _refusal(
+        self, number: int, reason: str, seconds: float | None, *, withdraws: bool
+    ) -> tuple[Approval, Operation]:
+        """Returns the one operation behind both, unless it would do the other."""
         approval = await self.get(number, timeout_seconds=seconds)
         _require_open(approval, approval.hash)
         operation = operations.decline(number, approval.hash, reason)
         trial = await self._try(operation, seconds)
         if trial and (trial.events[0].kind is EventKind.APPROVAL_WITHDRAWN) != withdraws:
             own, other = ("decline", "withdraw") if withdraws else ("withdraw", "decline")
-            detail = f"{self._sender.signer().identity} can {own} approval {number}, not {other} it"
+            name = self._writer.sender.signer().identity
+            detail = f"{name} can {own} approval {number}, not {other} it"
             raise LedgerError(Code.BAD_REQUEST, f"{detail}. {_NOT_SENT}")
-        return await self._answered(approval, await self._sender.commit(operation, seconds))
+        return approval, operation
 
     async def _try(self, answer: Operation, seconds: float | None) -> TransactionReceipt | None:
         """Returns the receipt that an answer would get; None if this identity may not know it."""
         try:
-            return (await self._sender.simulate_once([answer], seconds)).receipt
+            return (await self._writer.simulate_as_is([answer], seconds)).receipt
         except LedgerError as error:
             # To a simulation hidden twins are absent, which looks like a change of the ground.
             if error.code in (Code.APPROVAL_OUTDATED, Code.ACCESS_DENIED):
@@ -272,6 +272,11 @@ class Approvals:
         for run in receipt.approvals if receipt else ():
             code, detail = run.code or None, run.detail or None
         return AnsweredApproval(approval, status, tuple(waits_for), code, detail, receipt)
+
+
+async def declining(approvals: Approvals, number: int, reason: str) -> Operation:
+    """Returns the operation of `Approvals.decline`, after the same checks."""
+    return (await approvals._refusal(number, reason, None, withdraws=False))[1]  # noqa: SLF001
 
 
 def _require_open(approval: Approval, approval_hash: bytes) -> None:

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Final
 
 from twinledger.client import operations
 from twinledger.client.connection.attempts import Deadline
@@ -12,17 +12,27 @@ from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.content.contents import Contents
+from twinledger.client.content.opening import Opener
 from twinledger.client.content.private_paths import overlap
 from twinledger.client.operations import Operation
+from twinledger.client.plans.objects import changed_twin, expected_versions
+from twinledger.client.plans.plan import Plan
+from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.single_node import read_consortium
-from twinledger.client.records.approvals import SIGNATURES_MISSING, ApprovalPreview, AskedApproval
+from twinledger.client.records.approvals import (
+    SIGNATURES_MISSING,
+    ApprovalPreview,
+    AskedApproval,
+    AskingTerms,
+)
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.sending.asking import AskingTerms, asking
+from twinledger.client.sending.asking import not_approvable
+from twinledger.client.sending.consent import consenting
 from twinledger.client.sending.disclosure import PlainValues
-from twinledger.client.sending.guards import check_operations
 from twinledger.client.sending.packing import Cost, Room
-from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import request
+from twinledger.credentials.identity import Identity
+from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import SECOND_US
 from twinledger.ledger.untrusted import printable
@@ -37,14 +47,6 @@ _ONLY_ADMINS: Final = (
     "Only an admin of {} can approve this sale, and a mirror's inbox usually signs for none. A"
     " delegate can approve it only if you ask after that delegate was admitted."
 )
-
-
-class _Checked(NamedTuple):
-    """Operations in the form that the ledger needs, with a node's preview of them."""
-
-    operations: Sequence[Operation]
-    answer: pb.PreviewApprovalResponse
-    preview: ApprovalPreview
 
 
 async def require_protocol_2(
@@ -67,59 +69,69 @@ def buyers_by_admin(changes: Sequence[Operation], parties: Collection[str]) -> l
 
 
 class Asker:
-    """Asks for the approvals of one client."""
+    """Asks for one approval."""
 
-    def __init__(self, session: Session, sender: Sender, contents: Contents) -> None:
-        self._session = session
-        self._sender = sender
-        self._contents = contents
+    def __init__(self, writer: Writer, terms: AskingTerms) -> None:
+        self._session = writer.session
+        self._writer = writer
+        self._sender = writer.sender
+        self._terms = terms
 
-    async def ask(self, changes: Sequence[Operation], terms: AskingTerms) -> AskedApproval:
+    async def ask(
+        self, what: Plan | Sequence[Operation], authors: Sequence[Identity] = ()
+    ) -> AskedApproval:
         """See `Approvals.ask`."""
-        with asking(None):
-            return await self._ask(changes, terms)
+        seconds = self._terms.timeout_seconds
+        if self._writer.co_authors(what.authors if isinstance(what, Plan) else authors):
+            raise not_approvable("only the asker signs it, so it takes no other authors")
+        with consenting(isinstance(what, Plan) and what.public):
+            transaction, preview = await self.transaction(what)
+            number, receipt, time_us = None, None, self._session.time.now_us
+            if self._terms.dry_run:
+                with suppress_codes(
+                    Code.ACCESS_DENIED
+                ):  # unlike asking, it needs the right to read
+                    await self._sender.simulate(transaction[-1:], seconds)
+            else:
+                receipt = await self._writer.submit(Plan(tuple(transaction)), seconds)
+                number, time_us = _number(receipt), receipt.block_time_us
+        asked = transaction[-1].ask_approval
+        terms = tuple(asked.parties), asked.required, time_us + asked.lifetime_us
+        return AskedApproval(number, tuple(asked.operations), *terms, preview, receipt)
 
-    async def _ask(self, changes: Sequence[Operation], terms: AskingTerms) -> AskedApproval:
-        sender, seconds = self._sender, terms.timeout_seconds
-        recounts, waiting = _split(changes)
+    async def transaction(
+        self, what: Plan | Sequence[Operation]
+    ) -> tuple[list[Operation], ApprovalPreview]:
+        """Returns the transaction that asks. Recounts that do not fit it are sent first."""
+        terms, seconds = self._terms, self._terms.timeout_seconds
+        recounts, waiting = _split(what.operations if isinstance(what, Plan) else what)
         lifetime_us = round(min(terms.expires_seconds * SECOND_US, LIFETIME_US_MAX + 1))
         build = partial(operations.ask_approval, reason=terms.reason, lifetime_us=lifetime_us)
-        check_operations(waiting, self._session.time.now_us)
-        draft = build(waiting, terms.approvers or [f"identity:{sender.signer().identity}"])
+        draft = build(waiting, terms.approvers or [f"identity:{self._sender.signer().identity}"])
         read_operation(draft, self._session.limits)
         await require_protocol_2(self._session, seconds)
         await self._refuse_private(waiting, seconds)
-        await sender.check_history([waiting], seconds, dry_run=terms.dry_run)
+        if not isinstance(plan := what, Plan):
+            plan = await self._writer.planner.plan(
+                waiting, seconds, dry_run=True, is_thorough=True, refuses_misfits=False
+            )
+        if not terms.dry_run:
+            plan.check()
+        waiting = _split(plan.operations)[1]
         *earlier, last = self._transactions(recounts, draft)
         recounts = last[:-1]
         # The recounts of a dense hour do not fit one preview, so the check must wait for them.
-        checked = await self._check([*recounts, *waiting], terms, is_whole=not earlier)
+        answer = await self._check([*recounts, *waiting], is_whole=not earlier)
+        warn(plan.findings)
         if earlier and not terms.dry_run:
             for each in earlier:
-                await sender.commit_all(each, seconds)
-            checked = await self._check([*recounts, *waiting], terms, is_whole=True)
-        waiting, answer = _split(checked.operations)[1], checked.answer
-        await sender.warn_before(waiting, (), seconds)
-        warn(map(printable, _warnings(waiting, checked)))
-        buyers = [] if terms.approvers else buyers_by_admin(waiting, answer.parties)
-        warn(printable(_ONLY_ADMINS.format(each)) for each in buyers)
-        transaction = [*recounts, build(waiting, answer.parties, required=answer.required)]
-        number, receipt, time_us = None, None, self._session.time.now_us
-        if not terms.dry_run:
-            receipt = await sender.commit_all(transaction, seconds)
-            number, time_us = _number(receipt), receipt.block_time_us
-        else:
-            with suppress_codes(Code.ACCESS_DENIED):  # asking needs no right to read, but this does
-                await sender.simulate_once(transaction[-1:], seconds)
-        return AskedApproval(
-            number,
-            tuple(waiting),
-            tuple(answer.parties),
-            answer.required,
-            time_us + lifetime_us,
-            checked.preview,
-            receipt,
-        )
+                await self._sender.commit(each, seconds)
+            answer = await self._check([*recounts, *waiting], is_whole=True)
+        warn(_warnings(waiting, answer))
+        for buyer in [] if terms.approvers else buyers_by_admin(waiting, answer.parties):
+            warn([Finding("APPROVAL_NEEDS_ADMIN", _ONLY_ADMINS.format(buyer), member=buyer)])
+        asking = build(waiting, answer.parties, required=answer.required)
+        return [*recounts, asking], ApprovalPreview.from_message(answer)
 
     def _transactions(
         self, recounts: Sequence[Operation], draft: Operation
@@ -136,36 +148,34 @@ class Asker:
 
     async def _refuse_private(self, waiting: Sequence[Operation], seconds: float | None) -> None:
         """Raises PROPERTY_IS_PRIVATE, also for an erased path, which a direct write could free."""
+        session, reads = self._session, self._writer.reads
+        contents = Contents(session, self._writer, reads, Opener(session, reads))
         paths = PlainValues([_asking_for(waiting)]).paths
         for twin_id in dict.fromkeys(twin_id for twin_id, _ in paths):
-            for private in await self._contents.private_paths(twin_id, timeout_seconds=seconds):
+            for private in await contents.private_paths(twin_id, timeout_seconds=seconds):
                 if any(twin == twin_id and overlap(path, private) for twin, path in paths):
                     detail = f"an approval holds no value for {private} of {twin_id}"
                     raise LedgerError(Code.PROPERTY_IS_PRIVATE, f"{detail}; nothing was sent")
 
     async def _check(
-        self, changes: Sequence[Operation], terms: AskingTerms, *, is_whole: bool
-    ) -> _Checked:
-        """Returns the operations in a form that could succeed, or raises why none does."""
-
-        async def attempt(sent: Sequence[Operation]) -> _Checked:
-            answer = await self._preview(sent, terms)
-            simulation = ApprovalPreview.from_message(answer).simulation
-            if simulation is not None and not (receipt := simulation.receipt).committed:
-                lacks_others = answer.simulated_alone and receipt.code in SIGNATURES_MISSING
-                if not (lacks_others and answer.parties) and is_whole:
-                    error = rejected(receipt)
-                    if answer.parties and not answer.simulated_alone:
-                        error.detail += f"; that is with {', '.join(answer.parties)} approving"
-                    error.detail = printable(f"{error.detail}. No approval was asked for")
-                    raise error
-                answer.ClearField("simulation")
-            if not answer.parties:
-                name = self._sender.signer().identity
-                raise LedgerError(Code.APPROVAL_NOT_NEEDED, f"{name} may do this alone")
-            return _Checked(sent, answer, ApprovalPreview.from_message(answer))
-
-        return await self._sender.write(changes, attempt, terms.timeout_seconds, dry_run=True)
+        self, changes: Sequence[Operation], *, is_whole: bool
+    ) -> pb.PreviewApprovalResponse:
+        """Returns a node's preview of operations, or raises why they could not succeed."""
+        answer = await self._preview(changes, self._terms)
+        simulation = ApprovalPreview.from_message(answer).simulation
+        if simulation is not None and not (receipt := simulation.receipt).committed:
+            lacks_others = answer.simulated_alone and receipt.code in SIGNATURES_MISSING
+            if not (lacks_others and answer.parties) and is_whole:
+                error = rejected(receipt)
+                if answer.parties and not answer.simulated_alone:
+                    error.detail += f"; that is with {', '.join(answer.parties)} approving"
+                error.detail = printable(f"{error.detail}. No approval was asked for")
+                raise error
+            answer.ClearField("simulation")
+        if not answer.parties:
+            name = self._sender.signer().identity
+            raise LedgerError(Code.APPROVAL_NOT_NEEDED, f"{name} may do this alone")
+        return answer
 
     async def _preview(
         self, changes: Sequence[Operation], terms: AskingTerms
@@ -205,27 +215,26 @@ def _split(changes: Sequence[Operation]) -> tuple[list[Operation], list[Operatio
     )
 
 
-def _warnings(waiting: Sequence[Operation], checked: _Checked) -> Iterator[str]:
-    if checked.preview.simulation is None:
-        yield "Whether the change would succeed is checked in full only when it is approved."
-    for party in checked.answer.unreadable_for:
+def _warnings(
+    waiting: Sequence[Operation], answer: pb.PreviewApprovalResponse
+) -> Iterator[Finding]:
+    if not answer.HasField("simulation"):
+        text = "Whether the change would succeed is checked in full only when it is approved."
+        yield Finding("NOT_CHECKED", text, Weight.NOTE)
+    for party in answer.unreadable_for:
         who = "Only its admins may be" if party.count(":") == 1 else "It may not be"
-        yield (
+        text = (
             f"{party} is asked. {who} able to read this approval: that needs the right to read"
             " everything that it changes."
         )
+        yield Finding("APPROVAL_UNREADABLE", text, party=party)
     for operation in waiting:
-        fields = {
-            field.name: content
-            for field, content in getattr(
-                operation, operation.WhichOneof("kind") or ""
-            ).ListFields()
-        }
-        if "expected_version" in fields:
-            twin_id = fields.get("twin_id") or fields.get("source_id")
-            yield (
-                f"It can be executed only while {twin_id} is at version"
-                f" {fields['expected_version']}; any update or sample ends that."
+        if version := expected_versions([operation])[0]:
+            twin_id = changed_twin(operation)
+            text = f"It can be executed only while {twin_id} is at version {version};"
+            yield Finding(
+                "APPROVAL_PERISHES", f"{text} any update or sample ends that.", twin=twin_id
             )
-        if "deadline_us" in fields:
-            yield f"It can be executed only before the deadline, {moment(fields['deadline_us'])}."
+        if deadline_us := operation.send_command.deadline_us:
+            text = f"It can be executed only before the deadline, {moment(deadline_us)}."
+            yield Finding("APPROVAL_PERISHES", text, twin=operation.send_command.twin_id)

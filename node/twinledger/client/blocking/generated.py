@@ -6,13 +6,7 @@ thread may call. Iterators block in `next`.
 # ruff: noqa: A002
 
 import os
-from collections.abc import (
-    Callable,
-    Iterable,
-    Iterator,
-    Mapping,
-    Sequence,
-)
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from datetime import date, datetime
 from decimal import Decimal
@@ -32,6 +26,7 @@ from twinledger.arguments.forms import (
 from twinledger.arguments.names import KeyName, LinkName, PathName, TwinName, TwinPrefix
 from twinledger.client.access import AccessControl
 from twinledger.client.alarms import ClosedAlarms
+from twinledger.client.approvals.adapter import asked_by
 from twinledger.client.approvals.approvals import Approvals
 from twinledger.client.blocking.loop_thread import BlockingConnector, LoopThread
 from twinledger.client.commands import CommandOutcome
@@ -51,15 +46,18 @@ from twinledger.client.models import AddedModels, Document, Interfaces, Models
 from twinledger.client.operated_node import Leadership, OperatedNode, ShutOut
 from twinledger.client.operations import Change, Operation
 from twinledger.client.plans.consequences.rule_rights import RuleRights
+from twinledger.client.plans.plan import Plan
 from twinledger.client.predictions import InputSamples, Predictions
 from twinledger.client.proofs import Proof, Question, TrustedHead
 from twinledger.client.reading.past import Moment
 from twinledger.client.records.access import Explanation, TwinPolicy
 from twinledger.client.records.approvals import (
+    EXPIRES_SECONDS,
     AnsweredApproval,
     Approval,
     ApprovalPreview,
     AskedApproval,
+    AskingTerms,
 )
 from twinledger.client.records.chain import Block, Head, NodeStatus
 from twinledger.client.records.consortium import ConsortiumState
@@ -72,7 +70,6 @@ from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Trace, Twin, TwinSummary, TwinUpdate
 from twinledger.client.rules import AddedRule, RuleRegistry, RuleSource
 from twinledger.client.samples import Pairs, Samples
-from twinledger.client.sending.asking import EXPIRES_SECONDS, AskingTerms, asked_by
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
 from twinledger.client.twins import Twins
 from twinledger.client.typed.calls import Payload, Shape, TypedTwins
@@ -2047,7 +2044,7 @@ class SyncApprovals:
 
     def ask(
         self,
-        *operations: Operation,
+        *operations: Operation | Plan,
         reason: str,
         approvers: Sequence[str] = (),
         expires_seconds: FiniteSeconds = EXPIRES_SECONDS,
@@ -2301,16 +2298,38 @@ class SyncLedger:
         """
         return self._async.sign_many(items)
 
-    def submit(
+    def plan(
         self,
         *operations: Operation,
+        authors: Sequence[Identity] = (),
+        public: bool = False,
+        allow_commands: bool = False,
+        timeout_seconds: Seconds | None = None,
+    ) -> Plan:
+        """Returns what `submit` would sign for these arguments, and its findings. It only reads.
+
+        See `Ledger.plan`.
+        """
+        return self._thread.run(
+            self._async.plan(
+                *operations,
+                authors=authors,
+                public=public,
+                allow_commands=allow_commands,
+                timeout_seconds=timeout_seconds,
+            )
+        )
+
+    def submit(
+        self,
+        *operations: Operation | Plan,
         authors: Sequence[Identity] = (),
         certified: bool = False,
         public: bool = False,
         allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
     ) -> TransactionReceipt:
-        """Submits operations that succeed or fail together, and waits until they are in a block.
+        """Submits a plan, or operations that succeed or fail together, and waits for their block.
 
         See `Ledger.submit`.
         """
@@ -2351,7 +2370,7 @@ class SyncLedger:
 
     def simulate(
         self,
-        *operations: Operation,
+        *operations: Operation | Plan,
         co_authors: Sequence[str] = (),
         public: bool = False,
         timeout_seconds: Seconds | None = None,

@@ -11,10 +11,10 @@ from itertools import islice
 from typing import Any, Final, Generic, NoReturn, Self, TypeVar, cast
 
 from twinledger.client.connection.failures import cancel_and_wait, client_closed
-from twinledger.client.connection.warning import LedgerWarning, from_this_line
+from twinledger.client.connection.warning import from_this_line
 from twinledger.client.delivery.pipeline import Pipeline
 from twinledger.client.delivery.window import TransactionResult
-from twinledger.client.sending.signing import Draft, sign_together
+from twinledger.client.sending.signing import Draft
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput
 from twinledger.files import platform
 
@@ -140,23 +140,15 @@ class LoopThread:
             except Exception as error:  # noqa: BLE001 - it is raised below
                 failure = error
 
-        def next_chunk(room: int) -> list[SignedTransaction]:
-            nonlocal failure
-            try:
-                return sign_together(_chunk(drafts, room))
-            except Exception as error:  # noqa: BLE001 - a key that is kept elsewhere may fail
-                failure = error
-                return []
-
         drafts = until_it_fails()
         room = window
         self.run(pipeline.__aenter__())
         try:
-            while chunk := next_chunk(room):
+            while chunk := _chunk(drafts, room):
                 try:
                     outcomes, room = self.run(_exchange(pipeline, chunk))
-                except LedgerWarning as warning:  # the program makes warnings errors
-                    failure = warning
+                except Exception as error:  # noqa: BLE001 - a key may fail, or a warning be an error
+                    failure = error
                     break
                 yield from outcomes
             while outcomes := self.run(_rest(pipeline)):
@@ -182,11 +174,10 @@ def _chunk(source: Iterator[Item], room: int) -> list[Item]:
 
 
 async def _exchange(
-    pipeline: Pipeline, chunk: list[SignedTransaction]
+    pipeline: Pipeline, chunk: list[Draft | SignedTransaction]
 ) -> tuple[list[TransactionResult], int]:
     """Adds a chunk; returns the finished outcomes and the free room, which is at least one."""
-    await pipeline.warn_before(chunk)
-    pipeline.add(chunk)
+    pipeline.add(await pipeline.signed(chunk))
     outcomes = pipeline.take_ready()
     while not pipeline.room:
         outcomes += await pipeline.take()

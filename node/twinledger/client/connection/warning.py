@@ -5,7 +5,9 @@ import warnings
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, cast
+
+from twinledger.inputs.findings import Finding
 
 _REMEMBERED_MAX: Final = 1024
 _NOT_THE_CALLER: Final = frozenset({"twinledger", "asyncio", "contextlib"})
@@ -18,6 +20,11 @@ class LedgerWarning(UserWarning):
     One about a transaction that has taken effect is only displayed, or the receipt would be lost.
     """
 
+    @property
+    def finding(self) -> Finding:
+        """Its sentence, with a code and fields."""
+        return cast("Finding", self.args[0])
+
 
 class _Line(NamedTuple):
     file: str
@@ -26,14 +33,15 @@ class _Line(NamedTuple):
 
 
 _waiting_line: Final = ContextVar[_Line | None]("waiting_line", default=None)
-_receiver: Final = ContextVar[Callable[[str], None] | None]("receiver", default=None)
+_receiver: Final = ContextVar[Callable[[Finding], None] | None]("receiver", default=None)
 _registry: Final[dict[Any, Any]] = {}
 """What Python has displayed. Its own registries never forget, and our texts name twins."""
 
 
 def warn(texts: Iterable[str], *, may_raise: bool = True) -> None:
     """Issues each text as a `LedgerWarning`, at the line of the program that called the SDK."""
-    for text in texts:
+    for given in texts:
+        text = given if isinstance(given, Finding) else Finding("OTHER", given)
         if receive := _receiver.get():
             receive(text)
             continue
@@ -49,7 +57,7 @@ def warn(texts: Iterable[str], *, may_raise: bool = True) -> None:
 
 
 @contextmanager
-def redirected(receive: Callable[[str], None]) -> Iterator[None]:
+def redirected(receive: Callable[[Finding], None]) -> Iterator[None]:
     """Hands the warnings of a block, and of the tasks that it starts, to a function instead."""
     token = _receiver.set(receive)
     try:

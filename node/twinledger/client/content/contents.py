@@ -14,19 +14,16 @@ from twinledger.client import operations
 from twinledger.client.connection.session import Session
 from twinledger.client.content.holders import Patience, held_paths
 from twinledger.client.content.opening import Opener, put_by
-from twinledger.client.content.private_paths import (
-    certified_twin,
-    own_twin,
-    private_paths_of,
-)
+from twinledger.client.content.private_paths import certified_twin, own_twin, private_paths_of
 from twinledger.client.operations import Operation
+from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import ContentStatus, HeldPath, OpenedContent, Progress
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Twin
-from twinledger.client.sending.sender import Sender
+from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.wire import PropertyValue, Value
 from twinledger.credentials.identity import Identity
 from twinledger.ledger.content.reference import FILE, Reference, is_file
@@ -61,15 +58,15 @@ class Contents:
     it, and may begin with ``reported/``, ``desired/`` or ``file/``.
     """
 
-    def __init__(self, session: Session, sender: Sender, reads: Reads, opener: Opener) -> None:
+    def __init__(self, session: Session, writer: Writer, reads: Reads, opener: Opener) -> None:
         self._session = session
-        self._sender = sender
+        self._writer = writer
         self._reads = reads
         self._opener = opener
 
     @cached_property
     def _stager(self) -> "staging.Stager":
-        return staging.Stager(self._session, self._sender, self._reads, self._opener)
+        return staging.Stager(self._session, self._writer, self._reads, self._opener)
 
     async def set(
         self,
@@ -111,7 +108,7 @@ class Contents:
             observed_at=observed_at,
             timeout_seconds=timeout_seconds,
         )
-        return await self._sender.commit_all(puts, timeout_seconds)
+        return await self._writer.commit_all(puts, timeout_seconds)
 
     async def stage(
         self,
@@ -183,7 +180,7 @@ class Contents:
         terms = staging.Terms(*common, progress=progress, resume_folder=resume_folder)
         with staging.file_source(source, name, media_type) as file:
             puts = await self._stager.stage(twin_id, [file], terms)
-        return await self._sender.commit_all(puts, timeout_seconds)
+        return await self._writer.commit_all(puts, timeout_seconds)
 
     async def stage_file(
         self,
@@ -325,13 +322,8 @@ class Contents:
         Raises:
             LedgerError: as `Ledger.submit`; CONTENT_NOT_FOUND, CONTENT_ERASED.
         """
-        contents = await self._changeable(twin_id, name, timeout_seconds)
-        if len(tops := sorted({each.path.partition("/")[0] for each in contents})) > 1:
-            # Sharing cannot be taken back, so a name must not reach further than it was meant to.
-            choices = " or ".join(f"{top}/{name}" for top in tops)
-            raise LedgerError(Code.BAD_REQUEST, f"{name} is ambiguous: name {choices}")
-        changes = selecting.sharing_changes(twin_id, contents, frozenset(readers), adding=True)
-        return await self._apply(changes, authors, dry_run, timeout_seconds)
+        changes = await sharing(self, twin_id, name, readers, timeout_seconds)
+        return await self._writer.apply(changes, timeout_seconds, authors, dry_run)
 
     async def unshare(
         self,
@@ -348,13 +340,8 @@ class Contents:
         What they have read cannot be taken back. The own member cannot be removed before a
         remaining holder has the content (CONTENT_UNAVAILABLE). Otherwise it is as `share`.
         """
-        contents = await self._changeable(twin_id, name, timeout_seconds)
-        removed, own = frozenset(readers), self._opener.holders.own
-        changes = selecting.sharing_changes(twin_id, contents, removed, adding=False)
-        if own in holders_of(removed):
-            for status in await self.status(twin_id, name, timeout_seconds=timeout_seconds):
-                content_status.require_handed_over(status, own, removed)
-        return await self._apply(changes, authors, dry_run, timeout_seconds)
+        changes = await unsharing(self, twin_id, name, readers, timeout_seconds)
+        return await self._writer.apply(changes, timeout_seconds, authors, dry_run)
 
     async def erase(
         self,
@@ -374,12 +361,13 @@ class Contents:
         """
         if everything == bool(name):
             raise LedgerError(Code.BAD_REQUEST, "erase needs either a name or everything=True")
-        contents = await self._changeable(twin_id, name or None, timeout_seconds)
-        erasures = [operations.erase_content(twin_id, each.path) for each in contents]
+        erasures = await erasing(self, twin_id, name, timeout_seconds)
         limits, work = self._session.limits, _ERASURE_WORK * max(1, len(authors))
         count = max(1, min(limits.max_operations, limits.max_block_work // work))
+        if len(erasures) > count:
+            refuse_if_asking("the erasure needs several transactions")
         while True:
-            result = await self._apply(erasures[:count], authors, dry_run, timeout_seconds)
+            result = await self._writer.apply(erasures[:count], timeout_seconds, authors, dry_run)
             if not (erasures := erasures[count:]):
                 return result
 
@@ -438,29 +426,6 @@ class Contents:
             or await self._twin(twin_id, seconds)
         )
 
-    async def _changeable(
-        self, twin_id: str, name: str | None, seconds: float | None
-    ) -> list[Content]:
-        """Returns the newest records at or below a name (None: all) that are not erased."""
-        if name == "":
-            raise LedgerError(Code.BAD_REQUEST, "the name of the content is empty")
-        contents = selecting.records_named(await self._newest(twin_id, seconds), name or "")
-        if all(each.erased for each in contents):
-            code = Code.CONTENT_ERASED if contents else Code.CONTENT_NOT_FOUND
-            raise LedgerError(code, f"{name or 'the content'} of {twin_id}")
-        return [each for each in contents if not each.erased]
-
-    async def _apply(
-        self,
-        changes: Sequence[Operation],
-        authors: Sequence[Identity],
-        dry_run: bool,
-        seconds: float | None,
-    ) -> TransactionReceipt | Simulation:
-        if dry_run:
-            return await self._sender.simulate(changes, seconds, [a.name for a in authors[1:]])
-        return await self._sender.commit_all(changes, seconds, authors)
-
     async def _version(
         self, twin_id: str, path: str, number: int, seconds: float | None
     ) -> tuple[Reference, frozenset[str]]:
@@ -492,3 +457,51 @@ class Contents:
         self, reference: Reference, holders: frozenset[str], seconds: float | None
     ) -> "fetching.Download":
         return fetching.Download(self._session, self._opener.holders, reference, holders, seconds)
+
+
+async def sharing(
+    contents: Contents, twin_id: str, name: str, readers: Iterable[str], seconds: float | None
+) -> list[Operation]:
+    """Returns the operations of `Contents.share`."""
+    records = await _changeable(contents, twin_id, name, seconds)
+    if len(tops := sorted({each.path.partition("/")[0] for each in records})) > 1:
+        # Sharing cannot be taken back, so a name must not reach further than it was meant to.
+        choices = " or ".join(f"{top}/{name}" for top in tops)
+        raise LedgerError(Code.BAD_REQUEST, f"{name} is ambiguous: name {choices}")
+    return selecting.sharing_changes(twin_id, records, frozenset(readers), adding=True)
+
+
+async def unsharing(
+    contents: Contents, twin_id: str, name: str, readers: Iterable[str], seconds: float | None
+) -> list[Operation]:
+    """Returns the operations of `Contents.unshare`."""
+    records = await _changeable(contents, twin_id, name, seconds)
+    removed, own = frozenset(readers), contents._opener.holders.own  # noqa: SLF001 - its own module
+    changes = selecting.sharing_changes(twin_id, records, removed, adding=False)
+    if own in holders_of(removed):
+        for status in await contents.status(twin_id, name, timeout_seconds=seconds):
+            content_status.require_handed_over(status, own, removed)
+    return changes
+
+
+async def erasing(
+    contents: Contents, twin_id: str, name: str, seconds: float | None
+) -> list[Operation]:
+    """Returns the operations of `Contents.erase`; without a name, for everything."""
+    records = await _changeable(contents, twin_id, name or None, seconds)
+    return [operations.erase_content(twin_id, each.path) for each in records]
+
+
+async def _changeable(
+    contents: Contents, twin_id: str, name: str | None, seconds: float | None
+) -> list[Content]:
+    """Returns the newest records at or below a name (None: all) that are not erased."""
+    if name == "":
+        raise LedgerError(Code.BAD_REQUEST, "the name of the content is empty")
+    records = await contents.find(
+        twin_id, name or "", allow_uncertified=True, timeout_seconds=seconds
+    )
+    if all(each.erased for each in records):
+        code = Code.CONTENT_ERASED if records else Code.CONTENT_NOT_FOUND
+        raise LedgerError(code, f"{name or 'the content'} of {twin_id}")
+    return [each for each in records if not each.erased]

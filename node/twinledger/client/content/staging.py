@@ -25,17 +25,21 @@ from twinledger.client import operations
 from twinledger.client.connection.failures import FinalStatus
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import warn
 from twinledger.client.content.holders import Holders, Patience, next_message
 from twinledger.client.content.opening import Opener
 from twinledger.client.content.private_paths import overlap, own_twin
 from twinledger.client.operations import Change, Operation
+from twinledger.client.plans.writer import Writer
+from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import Phase, Progress
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.asking import refuse_if_asking
-from twinledger.client.sending.sender import Sender
 from twinledger.consortium.identities import IdentityRecord, identity_key
 from twinledger.files import durable, platform
+from twinledger.inputs.findings import Finding
+from twinledger.inputs.fitting import Slot
 from twinledger.inputs.positions import check_positions
 from twinledger.ledger import canonical, names, values
 from twinledger.ledger.content.header import (
@@ -232,9 +236,9 @@ class Terms:
 class Stager:
     """Stages the content of one client."""
 
-    def __init__(self, session: Session, sender: Sender, reads: Reads, opener: Opener) -> None:
+    def __init__(self, session: Session, writer: Writer, reads: Reads, opener: Opener) -> None:
         self._session = session
-        self._sender = sender
+        self._writer = writer
         self._reads = reads
         self._holders = opener.holders
         self._private = opener.private
@@ -283,12 +287,29 @@ class Stager:
     async def _fitted(
         self, twin: Twin, sources: Sequence[Source], seconds: float | None
     ) -> Sequence[Source]:
-        """Returns the sources with their values as the twin's model takes them."""
-        if self._sender.writer is None or any(is_file(each.path) for each in sources):
+        """Returns the sources with their values as the twin's model takes them.
+
+        The ledger cannot check a private value, so a misfit is found here or not at all.
+        """
+        model, fitted = None, []
+        if not any(is_file(each.path) for each in sources):
+            async with best_effort(self._session, seconds):
+                model = await self._writer.planner.models.get(twin.model)
+        if model is None:
             return sources
-        given = {each.path: canonical.decode(await each.chunk(0)) for each in sources}
-        fitted = await self._sender.writer.private_values(twin, given, seconds)
-        return [_value_source(each.path, fitted[each.path]) for each in sources]
+        for source in sources:
+            section, _, path = source.path.partition("/")
+            value = canonical.decode(await source.chunk(0))
+            try:
+                value = model.fit(Slot(section), path, value)
+            except LedgerError as misfit:
+                if self._writer.refuses_misfits:
+                    raise
+                text = f"A private value of {twin.id} does not fit: {misfit.detail}."
+                text += " Its readers will not get it as a property."
+                warn([Finding(misfit.code, text, twin=twin.id, path=source.path)])
+            fitted.append(_value_source(source.path, value))
+        return fitted
 
     def _author(self) -> IdentityName:
         if self._session.identity is None:

@@ -8,7 +8,7 @@ from contextlib import aclosing
 from typing import Final
 
 from twinledger.client.connection.session import Session
-from twinledger.client.models import Models
+from twinledger.client.plans.twin_models import TwinModels
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import best_effort, some
 from twinledger.client.reading.plain_reads import PlainReads, get_transaction
@@ -16,8 +16,7 @@ from twinledger.client.records.receipts import without_notices
 from twinledger.client.records.twins import Twin
 from twinledger.ledger.receipt import EventKind, Firing
 from twinledger.ledger.untrusted import printable
-from twinledger.twins.models.describing import parts_by_path, unit_at
-from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.twins.models.describing import unit_at
 
 _TRANSACTIONS_MAX: Final = 200
 
@@ -58,14 +57,13 @@ def firing_warnings(firings: Iterable[Firing]) -> list[str]:
 
 
 async def unit_warnings(
-    session: Session, models: Models, twin: Twin, series: str, version: int
+    session: Session, models: TwinModels, twin: Twin, series: str, version: int
 ) -> list[str]:
     """Returns a warning if a series had another unit at an earlier version of its twin."""
 
     async def unit(model_id: str) -> str | None:
-        if not model_id.startswith(CHECKED_PREFIX):
-            return None
-        return unit_at(parts_by_path(model_id, await models.resolve(model_id)), series)
+        model = await models.get(model_id)
+        return unit_at(model.parts, series) if model else None
 
     async with best_effort(session, None):
         now = await unit(twin.model)

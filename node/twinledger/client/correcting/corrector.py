@@ -13,8 +13,8 @@ from twinledger.client.connection.warning import warn
 from twinledger.client.correcting.consequences import firing_warnings, firings_after, unit_warnings
 from twinledger.client.correcting.hours import Hour, SeriesHours
 from twinledger.client.correcting.recounting import RECOUNT_NEEDED, Recounting, in_corrections
-from twinledger.client.models import Models
 from twinledger.client.operations import Operation
+from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.best_effort import warn_if_no_series
 from twinledger.client.reading.series.corrected_hours import hour_of
 from twinledger.client.reading.verified_reads import Reads
@@ -22,19 +22,19 @@ from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.records.twins import Twin
 from twinledger.client.samples import Samples, sample_of
-from twinledger.client.sending.asking import asking_terms, refuse_if_asking
+from twinledger.client.sending.asking import current_adapter, not_approvable
+from twinledger.client.sending.consent import consenting
 from twinledger.client.sending.packing import Cost
-from twinledger.client.sending.sender import Sender
-from twinledger.client.wire import Value
+from twinledger.client.wire import PropertyValue, Value
 from twinledger.credentials.identity import Identity
-from twinledger.inputs.fitting import enum_values
+from twinledger.inputs.findings import Finding, findings
+from twinledger.inputs.fitting import Slot
 from twinledger.ledger.canonical import Timestamp
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.receipt import Firing
 from twinledger.proofs.wording.phrases import listing, plural
 from twinledger.proofs.wording.phrases import value as value_phrase
-from twinledger.twins.models.describing import parts_by_path
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.series.corrections import SampleChange
 from twinledger.twins.series.totals import hour_text, sample_bytes
@@ -89,7 +89,7 @@ class SeriesCorrector:
     """One call that corrects samples of a series."""
 
     session: Session
-    sender: Sender
+    writer: Writer
     reads: Reads
     twin_id: str
     series: str
@@ -102,6 +102,33 @@ class SeriesCorrector:
 
     async def run(self, wanted: Iterable[Wanted], *, dry_run: bool = False) -> Corrected:
         """Checks all changes against their hours, and then submits or simulates them."""
+        if (ask := current_adapter()) and not dry_run:
+            await ask(self.writer, await self.for_approval(wanted), self.authors)
+        result, recountings, warnings = await self._checked(wanted, dry_run=dry_run)
+        if recountings and dry_run:
+            result = replace(result, simulation=await self._simulate(recountings[0]))
+        elif recountings:
+            with consenting(allow_commands=True):  # all hours were rehearsed together
+                result = replace(result, receipts=await self._submit(recountings))
+        warn(warnings, may_raise=False)
+        return result
+
+    async def for_approval(self, wanted: Iterable[Wanted]) -> list[Operation]:
+        """Checks the changes, and returns their one correction after all its recounts."""
+        _, recountings, warnings = await self._checked(wanted, dry_run=False)
+        warn(warnings)
+        if (count := len(recountings)) > 1:
+            raise not_approvable(f"the changes need {count:,} corrections, of one hour each")
+        return [
+            it
+            for each in recountings
+            for it in (*await each.operations(), self._correction(each.changes))
+        ]
+
+    async def _checked(
+        self, wanted: Iterable[Wanted], *, dry_run: bool
+    ) -> tuple[Corrected, list[Recounting], list[Finding]]:
+        """Also returns the corrections, and the warnings about what rules have done already."""
         if self.reason.isspace():
             raise LedgerError(Code.BAD_REQUEST, "a correction needs a reason that is not blank")
         twin = await self.reads.twin(self.twin_id, self.timeout_seconds)
@@ -123,41 +150,37 @@ class SeriesCorrector:
                 Cost.of(self._correction(part), self.session.limits)  # it raises if malformed
         result = Corrected(tuple(it for each in recountings for it in each.changes))
         if not recountings:
-            return result
+            return result, [], []
         corrections = [[self._correction(each.changes)] for each in recountings]
-        await self.sender.check_history(corrections, self.timeout_seconds, dry_run=dry_run)
-        warn(doubts[:_NAMED_MAX])
+        await self.writer.planner.history.check(corrections, self.timeout_seconds, dry_run=dry_run)
+        about = {"twin": self.twin_id, "path": f"telemetry/{self.series}"}
         if rest := doubts[_NAMED_MAX:]:
-            warn([f"Likewise for {plural(len(rest), 'more sample')} of {self.series}."])
+            doubts[_NAMED_MAX:] = [
+                f"Likewise for {plural(len(rest), 'more sample')} of {self.series}."
+            ]
         if known := [each[0] for each in sources if each]:
-            models = Models(self.sender, self.reads)
-            warn(await unit_warnings(self.session, models, twin, self.series, min(known)))
+            models = self.writer.planner.models
+            doubts += await unit_warnings(self.session, models, twin, self.series, min(known))
+        warn(findings("CORRECTION_DOUBTFUL", doubts, **about))
         ids = [each and each[1] for each in sources]
         firings, are_all = await firings_after(self.session, self.twin_id, ids)
         warnings = firing_warnings(firings) + ([] if are_all else [_RULES_UNKNOWN])
-        if dry_run:
-            result = replace(result, simulation=await self._simulate(recountings[0]))
-        elif asking_terms():
-            warn(warnings)
-            await self._ask(recountings)
-        else:
-            result = replace(result, receipts=await self._submit(recountings))
-        warn(warnings, may_raise=False)
-        return replace(result, firings=tuple(firings))
+        result = replace(result, firings=tuple(firings))
+        return result, recountings, findings("RULE_HAS_ACTED", warnings, **about)
 
     async def _typed(self, twin: Twin, wanted: Iterable[Wanted]) -> list[Wanted]:
-        """Returns the changes with checked times and values, and the values of enums for names."""
-        parts = {}
-        if twin.model.startswith(CHECKED_PREFIX):
-            records = await Models(self.sender, self.reads).resolve(twin.model)
-            parts = parts_by_path(twin.model, records)
-        typed = []
+        """Returns the changes with checked times, and with values as the model takes them."""
+        model, typed = await self.writer.planner.models.get(twin.model), []
+
+        def fitted(time_us: int, given: Value) -> PropertyValue:
+            value = sample_of(time_us, given)[1]
+            with suppress_codes(Code.MODEL_VIOLATION):  # an old value may be of an earlier model
+                return model.fit(Slot.SERIES, self.series, value) if model else value
+            return value
+
         for change, names_old in wanted:
-            time_us, new = sample_of(change.time_us, change.new)
-            old, new = (
-                enum_values(it, parts, self.series)
-                for it in (sample_of(time_us, change.old)[1], new)
-            )
+            time_us = sample_of(change.time_us, None)[0]
+            old, new = fitted(time_us, change.old), fitted(time_us, change.new)
             typed.append(Wanted(replace(change, time_us=time_us, old=old, new=new), names_old))
         return typed
 
@@ -234,7 +257,9 @@ class SeriesCorrector:
             await self._try_alone(recounting)
             return None
         try:
-            return await self.sender.simulate(first, self.timeout_seconds, self._co_authors())
+            return await self.writer.simulate(
+                first, self.timeout_seconds, self.writer.co_authors(self.authors)
+            )
         except Rejected as rejection:
             if not recounting.halves(rejection):
                 raise
@@ -244,7 +269,9 @@ class SeriesCorrector:
         """Raises what the ledger has against a correction besides the lack of its recount."""
         correction = self._correction(recounting.changes)
         try:
-            await self.sender.simulate_once([correction], self.timeout_seconds, self._co_authors())
+            await self.writer.sender.simulate(
+                [correction], self.timeout_seconds, self.writer.co_authors(self.authors)
+            )
         except Rejected as rejection:
             if rejection.code not in RECOUNT_NEEDED:
                 raise
@@ -252,22 +279,11 @@ class SeriesCorrector:
             if error.code is not Code.ACCESS_DENIED:  # not every writer may simulate
                 raise
 
-    def _co_authors(self) -> list[str]:
-        return [each.name for each in self.authors if each.name != self.sender.signer().identity]
-
-    async def _ask(self, recountings: Sequence[Recounting]) -> None:
-        """Hands a correction and all its recounts to the asker, which ends the call."""
-        first, *more = recountings
-        if more:
-            refuse_if_asking(f"the changes need {len(recountings):,} corrections, of one hour each")
-        wanted = [*await first.operations(), self._correction(first.changes)]
-        await self.sender.ask_instead(wanted, self.authors)
-
     async def _submit(self, recountings: Sequence[Recounting]) -> tuple[TransactionReceipt, ...]:
         async def commit(transaction: Sequence[Operation]) -> TransactionReceipt:
             if not (recountings[0].receipts or transaction[-1].HasField("correct_samples")):
                 await self._try_alone(recountings[0])  # or a dense hour may be presented in vain
-            return await self.sender.commit_all(transaction, self.timeout_seconds, self.authors)
+            return await self.writer.commit_all(transaction, self.timeout_seconds, self.authors)
 
         done, previous, waiting = 0, None, deque(recountings)
         receipts: list[TransactionReceipt] = []

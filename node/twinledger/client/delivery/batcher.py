@@ -19,10 +19,10 @@ from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import LedgerWarning
 from twinledger.client.delivery.recording import Recorder, Unrecorded
+from twinledger.client.plans.writer import Writer
 from twinledger.client.samples import Pairs, Samples, sample_of, samples_by_series
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.consent import NO_CONSENT, OLD_US, Consent, consenting
-from twinledger.client.sending.sender import Sender
 from twinledger.client.wire import Value
 from twinledger.files import platform
 from twinledger.ledger.errors import Code, LedgerError
@@ -42,7 +42,7 @@ class Batcher:
     def __init__(
         self,
         session: Session,
-        sender: Sender,
+        writer: Writer,
         max_samples: int,
         max_age_seconds: float,
         timeout_seconds: float | None,
@@ -51,7 +51,7 @@ class Batcher:
         self._consent, self._time = consent, session.time
         self._begun_us = 0
         """When the first sample of the buffer was added, by the ledger's time."""
-        self._recorder = Recorder(session, sender, timeout_seconds)
+        self._recorder = Recorder(session, writer, timeout_seconds)
         self._skipped_us = session.time.skipped_us
         self._max_samples = max_samples
         self._max_age_seconds = max_age_seconds

@@ -6,17 +6,17 @@ temporary refusal a transaction is sent again when its delay has passed.
 
 A transaction that the node may not get without a question (``disclosure``) waits for the answer,
 and so do those behind it.
+
+It writes to the same streams as ``sending.sender``, but retries differently. A single call asks a
+second node when the first is late or full. Doing so for each transaction would double the load of a
+ledger that is overloaded already. So a pipeline waits as a refusal asks, probes a late node with
+one transaction, and moves to the next node as a whole.
 """
 
 import asyncio
+import math
 import time
-from collections.abc import (
-    AsyncGenerator,
-    AsyncIterable,
-    Coroutine,
-    Iterable,
-    Sequence,
-)
+from collections.abc import AsyncGenerator, AsyncIterable, Coroutine, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Annotated, Final, Self, TypeAlias
@@ -24,25 +24,28 @@ from typing import Annotated, Final, Self, TypeAlias
 from twinledger.arguments.checking import checked
 from twinledger.arguments.forms import READ_LATER
 from twinledger.client.connection.attempts import ATTEMPT_SECONDS, LATE_SECONDS, Pauses, Refusals
-from twinledger.client.connection.failures import RETRYABLE, Rejected, cancel_and_wait, from_answer
+from twinledger.client.connection.failures import (
+    RETRYABLE,
+    NoEffect,
+    Rejected,
+    cancel_and_wait,
+    from_answer,
+)
 from twinledger.client.connection.nodes import RemoteNode
-from twinledger.client.connection.session import Session
 from twinledger.client.connection.shared_streams import status_in
 from twinledger.client.delivery.window import Item, TransactionResult, Window
 from twinledger.client.operations import Operation
+from twinledger.client.plans.plan import Plan
+from twinledger.client.plans.writer import Writer
 from twinledger.client.records.receipts import ProveReceipt, Stage, TransactionStatus, Wait
 from twinledger.client.sending.asking import refuse_if_asking
-from twinledger.client.sending.sender import RuleWarnings, Sender, Writing, receipt_of, status_of
+from twinledger.client.sending.sender import Sender, receipt_of, status_of
 from twinledger.client.sending.signing import Draft, sign_together
-from twinledger.client.sending.transactions import (
-    SignedTransaction,
-    TransactionInput,
-    read_body,
-    unsent_operations,
-)
+from twinledger.client.sending.transactions import SignedTransaction, TransactionInput, read_body
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.trees.signed_group import TRANSACTIONS_MAX
 from twinledger.v1 import ledger_service_pb2
+from twinledger.v1.transaction_pb2 import TransactionBody
 
 _CHECK_SECONDS: Final = 0.25
 """How often deadlines and late nodes are checked, and so how late they may be noticed."""
@@ -72,24 +75,23 @@ class Pipeline:
 
     def __init__(
         self,
-        session: Session,
-        prove_receipt: ProveReceipt,
+        writer: Writer,
         *,
         window: int,
         wait: Wait,
         timeout_seconds: float | None,
-        rule_warnings: RuleWarnings | None = None,
-        writer: Writing | None = None,
     ) -> None:
-        """The timeout applies to each transaction; `prove_receipt` is used only with CERTIFIED."""
+        """The timeout applies to each transaction."""
         refuse_if_asking("it sends many transactions")
-        self._session = session
-        self._sender = Sender(session)
-        self._sender.rule_warnings = rule_warnings
+        self._session = session = writer.session
         self._writer = writer
+        self._sender = Sender(session)
+        """Only sends again what `add` was given, which no other sender must count as new."""
         self._drafted: set[bytes] = set()
         """The ids of the transactions from `draft`. Only they may be signed in another form."""
-        self._prove_receipt = prove_receipt if wait is Wait.CERTIFIED else None
+        self._held: dict[bytes, set[str]] = {}
+        """Those of them that wait unsigned for a plan of their own, with the twins to read."""
+        self._prove_receipt = writer.reads.prove_receipt if wait is Wait.CERTIFIED else None
         self._refusals = Refusals(session.nodes)
         self._settling: set[asyncio.Task[None]] = set()
         self._window = Window(window)
@@ -131,19 +133,41 @@ class Pipeline:
     @checked
     def draft(self, item: TransactionInput) -> Draft | SignedTransaction:
         """Checks an item of `submit_many`, and returns it ready for `sign_together`."""
-        draft = self._sender.draft_of(item)
+        draft = self._writer.sender.draft_of(item)
         if isinstance(draft, Draft):
             self._drafted.add(draft.id)
         return draft
 
     async def warn_before(self, items: Sequence[TransactionInput]) -> None:
-        """Warns of the traps of items that are about to be added. They share their reads."""
-        if lookout := self._sender.rule_warnings:
-            for item in items:
-                await lookout.before_item(item, self._timeout_seconds, pipelined=True)
-        if self._writer:
-            operations = [each for item in items for each in unsent_operations(item)]
-            await self._writer.warn_of(operations, self._timeout_seconds)
+        """Warns of the traps of items that the caller signs and adds by itself."""
+        await self._warn([self._body(self._writer.sender.draft_of(each)) for each in items])
+
+    def _body(self, item: Draft | SignedTransaction) -> TransactionBody:
+        """Returns an empty body for what was looked at before, and would repeat only itself."""
+        if isinstance(item, Draft):
+            return TransactionBody.FromString(item.body)
+        is_known = item.deliveries.open or item.id in self._drafted
+        return TransactionBody() if is_known else read_body(item)
+
+    async def _warn(self, bodies: Sequence[TransactionBody]) -> None:
+        planner = self._writer.planner
+        if findings := await planner.of_bodies(bodies, self._timeout_seconds, pipelined=True):
+            planner.announce(findings, [it for each in bodies for it in each.operations])
+
+    async def signed(self, drafts: Sequence[Draft | SignedTransaction]) -> list[SignedTransaction]:
+        """Warns of the traps of drafts, and returns them for `add`. They share their reads.
+
+        One that may need another form stays unsigned, and `finished` plans and sends it.
+        """
+        bodies, ready = [*map(self._body, drafts)], [*drafts]
+        await self._warn(bodies)
+        own = [(at, each) for at, each in enumerate(drafts) if isinstance(each, Draft)]
+        meant = [bodies[at].operations[:] for at, _ in own]
+        doubts = await self._writer.planner.forms.doubts(meant, self._timeout_seconds)
+        for (at, draft), twin_ids in zip(own, doubts, strict=True):
+            if twin_ids:
+                self._held[draft.id], ready[at] = twin_ids, draft.with_signatures([])
+        return sign_together(ready)
 
     async def finished(self, results: list[TransactionResult]) -> list[TransactionResult]:
         """Sends again what needs another form, warns of failed rules, and returns the results."""
@@ -155,29 +179,34 @@ class Pipeline:
             results = [again.get(each.position, each) for each in results]
         for each in results:
             if each.status and each.status.receipt:
-                await self._sender.warn_after(each.status.receipt)
+                await self._writer.warn_after(each.status.receipt)
         return results
 
     async def _amend(self, result: TransactionResult) -> TransactionResult:
         is_own = result.transaction.id in self._drafted
         self._drafted.discard(result.transaction.id)
-        if self._writer is None:
-            return result
-        operations, seconds = read_body(result.transaction).operations, self._timeout_seconds
-        self._writer.forget(operations)
-        if not is_own or not isinstance(rejection := result.error, Rejected):
+        meant, seconds = tuple(read_body(result.transaction).operations), self._timeout_seconds
+        planner, plan = self._writer.planner, Plan(meant, meant=meant)
+        twin_ids = self._held.pop(result.transaction.id, None)
+        rejection = result.error if is_own and isinstance(result.error, Rejected) else None
+        if not (twin_ids or rejection):
+            planner.forget(meant)
             return result
 
-        async def attempt(sent: Sequence[Operation]) -> TransactionStatus:
+        async def attempt(operations: Sequence[Operation]) -> TransactionStatus:
             nonlocal result
-            result = replace(result, transaction=self._sender.draft(sent).signed())
+            result = replace(result, transaction=self.sign_again(result.position, operations))
             return await self._sender.submit(
                 result.transaction, self._wait, seconds, prove_receipt=self._prove_receipt
             )
 
         try:
+            # An earlier item may create its twin, or give it another model.
+            while twin_ids and next(iter(self._window.unsettled), math.inf) < result.position:
+                await self._wait_for_change()
             async with self._amending:
-                status = await self._writer.send_again(operations, attempt, seconds, rejection)
+                plan = await planner.refit(plan, twin_ids, seconds) if twin_ids else plan
+                status = await self._writer.send(plan, attempt, seconds, rejection=rejection)
         except Rejected as error:
             status = TransactionStatus(result.transaction.id, Stage.REJECTED, error.receipt)
             return replace(result, status=status, error=error)
@@ -185,10 +214,18 @@ class Pipeline:
             return replace(result, status=None, error=error)
         return replace(result, status=status, error=None)
 
+    def sign_again(self, position: int, operations: Sequence[Operation]) -> SignedTransaction:
+        """Signs the item of a position in another form."""
+        del position  # it is for a subclass that keeps account
+        return self._writer.sender.draft(operations).signed()
+
     def add(self, transactions: Sequence[SignedTransaction]) -> None:
         """Adds transactions; the caller must not add more than `room`."""
         for item in self._window.add(transactions, time.monotonic() + self._timeout_seconds):
-            self._send(item)
+            if item.transaction.id in self._held:
+                self._window.settle(item, None, NoEffect(Code.INTERNAL, "it waits for `finished`"))
+            else:
+                self._send(item)
         if self._window.ready:
             self._changed.set()
 
@@ -480,7 +517,7 @@ class _Feeder:
 
     def __init__(self, pipeline: Pipeline, items: Items) -> None:
         self._pipeline = pipeline
-        self._waiting: list[tuple[TransactionInput, Draft | SignedTransaction]] = []
+        self._waiting: list[Draft | SignedTransaction] = []
         self._room = 0
         self.signing_error: Exception | None = None
         self.adding: asyncio.Task[None] | None = None
@@ -507,15 +544,14 @@ class _Feeder:
             await self._pipeline.wait_room()
             self._room = min(self._pipeline.room, TRANSACTIONS_MAX)
             self.adding = asyncio.create_task(self._add_waiting())
-        self._waiting.append((item, self._pipeline.draft(item)))
+        self._waiting.append(self._pipeline.draft(item))
         if len(self._waiting) == self._room:
             await asyncio.sleep(0)
 
     async def _add_waiting(self) -> None:
         waiting, self._waiting = self._waiting, []
         try:
-            await self._pipeline.warn_before([item for item, _ in waiting])
-            self._pipeline.add(sign_together([draft for _, draft in waiting]))
+            self._pipeline.add(await self._pipeline.signed(waiting))
         except Exception as error:  # noqa: BLE001 - a key may fail, or a warning be an error
             self.signing_error = error
             self.task.cancel()

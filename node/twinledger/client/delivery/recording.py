@@ -18,6 +18,7 @@ from twinledger.client.connection.failures import RETRYABLE, Expired, Rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.delivery.dividing import Divider, Part, Series, by_series, by_time
 from twinledger.client.operations import Operation
+from twinledger.client.plans.writer import Writer
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import (
     Samples,
@@ -26,10 +27,10 @@ from twinledger.client.samples import (
     checked_samples,
     cut_into_batches,
 )
-from twinledger.client.sending.asking import refuse_if_asking
+from twinledger.client.sending.asking import current_adapter, refuse_if_asking
 from twinledger.client.sending.disclosure import SERIES
 from twinledger.client.sending.packing import PACKED_BYTES_MAX, Cost, Room, total
-from twinledger.client.sending.sender import Sender, receipt_of
+from twinledger.client.sending.sender import receipt_of
 from twinledger.client.sending.transactions import OutcomeUnknown, SignedTransaction
 from twinledger.client.wire import PropertyValue, to_message
 from twinledger.inputs.positions import check_positions
@@ -109,10 +110,10 @@ class _Batch(NamedTuple):
 class Recorder:
     """A queue of samples for one task to send."""
 
-    def __init__(self, session: Session, sender: Sender, timeout_seconds: float | None) -> None:
+    def __init__(self, session: Session, writer: Writer, timeout_seconds: float | None) -> None:
         """The timeout applies to each transaction."""
         self._session = session
-        self._sender = sender
+        self._writer = writer
         self._timeout_seconds = timeout_seconds
         self._queue = deque[list[_Batch]]()
         """The batches of each transaction that is not settled yet."""
@@ -162,16 +163,16 @@ class Recorder:
         first = {each.message.series for each in self._queue[0]} if self._queue else set()
         later = [(twin_id, SERIES + it) for it in samples if samples[it] and it not in first]
         try:
-            await self._sender.disclosure.check_series(later, self._timeout_seconds)
-            await self._sender.check_history(
+            await self._writer.sender.disclosure.check_series(later, self._timeout_seconds)
+            await self._writer.planner.history.check(
                 [*map(operations_of, self._queue)], self._timeout_seconds
             )
         except LedgerError as error:
             raise self.give_up(error) from error
         if len(self._queue) > 1:
             refuse_if_asking(f"the samples need {len(self._queue):,} transactions")
-        elif self._queue:
-            await self._sender.ask_instead(operations_of(self._queue[0]))
+        elif self._queue and (ask := current_adapter()):
+            await ask(self._writer, operations_of(self._queue[0]), ())
         await self._warn()
         try:
             return await self.send()
@@ -181,10 +182,10 @@ class Recorder:
     async def hold_back_history(self, old_before_us: int) -> None:
         """Rejects the old samples of each twin on which they would command a machine."""
         is_old = any(it.samples.times_us[0] < old_before_us for each in self._queue for it in each)
-        if not (is_old and self._sender.history):
+        if not is_old:
             return
         transactions = [*map(operations_of, self._queue)]
-        errors = await self._sender.history.refusals(
+        errors = await self._writer.planner.history.refusals(
             transactions, old_before_us, self._timeout_seconds
         )
         if not errors:
@@ -203,8 +204,8 @@ class Recorder:
 
     async def _warn(self) -> None:
         """Warns of the whole queue's repeated times, before any of it is signed."""
-        if writer := self._sender.writer:
-            await writer.warn_of(operations_of(chain(*self._queue)), self._timeout_seconds)
+        planner, every = self._writer.planner, operations_of(chain(*self._queue))
+        planner.announce(await planner.of_values(every, self._timeout_seconds), every)
 
     async def send(self) -> list[TransactionReceipt]:
         """Sends the queue until it is empty or a transaction fails, and raises that error.
@@ -225,7 +226,7 @@ class Recorder:
             else:
                 self._queue.popleft()
                 self._divider.note_recorded({twin_id for twin_id, _ in times})
-                await self._sender.warn_after(receipts[-1])
+                await self._writer.warn_after(receipts[-1])
         return receipts
 
     async def send_around_rejections(self) -> None:
@@ -250,17 +251,16 @@ class Recorder:
         return bool(parts)
 
     async def _commit(self, batches: list[_Batch]) -> TransactionReceipt:
-        if writer := self._sender.writer:
-            return await writer.send(operations_of(batches), self._attempt, self._timeout_seconds)
-        return await self._attempt(operations_of(batches))
+        planner, seconds = self._writer.planner, self._timeout_seconds
+        plan = await planner.fit(operations_of(batches), seconds)
+        planner.announce(await planner.consequences(plan.operations, seconds), plan.meant)
+        return await self._writer.send(plan, self._attempt, seconds)
 
     async def _attempt(self, operations: Sequence[Operation]) -> TransactionReceipt:
         while True:
-            self._in_flight = transaction = await self._sender.sign(
-                operations, (), self._timeout_seconds
-            )
+            self._in_flight = transaction = await self._writer.sender.sign(operations)
             try:
-                status = await self._sender.submit(
+                status = await self._writer.sender.submit(
                     transaction, timeout_seconds=self._timeout_seconds
                 )
             except LedgerError as error:
@@ -288,8 +288,7 @@ class Recorder:
             uncertain = _unrecorded(self._queue.popleft(), reason)
         unsent = _unrecorded([batch for batches in self._queue for batch in batches], reason)
         error = RecordingError(reason, [*self._rejected, *unsent, *more], uncertain, transaction)
-        if writer := self._sender.writer:
-            writer.forget(operations_of(chain(*self._queue)))
+        self._writer.planner.forget(operations_of(chain(*self._queue)))
         self._queue.clear()
         self._in_flight, self._rejected = None, []
         return error

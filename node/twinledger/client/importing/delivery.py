@@ -17,6 +17,7 @@ from typing import Final
 from twinledger.client.connection.attempts import LATE_SECONDS
 from twinledger.client.connection.failures import Expired, NoEffect, Rejected, cancel_and_wait
 from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import warn
 from twinledger.client.delivery.dividing import ABOUT_SAMPLES, Divider, is_violation, refused_row
 from twinledger.client.importing.comparison import Comparison, Write
 from twinledger.client.importing.findings import TWIN_REFUSED, Problems, cause_of
@@ -34,12 +35,13 @@ from twinledger.client.importing.sample_writes import (
 )
 from twinledger.client.importing.staging import Staging
 from twinledger.client.operations import Operation, correct_samples
+from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.receipts import TransactionReceipt, without_notices
 from twinledger.client.records.rules import RuleFirings
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.packing import Cost, Room
-from twinledger.client.sending.sender import Sender, receipt_of
+from twinledger.client.sending.sender import receipt_of
 from twinledger.exchange.records import Position, Refusal
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import path_name, twin_name
@@ -103,7 +105,7 @@ class Delivery:
     def __init__(
         self,
         session: Session,
-        sender: Sender,
+        writer: Writer,
         journal: Journal,
         packer: SamplePacker,
         note: Callable[[int], None],
@@ -112,7 +114,7 @@ class Delivery:
         skips_rejections: bool,
     ) -> None:
         self._session = session
-        self._sender = sender
+        self._writer = writer
         self._journal = journal
         self._packer = packer
         self._divider = Divider()
@@ -234,7 +236,7 @@ class Delivery:
             if each.kind == "twins":
                 self._existing.add(each.twins[0])
         self._note(sum(each.number for each in writes))
-        await self._sender.warn_after(receipt)
+        await self._writer.warn_after(receipt)
 
     async def _deliver_rejected(self, writes: _Transaction, rejection: Rejected) -> None:
         if rejection.code is Code.VALUE_IS_LATE and (rest := await self._timely(writes)) != writes:
@@ -326,7 +328,7 @@ class Delivery:
         self._note(write.number)
 
     async def _commit(self, operations: Sequence[Operation]) -> TransactionReceipt:
-        await self._sender.warn_before(operations, (), self._timeout_seconds)
+        warn(await self._writer.planner.consequences(operations, self._timeout_seconds))
         *shorter, longest = _LIFETIMES_SECONDS
         for lifetime_seconds in shorter:
             try:
@@ -336,11 +338,13 @@ class Delivery:
         return await self._attempt(operations, longest)
 
     async def _attempt(self, operations: Sequence[Operation], lifetime: int) -> TransactionReceipt:
-        transaction = await self._sender.sign_expiring(operations, lifetime)
+        transaction = await self._writer.sender.sign(operations, (), lifetime)
         self._journal.add(transaction)
         is_settled, sent_at = False, time.monotonic()
         try:
-            status = await self._sender.submit(transaction, timeout_seconds=self._timeout_seconds)
+            status = await self._writer.sender.submit(
+                transaction, timeout_seconds=self._timeout_seconds
+            )
             is_settled = True
         except NoEffect as error:
             # One node's word is not enough to sign the same samples again.

@@ -32,10 +32,10 @@ from twinledger.client.importing.planning import Planner, Request, Work, counter
 from twinledger.client.importing.sample_writes import SamplePacker
 from twinledger.client.importing.staging import Staging
 from twinledger.client.plans.rehearsing.history_guard import HistoryGuard
+from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.sending.consent import consenting
-from twinledger.client.sending.sender import Sender
 from twinledger.exchange.sources import read_source
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.errors import Code, LedgerError
@@ -50,7 +50,7 @@ class Importer:
     """Does the work of one call of `Imports`."""
 
     session: Session
-    sender: Sender
+    writer: Writer
     reads: Reads
     history: HistoryGuard
     progress: ProgressCallback | None
@@ -80,7 +80,7 @@ class Importer:
         plan.check()
         if not plan.new.total:
             return ImportResult(ImportCounts(), 0, 0)
-        self.sender.signer()  # it raises if nobody signs
+        self.writer.sender.signer()  # it raises if nobody signs
         journal = Journal(self.session.chain_id)
         async with journal.locked(lambda: self._wait("another import")) as mark:
             if mark != work.mark or await self._is_outdated(work):
@@ -146,7 +146,7 @@ class Importer:
         return staging
 
     async def _compare(self, request: Request, mark: str) -> ImportPlan:
-        planner = Planner(self.session, self.sender, self.reads, request, self.timeout_seconds)
+        planner = Planner(self.session, self.writer, self.reads, request, self.timeout_seconds)
         with consenting(request.choices.public):
             return await self._with_firings(await planner.plan(mark, self.progress))
 
@@ -161,7 +161,7 @@ class Importer:
         comparison, limits = work.comparison, work.comparison.limits
         delivery = Delivery(
             self.session,
-            self.sender,
+            self.writer,
             journal,
             SamplePacker(comparison.staging, limits),
             counter(self.progress, "Recording", plan.new.total),
@@ -179,7 +179,7 @@ class Importer:
             await delivery.send_samples(has_rules=plan.new.samples > 0 and await self._has_rules())
             for twin_id, series, changes in comparison.corrections.groups():
                 client, reason = (
-                    (self.session, self.sender, self.reads),
+                    (self.session, self.writer, self.reads),
                     work.request.choices.reason,
                 )
                 corrector = SeriesCorrector(

@@ -15,9 +15,9 @@ from twinledger.client.importing.plan import (
     ProgressCallback,
 )
 from twinledger.client.plans.rehearsing.history_guard import HistoryGuard
+from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.sending.asking import refuse_if_asking
-from twinledger.client.sending.sender import Sender
 from twinledger.consortium.operations.kind import read_reason
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -27,11 +27,11 @@ class Imports:
     """Imports into a ledger, available as `ledger.imports`."""
 
     def __init__(
-        self, session: Session, sender: Sender, reads: Reads, history: HistoryGuard
+        self, session: Session, writer: Writer, reads: Reads, history: HistoryGuard
     ) -> None:
         self._history = history
         self._session = session
-        self._sender = sender
+        self._writer = writer
         self._reads = reads
 
     async def plan(
@@ -85,7 +85,7 @@ class Imports:
         read_reason(reason, is_required=correct)
         importer = Importer(
             self._session,
-            self._sender,
+            self._writer,
             self._reads,
             self._history,
             progress,
@@ -119,7 +119,7 @@ class Imports:
 
         refuse_if_asking("an import is many transactions")
         importer = Importer(
-            self._session, self._sender, self._reads, self._history, progress, timeout_seconds
+            self._session, self._writer, self._reads, self._history, progress, timeout_seconds
         )
         return await importer.run(plan, exactly=exactly)
 

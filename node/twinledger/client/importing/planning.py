@@ -14,11 +14,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import redirected
 from twinledger.client.correcting.recounting import RECOUNT_NEEDED
 from twinledger.client.importing.comparison import Comparison, Write
-from twinledger.client.importing.delivery import (
-    operations_of,
-    refused_position,
-    transactions_of,
-)
+from twinledger.client.importing.delivery import operations_of, refused_position, transactions_of
 from twinledger.client.importing.findings import cause_of
 from twinledger.client.importing.lookups import ModelLibrary, existing_twins
 from twinledger.client.importing.plan import (
@@ -39,12 +35,12 @@ from twinledger.client.importing.twin_comparison import TwinComparison, bare_ent
 from twinledger.client.models import packed, parse_documents
 from twinledger.client.plans.doubts import doubts
 from twinledger.client.plans.labels import label_warning
+from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.best_effort import best_effort, some
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.twin_lists import model_parents
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.sending.packing import Cost
-from twinledger.client.sending.sender import Sender
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.namespaces import require_namespaces
 from twinledger.exchange.records import Position, TwinEntry
@@ -129,13 +125,13 @@ class Planner:
     def __init__(
         self,
         session: Session,
-        sender: Sender,
+        writer: Writer,
         reads: Reads,
         request: Request,
         timeout_seconds: float | None,
     ) -> None:
         self._session = session
-        self._sender = sender
+        self._writer = writer
         self._reads = reads
         self._request = request
         self._staging = request.staging
@@ -250,7 +246,7 @@ class Planner:
             for model in new:  # it raises for one that does not fit the ledger's version
                 comparison.library.get(model.id)
         if new:
-            member = names.member_of(self._sender.signer().identity)
+            member = names.member_of(self._writer.sender.signer().identity)
             try:
                 require_namespaces(agreed, member, [each.id for each in new])
             except LedgerError as error:  # the rest of the plan is worth seeing before a vote
@@ -311,7 +307,7 @@ class Planner:
     async def _rejection(self, transaction: Sequence[operations.Operation]) -> Rejected | None:
         async with best_effort(self._session, self._seconds):  # not every writer may simulate
             try:
-                await self._sender.simulate_once(transaction, self._seconds)
+                await self._writer.simulate_as_is(transaction, self._seconds)
             except Rejected as rejection:
                 return rejection
         return None
@@ -362,7 +358,7 @@ class Planner:
         for series, (position, change) in islice(planned.firsts().items(), _TRIED_MAX):
             correction = operations.correct_samples(*series, [change], planned.reason)
             try:
-                await self._sender.simulate_once([correction], self._seconds)
+                await self._writer.simulate_as_is([correction], self._seconds)
             except Rejected as rejection:
                 if rejection.code not in RECOUNT_NEEDED:
                     count = planned.drop(series)
@@ -376,7 +372,7 @@ class Planner:
     ) -> None:
         async with best_effort(self._session, self._seconds):  # not every writer may simulate
             try:
-                await self._sender.simulate_once(operations_of(writes), self._seconds)
+                await self._writer.simulate_as_is(operations_of(writes), self._seconds)
             except Rejected as rejection:
                 if rejection.code is Code.RULE_TOO_COSTLY:  # they will be sent in parts
                     return

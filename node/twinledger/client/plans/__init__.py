@@ -1,11 +1,12 @@
-"""Writes what a caller means, and warns of what it probably does not mean.
+"""Turns the operations that a caller means into a `Plan`, and acts on plans.
 
-The ledger accepts a late value and a second sample for one time, and never forgets either. It
-rejects a field of an object that is stored whole, and the name of an enum's value. This folder
-reads only for such writes, so a stream of fresh values pays no round trip, and a writer needs no
-right to read. It stands above ``sending``, which calls it through a protocol.
+    operations --Planner--> Plan(operations, findings) --Writer--> a receipt, or a simulation
 
-Read in this order: ``writer`` (the steps of one write), ``doubts``, ``times``, ``time_checks`` and
-``labels`` (warnings before it), ``objects`` and ``enums`` (amendments after a rejection).
-``alarms`` stands alone: it counts what a closing closes.
+A planner only reads, and needs no right to: what it cannot learn, the ledger decides. It remembers
+what it has read, so a stream of fresh values that fit their model pays no round trip.
+
+Read in this order: ``plan``, ``planner`` and ``writer``. The operations of a plan come from
+``forms``, which knows ``twin_models`` and applies ``fitting`` and ``objects``. Its findings come
+from ``doubts``, ``times``, ``time_checks`` and ``labels`` (the values), ``consequences/`` (rules,
+sign-offs and writers) and ``rehearsing/`` (old samples).
 """

@@ -9,6 +9,7 @@ from typing import Final
 from twinledger.client.operations import Operation
 from twinledger.client.plans.times import EARLY_1970_US, WRONG_UNIT, stated_times
 from twinledger.client.sending.guards import LEAD_US_MAX, named_values, observed_us
+from twinledger.inputs.findings import Finding
 from twinledger.inputs.positions import LATITUDE_MAX, LONGITUDE_MAX
 from twinledger.ledger.untrusted import excerpt
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
@@ -22,30 +23,32 @@ _DEGREES: Final = {
 _WARNINGS_MAX: Final = 8
 
 
-def doubts(operations: Iterable[Operation], now_us: int) -> list[str]:
+def doubts(operations: Iterable[Operation], now_us: int) -> list[Finding]:
     """Returns the first few warnings, each once. They quote no value, so a stream repeats them."""
     texts = (text for each in operations for text in _of_operation(each, now_us))
     return [*dict.fromkeys(texts)][:_WARNINGS_MAX]
 
 
-def _of_operation(operation: Operation, now_us: int) -> Iterator[str]:
+def _of_operation(operation: Operation, now_us: int) -> Iterator[Finding]:
     time_us = observed_us(operation)
     if SAMPLE_LEAD_US_MAX < time_us - now_us <= LEAD_US_MAX:
-        yield "The time of observation is in the future. Check the clock and its time zone."
+        text = "The time of observation is in the future. Check the clock and its time zone."
+        yield Finding("TIME_DOUBTFUL", text)
     elif time_us in EARLY_1970_US and not stated_times([operation]):  # else `times` warns
-        yield f"The observation is dated in 1970. {WRONG_UNIT}"
+        yield Finding("TIME_DOUBTFUL", f"The observation is dated in 1970. {WRONG_UNIT}")
     for name, value in named_values(operation):
         yield from _of_value(name, value)
     for batch in operation.record.batches:
         yield from _of_numbers(batch.series, batch.doubles or batch.ints)
 
 
-def _of_value(name: str, value: Value) -> Iterator[str]:
+def _of_value(name: str, value: Value) -> Iterator[Finding]:
     match value.WhichOneof("kind"):
         case "int_value" | "double_value":
             yield from _of_numbers(name, [value.int_value or value.double_value])
         case "timestamp_value" if value.timestamp_value in EARLY_1970_US:
-            yield f"{excerpt(name)} holds a time in 1970. {WRONG_UNIT}"
+            text = f"{excerpt(name)} holds a time in 1970. {WRONG_UNIT}"
+            yield Finding("TIME_DOUBTFUL", text, name=name)
         case "list_value":
             for item in value.list_value.items:
                 yield from _of_value(name, item)
@@ -54,11 +57,12 @@ def _of_value(name: str, value: Value) -> Iterator[str]:
                 yield from _of_value(f"{name}/{entry.key}", entry.value)
 
 
-def _of_numbers(name: str, numbers: Iterable[float]) -> Iterator[str]:
+def _of_numbers(name: str, numbers: Iterable[float]) -> Iterator[Finding]:
     if degrees := _DEGREES.get(name.rpartition("/")[2].lower()):
         kind, most = degrees
         if any(abs(each) > most for each in numbers):
-            yield (
+            text = (
                 f"{excerpt(name)} gets a number that is no {kind} (-{most} to {most} degrees), so"
                 " no map will show it. Are latitude and longitude swapped?"
             )
+            yield Finding("POSITION_DOUBTFUL", text, name=name)

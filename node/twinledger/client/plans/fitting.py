@@ -1,59 +1,92 @@
-"""Replaces the names of an enum's values with the values, which alone fit a model. It is pure.
+"""Finds the values in an operation, and has a model fit each (``inputs.fitting``). It is pure."""
 
-Likewise, a dateTime in any form of ISO 8601 with a zone gets that of RFC 3339.
-"""
-
-from collections.abc import Mapping
+from collections.abc import Iterator
 from copy import deepcopy
+from functools import lru_cache
+from typing import Final
 
 from twinledger.client.operations import Operation
-from twinledger.client.samples import Samples, batch_message, cut_into_batches
-from twinledger.client.sending.guards import named_values
-from twinledger.client.wire import batch_values, from_message, to_message
-from twinledger.inputs.fitting import enum_values
-from twinledger.twins.models.describing import Part
-from twinledger.v1 import value_pb2
+from twinledger.client.samples import batch_message, checked_samples, cut_into_batches
+from twinledger.client.wire import PropertyValue, batch_values, from_message, to_message
+from twinledger.inputs.fitting import NUMERIC, ResolvedModel, Slot
+from twinledger.ledger import names
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.ledger.limits import WIDEST_LIMITS
+from twinledger.twins.models import ValueType
+from twinledger.v1.operation_pb2 import SECTION_DESIRED
+from twinledger.v1.value_pb2 import Value
+
+WITH_CHANGES: Final = frozenset({"create_twin", "update_twin", "migrate_twin"})
+WITH_VALUES: Final = WITH_CHANGES | {"record", "relate", "send_command", "answer_command"}
+"""The kinds of operations whose values a model describes."""
 
 
-def may_have_names(operation: Operation) -> bool:
-    """Returns whether an operation has a value that is a text, or may hold one."""
-    kinds = {value.WhichOneof("kind") for _, value in named_values(operation)}
-    return not kinds.isdisjoint(("string_value", "list_value", "map_value"))
+def fits(operation: Operation, model: ResolvedModel) -> bool:
+    """Returns whether the values of an operation are as a model needs them."""
+    try:
+        for slot, path, message in _values(operation):
+            value_type, kind = _type_of(model, slot, path), message.WhichOneof("kind")
+            if value_type and kind and (kind, value_type.text) != ("double_value", "double"):
+                stored = value_type.conform(from_message(message))
+                # The ledger widens an int to a double, but not that of a relationship.
+                if slot is Slot.RELATIONSHIP and to_message(stored) != message:
+                    return False
+        for batch in operation.record.batches if operation.HasField("record") else ():
+            value_type = _type_of(model, Slot.SERIES, batch.series)
+            if value_type and not (batch.doubles and value_type.text == "double"):
+                numbers = (batch.doubles or batch.ints) if value_type.text in NUMERIC else ()
+                for each in (min(numbers), max(numbers)) if numbers else batch_values(batch):
+                    value_type.conform(each)
+    except LedgerError:
+        return False
+    return True
 
 
-def with_enum_values(operation: Operation, parts: Mapping[str, Part]) -> Operation:
-    """Returns a copy of an operation with values for names, given its twin's model by path."""
+def fitted(operation: Operation, model: ResolvedModel) -> Operation:
+    """Returns an operation with each value as a model needs it. One that cannot fit stays."""
+    if fits(operation, model):
+        return operation
+
+    def fit(slot: Slot, path: str, value: PropertyValue) -> PropertyValue:
+        with suppress_codes(Code.MODEL_VIOLATION):
+            return model.fit(slot, path, value) if _type_of(model, slot, path) else value
+        return value
+
     result = deepcopy(operation)
-    kind = str(result.WhichOneof("kind"))
-    message = getattr(result, kind)
-    for change in getattr(message, "changes", ()):
-        _replace(change.set, parts, change.path)
-    if kind == "send_command":
-        _replace(message.value, parts, message.name)
-    elif kind == "answer_command":
-        _replace(message.result, parts, message.name, is_answer=True)
-    elif kind == "relate":
-        for path, value in named_values(result):
-            _replace(value, parts, path)
-    elif kind == "record":
-        del message.batches[:]
-        for batch in operation.record.batches:
-            values = batch_values(batch)
-            meant = [enum_values(each, parts, batch.series) for each in values]
-            if meant == values:
-                message.batches.append(batch)
-                continue
-            samples = Samples()  # the times are not this function's to check
-            samples.times_us, samples.values = batch.times_us[:], meant
-            for part in cut_into_batches(samples):
-                message.batches.append(batch_message(batch.series, part))
+    for slot, path, message in _values(result):
+        if message.WhichOneof("kind"):
+            message.CopyFrom(to_message(fit(slot, path, from_message(message))))
+    if operation.HasField("record"):
+        del result.record.batches[:]
+    for batch in operation.record.batches:
+        values = [fit(Slot.SERIES, batch.series, each) for each in batch_values(batch)]
+        if not values or len(values) != len(batch.times_us):
+            return operation  # nodes say what is wrong with it
+        for part in cut_into_batches(checked_samples(batch.times_us[:], values)):
+            result.record.batches.append(batch_message(batch.series, part))
     return result
 
 
-def _replace(
-    message: value_pb2.Value, parts: Mapping[str, Part], path: str, *, is_answer: bool = False
-) -> None:
-    if message.WhichOneof("kind"):
-        value = from_message(message)
-        if (meant := enum_values(value, parts, path, is_answer=is_answer)) != value:
-            message.CopyFrom(to_message(meant))
+def _values(operation: Operation) -> Iterator[tuple[Slot, str, Value]]:
+    """Yields all values but samples. That of an increment is empty."""
+    kind = operation.WhichOneof("kind") or ""
+    message = getattr(operation, kind)
+    if kind in WITH_CHANGES:
+        for each in message.changes[:]:
+            if not each.HasField("delete"):
+                slot = Slot.DESIRED if each.section == SECTION_DESIRED else Slot.REPORTED
+                yield slot, each.path, each.set
+    elif kind == "relate":
+        for entry in message.properties.map_value.entries:
+            yield Slot.RELATIONSHIP, f"{message.name}/{entry.key}", entry.value
+    elif kind == "send_command":
+        yield Slot.REQUEST, message.name, message.value
+    elif kind == "answer_command" and message.HasField("result"):
+        yield Slot.RESPONSE, message.name, message.result
+
+
+@lru_cache(16_384)
+def _type_of(model: ResolvedModel, slot: Slot, path: str) -> ValueType | None:
+    name = path.partition("/")[0].replace(".", "/") if slot is Slot.RELATIONSHIP else path
+    names.path(name, WIDEST_LIMITS.max_path_depth)  # a model's table takes no other
+    return model.type_of(slot, path)

@@ -11,6 +11,7 @@ from twinledger.client.operations import Operation
 from twinledger.client.reading.best_effort import best_effort, some
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.twin_lists import model_parents
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.deferred import deferred
 from twinledger.twins.models.records import CHECKED_PREFIX
 
@@ -32,7 +33,9 @@ class Labels:
         self._expires_at = -math.inf
         self._lock = asyncio.Lock()
 
-    async def warnings(self, operations: Sequence[Operation], seconds: float | None) -> list[str]:
+    async def warnings(
+        self, operations: Sequence[Operation], seconds: float | None
+    ) -> list[Finding]:
         """Returns a warning for each such label in a transaction."""
         if any(each.HasField("register_model") for each in operations):
             self._expires_at = -math.inf
@@ -65,9 +68,10 @@ def labels_of(operations: Sequence[Operation]) -> list[str]:
     return sorted(each for each in models if each and not each.startswith(CHECKED_PREFIX))
 
 
-def label_warning(label: str, model_ids: Sequence[str]) -> str:
+def label_warning(label: str, model_ids: Sequence[str]) -> Finding:
     """Returns the warning for a label that is the short name of these models."""
-    return (
+    text = (
         f"The model {label} is a free label, so nothing about such a twin will be checked, and no"
         f" rule of the registered model applies. To use that, name its id: {some(model_ids)}"
     )
+    return Finding("MODEL_IS_LABEL", text, model=label)

@@ -28,11 +28,11 @@ from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.twins import Twin
+from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.limits import HOUR_US, SECOND_US
-from twinledger.ledger.untrusted import printable
 
 if TYPE_CHECKING:
     from twinledger.client.reading.series import recorded_samples
@@ -80,7 +80,7 @@ class TimeChecks:
 
     async def warnings(
         self, operations: Sequence[Operation], seconds: float | None, *, dry_run: bool = False
-    ) -> dict[TwinKey, str]:
+    ) -> dict[TwinKey, Finding]:
         """Returns the warnings for a write, and remembers it unless it is a dry run."""
         if not (times := stated_times(operations)):
             return {}
@@ -88,7 +88,7 @@ class TimeChecks:
             self._known.clear()
         created = {each.create_twin.twin_id for each in operations}
         guarded = guarded_parts(operations)
-        texts: dict[TwinKey, str | None] = {}
+        texts: dict[TwinKey, Finding | None] = {}
         unsure: dict[str, dict[TwinKey, list[int]]] = {}
         for part, times_us in times.items():
             known = self._known.setdefault(part, _Known())
@@ -106,7 +106,7 @@ class TimeChecks:
                 known.recent_us = times_us[-1:]
         if unsure:
             await self._compare_all(unsure, texts, seconds)
-        return {part: printable(text) for part, text in texts.items() if text}
+        return {part: text for part, text in texts.items() if text}
 
     def forget(self, operations: Iterable[Operation]) -> None:
         """Forgets a write that failed, so that its repetition causes no warning."""
@@ -125,7 +125,7 @@ class TimeChecks:
     async def _compare_all(
         self,
         unsure: Mapping[str, Mapping[TwinKey, list[int]]],
-        texts: dict[TwinKey, str | None],
+        texts: dict[TwinKey, Finding | None],
         seconds: float | None,
     ) -> None:
         """Adds to `texts` what the ledger shows, as far as it answers in time."""
@@ -144,7 +144,7 @@ class TimeChecks:
         await asyncio.gather(*(read() for _ in range(min(len(unsure), _TWINS_AT_ONCE))))
 
     async def _compare(
-        self, twin: Twin, part: TwinKey, times_us: list[int], texts: dict[TwinKey, str | None]
+        self, twin: Twin, part: TwinKey, times_us: list[int], texts: dict[TwinKey, Finding | None]
     ) -> None:
         by_memory = texts[part]
         if not part[1].startswith(SERIES):
@@ -154,10 +154,12 @@ class TimeChecks:
             known = self._known.setdefault(part, _Known())
             known.latest_us = max(known.latest_us, series.latest_us)
             if inside := [t for t in times_us if series.earliest_us <= t <= series.latest_us]:
-                texts[part] = by_memory or (  # this stays if the read fails
+                text = (
                     f"{subject(part)} already has samples in this period, which could not be"
                     f" compared with the new ones. {BOTH_COUNT}"
                 )
+                note = Finding("NOT_CHECKED", text, Weight.NOTE, twin=twin.id, path=part[1])
+                texts[part] = by_memory or note  # this stays if the read fails
                 if (recorded_us := await self._recorded(twin.id, series.name, inside)) is not None:
                     texts[part] = time_warning(part, times_us, recorded_us) or by_memory
 

@@ -6,6 +6,7 @@ from itertools import pairwise
 from typing import Final, TypeAlias
 
 from twinledger.client.operations import Operation
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import DAY_US
 from twinledger.twins.operations.exposure import path_of
@@ -53,13 +54,18 @@ def replaced_times(path: str, stored: Iterable[tuple[str, int]]) -> list[int]:
     ]
 
 
-def time_warning(part: TwinKey, times_us: Sequence[int], earlier_us: Iterable[int]) -> str | None:
+def time_warning(
+    part: TwinKey, times_us: Sequence[int], earlier_us: Iterable[int]
+) -> Finding | None:
     """Returns the warning for a part's new times, given those of its samples or its value."""
     if part[1].startswith(SERIES):
-        return _repeated(part, times_us, earlier_us) or _in_1970(part, times_us)
-    return _late(part, [max(earlier_us, default=times_us[0]), *times_us]) or _in_1970(
-        part, times_us
-    )
+        code, text = "SAMPLE_REPEATED", _repeated(part, times_us, earlier_us)
+    else:
+        code, text = "VALUE_IS_LATE", _late(part, [max(earlier_us, default=times_us[0]), *times_us])
+    # Most such times are refused as numbers. As a datetime one may be meant.
+    if not text and min(times_us) in EARLY_1970_US:
+        code, text = "TIME_DOUBTFUL", f"{subject(part)} is dated in 1970. {WRONG_UNIT}"
+    return Finding(code, text, twin=part[0], path=part[1]) if text else None
 
 
 def subject(part: TwinKey) -> str:
@@ -90,13 +96,6 @@ def _repeated(part: TwinKey, times_us: Sequence[int], recorded_us: Iterable[int]
         return None
     more = f", and for {len(repeated) - 1:,} more of these times" if len(repeated) > 1 else ""
     return f"{subject(part)} {verb} for {_text(min(repeated))}{more}. {BOTH_COUNT}"
-
-
-def _in_1970(part: TwinKey, times_us: Sequence[int]) -> str | None:
-    """Most such times are refused as numbers. As a datetime one may be meant."""
-    if min(times_us) not in EARLY_1970_US:
-        return None
-    return f"{subject(part)} is dated in 1970. {WRONG_UNIT}"
 
 
 def _text(time_us: int) -> str:

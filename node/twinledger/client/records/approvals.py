@@ -168,3 +168,17 @@ class AnsweredApproval:
     def executed(self) -> bool:
         """Whether the operations took effect or, after a dry run, would."""
         return self.status is ApprovalStatus.EXECUTED
+
+
+EXPIRES_SECONDS: Final = 7 * 24 * 3600.0
+
+
+@frozen
+class AskingTerms:
+    """The arguments of `Approvals.ask`, apart from the operations."""
+
+    reason: str
+    approvers: tuple[str, ...] = ()
+    expires_seconds: float = EXPIRES_SECONDS
+    dry_run: bool = False
+    timeout_seconds: float | None = None

@@ -2,27 +2,19 @@
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext, suppress
+from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
-from typing import Final, Protocol, TypeAlias, TypeVar
+from typing import Final
 
 import grpc
 
 from twinledger.client.connection.attempts import Begun, Deadline
-from twinledger.client.connection.failures import (
-    Expired,
-    NotAccepted,
-    Rejected,
-    from_answer,
-    rejected,
-)
+from twinledger.client.connection.failures import Expired, NotAccepted, from_answer, rejected
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.shared_streams import CHECK_SECONDS, SLOW_SECONDS, Streamed
-from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Operation
-from twinledger.client.records.approvals import AskedApproval
 from twinledger.client.records.receipts import (
     ProveReceipt,
     Stage,
@@ -31,147 +23,40 @@ from twinledger.client.records.receipts import (
     Wait,
 )
 from twinledger.client.records.simulations import Simulation
-from twinledger.client.records.twins import Twin
-from twinledger.client.sending.asking import Asked, AskingTerms, asking_terms, refuse_if_asking
+from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.consent import current_consent
 from twinledger.client.sending.disclosure import Disclosure
 from twinledger.client.sending.guards import check_operations
 from twinledger.client.sending.signing import Draft, SigningQueue
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput, check_size
-from twinledger.client.wire import PropertyValue
 from twinledger.credentials.identity import Identity
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.transaction import Signer
 from twinledger.v1 import ledger_service_pb2
 
-Result = TypeVar("Result")
-Attempt: TypeAlias = Callable[[Sequence[Operation]], Awaitable[Result]]
-"""Submits or simulates the operations of one transaction."""
-Sign: TypeAlias = Callable[[Sequence[Operation]], Awaitable[SignedTransaction]]
-
 _UNTIMED_SECONDS_MAX: Final = SLOW_SECONDS + 2 * CHECK_SECONDS
 """The longest that a call waits on a stream before it is woken."""
 _SIGNS_ITSELF: Final = "it signs or sends transactions of its own"
 
 
-class RuleWarnings(Protocol):
-    """The part of `rule_warnings.lookout` that a sender calls; it reads, so it stands above."""
-
-    async def before(
-        self, operations: Sequence[Operation], member: str, timeout_seconds: float | None, /
-    ) -> Sequence[str]:
-        """Warns about a member's transaction that is about to be signed or simulated."""
-
-    async def before_item(
-        self, item: TransactionInput, timeout_seconds: float | None, /, *, pipelined: bool = False
-    ) -> None:
-        """Does the same for an item of `submit_many`, or for a transaction that is signed."""
-
-    def after(self, receipt: TransactionReceipt, /, *, simulated: bool = False) -> None:
-        """Warns of the rules that failed after a transaction."""
-
-    async def after_firings(self, receipt: TransactionReceipt, /) -> None:
-        """Warns of the actions on each related twin that a transaction has only begun."""
-
-
-class Writing(Protocol):
-    """The part of `writing.writer` that this folder calls; it reads too."""
-
-    async def warn_of(
-        self, operations: Sequence[Operation], seconds: float | None, /, *, dry_run: bool = False
-    ) -> None:
-        """Warns of late and repeated values, and of labels that look like registered models."""
-
-    async def private_values(
-        self, twin: Twin, values: Mapping[str, PropertyValue], seconds: float | None, /
-    ) -> Mapping[str, PropertyValue]:
-        """Returns values, by section and path, as a twin's model takes them; warns of misfits."""
-
-    def forget(self, operations: Iterable[Operation], /) -> None:
-        """Notes that operations were not written after all."""
-
-    async def send(
-        self,
-        operations: Sequence[Operation],
-        attempt: Attempt[Result],
-        seconds: float | None,
-        /,
-        *,
-        dry_run: bool = False,
-    ) -> Result:
-        """Attempts a transaction, and again in another form if the ledger needs that."""
-
-    async def send_again(
-        self,
-        operations: Sequence[Operation],
-        attempt: Attempt[Result],
-        seconds: float | None,
-        rejection: Rejected,
-        /,
-    ) -> Result:
-        """Continues `send` after a first attempt that the caller has made."""
-
-
-class History(Protocol):
-    """The part of `rehearsing.history_guard` that this folder and those above it call."""
-
-    async def check(
-        self,
-        transactions: Sequence[Sequence[Operation]],
-        seconds: float | None,
-        /,
-        *,
-        dry_run: bool = False,
-        member: str = "",
-    ) -> None:
-        """Raises OLD_SAMPLES_WOULD_COMMAND unless the call allows it; a dry run only warns."""
-
-    async def refusals(
-        self,
-        transactions: Sequence[Sequence[Operation]],
-        old_before_us: int,
-        seconds: float | None,
-        /,
-    ) -> dict[str, LedgerError]:
-        """Returns the error of each twin for which `check` would raise."""
-
-
-class Asking(Protocol):
-    """The part of `approvals.asker` that a sender calls."""
-
-    async def ask(self, operations: Sequence[Operation], terms: AskingTerms, /) -> AskedApproval:
-        """Puts operations up for approval."""
-
-
 class Sender:
-    """Signs and submits the transactions of one session.
+    """Signs and submits the transactions of one session, exactly as they are.
+
+    The command line and the portal extend it, to account for what they sign and send.
 
     Attributes:
         disclosure: Decides which node may get a transaction; asked before every delivery.
-        co_signers: Identities that sign every transaction after its authors.
-        around_sign: Gets the operations of `sign` and the function that signs them, so that a
-            program can refuse a transaction or store it.
-        around_submit: Entered for each single submission, so that a program can account for them.
-        rule_warnings: Sees the transactions of `sign` and `simulate`; None if nobody is warned.
-        writer: Sees those of `write`; None if they are sent only as they are.
-        history: Sees all the transactions of a call with samples; None if nothing is checked.
-        asker: Gets those of `write` instead, while a call asks for approval.
     """
 
-    def __init__(self, session: Session) -> None:
+    def __init__(
+        self, session: Session, co_signers: Sequence[Identity] = (), like: "Sender | None" = None
+    ) -> None:
+        """`co_signers` sign after the authors. It shares signatures and questions with `like`."""
         self._session = session
-        self._signing = SigningQueue()
-        self.disclosure: Disclosure = Disclosure(session)
-        self.co_signers: Sequence[Identity] = ()
-        self.around_sign: Callable[[Sequence[Operation], Sign], Awaitable[SignedTransaction]] | None
-        self.around_sign = None
-        self.around_submit: Callable[[SignedTransaction], AbstractContextManager[object]]
-        self.around_submit = nullcontext
-        self.rule_warnings: RuleWarnings | None = None
-        self.writer: Writing | None = None
-        self.history: History | None = None
-        self.asker: Callable[[], Asking] | None = None
+        self._co_signers = co_signers
+        self._signing: SigningQueue = like._signing if like else SigningQueue()  # noqa: SLF001
+        self.disclosure: Disclosure = like.disclosure if like else Disclosure(session)
 
     def draft(
         self,
@@ -183,8 +68,8 @@ class Sender:
         refuse_if_asking(_SIGNS_ITSELF)
         if not authors and self._session.identity:
             authors = (self._session.identity,)
-        if self.co_signers:
-            authors = (*authors, *self.co_signers)
+        if self._co_signers:
+            authors = (*authors, *self._co_signers)
         check_operations(operations, self._session.time.now_us)
         expires_at_us = self._session.time.expiry_us(lifetime_seconds)
         return Draft(self._session.chain_id, authors, operations, expires_at_us)
@@ -199,7 +84,7 @@ class Sender:
         self,
         operations: Sequence[Operation],
         authors: Sequence[Identity] = (),
-        timeout_seconds: float | None = None,
+        lifetime_seconds: float | None = None,
     ) -> SignedTransaction:
         """Builds a transaction as `draft` does, and signs it with those of concurrent calls.
 
@@ -208,56 +93,9 @@ class Sender:
         streams = self._session.streams
         streams.calls += 1
         try:
-            await self.warn_before(operations, authors, timeout_seconds)
-            if self.around_sign:
-                return await self.around_sign(
-                    operations, lambda sent: self._signing.signed(self.draft(sent, authors))
-                )
-            return await self._signing.signed(self.draft(operations, authors))
+            return await self._signing.signed(self.draft(operations, authors, lifetime_seconds))
         finally:
             streams.calls -= 1
-
-    async def sign_expiring(
-        self, operations: Sequence[Operation], lifetime_seconds: float
-    ) -> SignedTransaction:
-        """Signs a transaction with a lifetime of its own, at once and without warnings."""
-
-        async def sign(sent: Sequence[Operation]) -> SignedTransaction:
-            return self.draft(sent, (), lifetime_seconds).signed()
-
-        return await (self.around_sign(operations, sign) if self.around_sign else sign(operations))
-
-    async def check_history(
-        self,
-        transactions: Sequence[Sequence[Operation]],
-        timeout_seconds: float | None,
-        *,
-        dry_run: bool = False,
-        authors: Sequence[Identity] = (),
-    ) -> None:
-        """Stops a call whose old samples would command a machine, before any of it is sent."""
-        if self.history:
-            member = authors[0].member if authors else ""
-            await self.history.check(transactions, timeout_seconds, dry_run=dry_run, member=member)
-
-    async def warn_before(
-        self,
-        operations: Sequence[Operation],
-        authors: Sequence[Identity],
-        timeout_seconds: float | None,
-    ) -> None:
-        """Warns of the rules that a transaction would end, pass by or keep from working."""
-        author = authors[0] if authors else self._session.identity
-        if self.rule_warnings and author:
-            warn(await self.rule_warnings.before(operations, author.member, timeout_seconds))
-
-    async def warn_after(self, receipt: TransactionReceipt) -> TransactionReceipt:
-        """Warns of the rules that failed or are not finished, and returns the receipt."""
-        if self.rule_warnings:
-            self.rule_warnings.after(receipt)
-            if receipt.firings:
-                await self.rule_warnings.after_firings(receipt)
-        return receipt
 
     def signer(self, author: Identity | None = None) -> Signer:
         """Returns `author` as a signer, or else this client's identity.
@@ -301,17 +139,6 @@ class Sender:
             LedgerError: every node that it was sent to refused it.
         """
         refuse_if_asking(_SIGNS_ITSELF)
-        with self.around_submit(transaction):
-            return await self._submit(transaction, wait, timeout_seconds, prove_receipt, refused)
-
-    async def _submit(
-        self,
-        transaction: SignedTransaction,
-        wait: Wait,
-        timeout_seconds: float | None,
-        prove_receipt: ProveReceipt | None,
-        refused: tuple[RemoteNode, LedgerError] | None,
-    ) -> TransactionStatus:
         check_size(len(transaction.raw))
         session, streamed = self._session, None
         seconds = session.seconds(timeout_seconds)
@@ -419,52 +246,12 @@ class Sender:
             receipt_of(status)
         return status
 
-    async def write(
-        self,
-        operations: Sequence[Operation],
-        attempt: Attempt[Result],
-        timeout_seconds: float | None,
-        *,
-        dry_run: bool = False,
-        authors: Sequence[Identity] = (),
-    ) -> Result:
-        """Warns of a transaction's traps, and attempts it in the form that the ledger needs."""
-        if not dry_run and asking_terms():
-            await self.ask_instead(operations, authors)
-        if self.writer is None:
-            return await attempt(operations)
-        await self.writer.warn_of(operations, timeout_seconds, dry_run=dry_run)
-        return await self.writer.send(operations, attempt, timeout_seconds, dry_run=dry_run)
-
-    async def ask_instead(
-        self, operations: Sequence[Operation], authors: Sequence[Identity] = ()
-    ) -> None:
-        """If the current call asks for approval, does so for a transaction and raises `Asked`."""
-        if (terms := asking_terms()) and self.asker:
-            if any(each.name != self.signer().identity for each in authors):
-                refuse_if_asking("only the asker signs it, so it takes no other authors")
-            raise Asked(await self.asker().ask(operations, terms))
-
     async def commit(
-        self, operation: Operation, timeout_seconds: float | None, authors: Sequence[Identity] = ()
+        self, operations: Sequence[Operation], timeout_seconds: float | None = None
     ) -> TransactionReceipt:
-        """Signs and submits a single operation, and returns its receipt. Raises like `submit`."""
-        return await self.commit_all([operation], timeout_seconds, authors)
-
-    async def commit_all(
-        self,
-        operations: Sequence[Operation],
-        timeout_seconds: float | None,
-        authors: Sequence[Identity] = (),
-    ) -> TransactionReceipt:
-        """Does the same for operations that succeed or fail together."""
-
-        async def attempt(sent: Sequence[Operation]) -> TransactionStatus:
-            transaction = await self.sign(sent, authors, timeout_seconds)
-            return await self.submit(transaction, timeout_seconds=timeout_seconds)
-
-        status = await self.write(operations, attempt, timeout_seconds, authors=authors)
-        return await self.warn_after(receipt_of(status))
+        """Signs and submits operations that need no plan. Raises like `submit`."""
+        transaction = await self.sign(operations)
+        return receipt_of(await self.submit(transaction, timeout_seconds=timeout_seconds))
 
     async def simulate(
         self,
@@ -478,26 +265,12 @@ class Sender:
             Rejected: it would have no effect.
             LedgerError: it would be refused, or this identity may not simulate it.
         """
-        check_operations(operations, self._session.time.now_us)
-        attempt = partial(
-            self.simulate_once, timeout_seconds=timeout_seconds, co_authors=co_authors
-        )
-        return await self.write(operations, attempt, timeout_seconds, dry_run=True)
-
-    async def simulate_once(
-        self,
-        operations: Sequence[Operation],
-        timeout_seconds: float | None,
-        co_authors: Sequence[str] = (),
-    ) -> Simulation:
-        """Simulates operations exactly as they are, without the writer's warnings and forms."""
         request = ledger_service_pb2.SimulateRequest(
             operations=[each.SerializeToString() for each in operations],
-            co_authors=[*co_authors, *(each.name for each in self.co_signers)],
+            co_authors=[*co_authors, *(each.name for each in self._co_signers)],
             is_public=current_consent().public,
         )
         check_size(request.ByteSize())
-        await self.warn_before(operations, (), timeout_seconds)
 
         async def attempt(node: RemoteNode, seconds: float) -> Simulation:
             deadline = Deadline(seconds)
@@ -514,8 +287,6 @@ class Sender:
         simulation = await self._session.read(attempt, timeout_seconds)
         if not simulation.receipt.committed:
             raise rejected(simulation.receipt)
-        if self.rule_warnings:
-            self.rule_warnings.after(simulation.receipt, simulated=True)
         return simulation
 
 

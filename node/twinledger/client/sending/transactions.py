@@ -149,13 +149,6 @@ def read_body(transaction: SignedTransaction) -> transaction_pb2.TransactionBody
         return transaction_pb2.TransactionBody()
 
 
-def unsent_operations(item: TransactionInput) -> Sequence[Operation]:
-    """Returns an item's operations; none if it may have been sent, and would repeat only itself."""
-    if isinstance(item, SignedTransaction):
-        return () if item.deliveries.open else read_body(item).operations
-    return [item] if isinstance(item, Operation) else item
-
-
 def check_size(size: int) -> None:
     """Refuses a transaction size that no node accepts; gRPC's refusal would not say what was read.
 

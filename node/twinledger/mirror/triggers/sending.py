@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import Final, NoReturn
 
 from twinledger.client.connection.failures import Rejected, end_if_cancelled
-from twinledger.client.ledger import relay_only
+from twinledger.client.ledger import sender_of
 from twinledger.client.operations import trigger_rule
 from twinledger.ledger.errors import Code, LedgerError, as_ledger_error
 from twinledger.ledger.limits import MINUTE_US, SECOND_US
@@ -120,11 +120,10 @@ class Triggers:
     async def _send(self, batch: Sequence[Entry]) -> None:
         ledger = await self._follower.ledger()
         schedule, before_us = self._finder.schedule, self._now_us()
-        relay_only(ledger)
         rejection = None
         try:
-            receipt = await ledger.submit(
-                *[trigger_rule(each.outlook.rule, each.twin_id) for each in batch]
+            receipt = await sender_of(ledger).commit(
+                [trigger_rule(each.outlook.rule, each.twin_id) for each in batch]
             )
         except Rejected as error:
             receipt, rejection = error.receipt, error

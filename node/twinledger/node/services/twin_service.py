@@ -15,13 +15,7 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import TwinId
 from twinledger.ledger.state import SortedState
 from twinledger.node.calls.authentication import Caller, visibility_of
-from twinledger.node.calls.methods import (
-    FIELDS,
-    LISTS,
-    Audience,
-    page_size,
-    rpc,
-)
+from twinledger.node.calls.methods import FIELDS, LISTS, Audience, page_size, rpc
 from twinledger.node.calls.readers import ReaderThreads, read_each, serialized
 from twinledger.node.ordering.commit_notifier import CommitNotifier
 from twinledger.node.services import older_clients
@@ -75,6 +69,7 @@ _MAX_WATCHED: Final = 100
 """The most twins that one call may watch. Each costs some hundred bytes while it is watched."""
 _POLICIES_A_TWIN: Final = 16
 """So many policies are searched for a name in the time that it takes to examine one twin."""
+_TWINS_ASKED_MAX: Final = 100
 _PARTIES_ASKED_MAX: Final = 100
 _PARTIES_A_PAGE: Final = 2_000
 """A page ends once its sign-offs have so many parties, so that it fits into a message."""
@@ -149,6 +144,8 @@ class TwinService:
             rest = _twins(state, request.prefix, request.after_id)
             if request.sign_off_parties:
                 rest = _twins_naming(state, request)
+            if request.twin_ids:
+                rest = _twins_among(state, request)
             page, next_after_id = _page(rest, request, size, visibility_of(caller, state))
             return pb.ListTwinsResponse(
                 twins=[summary_message(twin) for twin, _ in page],
@@ -372,6 +369,15 @@ def _visible_twin(
 def _twins(state: ChainReader, prefix: str, after: str) -> Iterator[TwinRecord]:
     for key, raw in state.scan_after(TWINS + prefix.encode(), TWINS + after.encode()):
         yield TwinRecord.decode(TwinId(key[len(TWINS) :].decode()), raw)
+
+
+def _twins_among(state: ChainReader, request: pb.ListTwinsRequest) -> Iterator[TwinRecord]:
+    if len(request.twin_ids) > _TWINS_ASKED_MAX:
+        raise LedgerError(Code.BAD_REQUEST, f"at most {_TWINS_ASKED_MAX:,} twin_ids")
+    for twin_id in sorted(set(request.twin_ids)):
+        is_wanted = twin_id > request.after_id and twin_id.startswith(request.prefix)
+        if is_wanted and (raw := state.get(TWINS + twin_id.encode())):
+            yield TwinRecord.decode(TwinId(twin_id), raw)
 
 
 def _twins_naming(state: ChainReader, request: pb.ListTwinsRequest) -> Iterator[TwinRecord]:

@@ -11,16 +11,12 @@ from fastapi import APIRouter, Query, Response
 
 from twinledger.client.connection.failures import KeptOut, Rejected, rejected
 from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
-from twinledger.client.ledger import Ledger, relay_only
+from twinledger.client.ledger import Ledger, writer_of
 from twinledger.client.operations import Operation
 from twinledger.client.plans.doubts import doubts
 from twinledger.client.records.receipts import Stage, TransactionReceipt, TransactionStatus, Wait
 from twinledger.client.sending.guards import check_operations
-from twinledger.client.sending.transactions import (
-    Deliveries,
-    SignedTransaction,
-    check_size,
-)
+from twinledger.client.sending.transactions import Deliveries, SignedTransaction, check_size
 from twinledger.client.wire import check_stated_times
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger import json_form
@@ -123,7 +119,7 @@ async def post_transaction(
             return await json_answer(body_of(error), HTTPStatus.CONFLICT)
         except Rejected as error:
             receipt = _disclosed(error.receipt, reader, author)
-            rejection = Rejection(**body_of(rejected(receipt)), receipt=receipt)
+            rejection = body_of(rejected(receipt)) | {"receipt": receipt}
             return await json_answer(rejection, HTTPStatus.CONFLICT)
         except LedgerError as error:
             if status_of(error) is not HTTPStatus.UNAUTHORIZED:
@@ -193,13 +189,9 @@ def _parse(media_type: str, raw: bytes) -> tuple[SignedTransaction, str, Sequenc
 
 
 async def _send(ledger: Ledger, transaction: SignedTransaction, wait: Wait) -> TransactionStatus:
-    relay_only(ledger)
-    if wait is Wait.NONE:
-        return await ledger.post(transaction, timeout_seconds=WAITING_S)
-    certified = wait is Wait.CERTIFIED
-    receipt = await ledger.send(transaction, certified=certified, timeout_seconds=WAITING_S)
-    stage = Stage.CERTIFIED if certified else Stage.COMMITTED
-    return TransactionStatus(transaction.id, stage, receipt)
+    status = await writer_of(ledger).relay(transaction, wait, WAITING_S)
+    stage = Stage.CERTIFIED if wait is Wait.CERTIFIED else Stage.COMMITTED
+    return status if wait is Wait.NONE else TransactionStatus(transaction.id, stage, status.receipt)
 
 
 def _disclosed(

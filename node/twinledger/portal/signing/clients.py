@@ -6,7 +6,7 @@ before the own one has accepted it.
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Final
@@ -41,8 +41,8 @@ class _Client:
 class Clients:
     """The clients of one mirror. Used by the event loop only."""
 
-    def __init__(self, mirror: Mirror, keys: Keys, on_open: Callable[[Ledger], None]) -> None:
-        self._mirror, self._keys, self._on_open = mirror, keys, on_open
+    def __init__(self, mirror: Mirror, keys: Keys) -> None:
+        self._mirror, self._keys = mirror, keys
         self._current: dict[str, _Client] = {}
         self._replaced: list[_Client] = []
         self._loading = asyncio.Lock()  # a sealed key takes much memory to open
@@ -108,9 +108,7 @@ class Clients:
         if not own:
             raise LedgerError(Code.NO_SUCH_NODE, f"the ledger has no node of {identity.member}")
         opener = connect(own, profile=profile, identity=identity, discover=False)
-        ledger = await stack.enter_async_context(opener)
-        self._on_open(ledger)
-        return ledger
+        return await stack.enter_async_context(opener)
 
 
 async def _close(client: _Client) -> None:

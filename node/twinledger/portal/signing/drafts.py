@@ -5,7 +5,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from twinledger.client.operations import Operation
+from twinledger.client.plans.plan import Plan
 from twinledger.client.records.simulations import Simulation
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.portal.signing.actions import Action
@@ -17,22 +19,28 @@ class Draft:
 
     Attributes:
         identity: Who would sign.
-        operations: The operations that would be signed. Only a command's deadline and the salted
-            commitment of a private value or file are set later, and a correction gets its recounts.
+        plan: What would be signed. Only a command's deadline and the salted commitment of a private
+            value or file are set later, and a correction gets its recounts.
         simulation: Their effect; None if it could not be tried as this identity.
-        warnings: Why the action may not do what was meant.
         action: The action.
-        meant: Its operations before they were given the form that their twins need.
         key: Makes a second confirmation return the receipt of the first.
     """
 
     identity: IdentityName
-    operations: tuple[Operation, ...]
+    plan: Plan
     simulation: Simulation | None
-    warnings: tuple[str, ...]
     action: Action = field(repr=False)
-    meant: tuple[Operation, ...] = field(repr=False)
     key: str = field(default_factory=secrets.token_hex, repr=False)
+
+    @property
+    def operations(self) -> tuple[Operation, ...]:
+        """The plan's operations."""
+        return self.plan.operations
+
+    @property
+    def warnings(self) -> tuple[Finding, ...]:
+        """Why the action may not do what was meant."""
+        return self.plan.findings
 
     def confirmed(self, transaction: Sequence[Operation]) -> list[Operation]:
         """Returns a transaction of the action in the form that was confirmed.
@@ -43,9 +51,9 @@ class Draft:
         given = deciding(transaction)
         if [*map(_fixed, given)] == [*map(_fixed, self.operations)]:
             return [*transaction]
-        if [*map(_fixed, given)] != [*map(_fixed, self.meant)]:
+        if [*map(_fixed, given)] != [*map(_fixed, self.plan.meant)]:
             raise LedgerError(Code.CONFIRMATION_OUTDATED)
-        forms = zip(given, self.meant, self.operations, strict=True)
+        forms = zip(given, self.plan.meant, self.operations, strict=True)
         recounts = [each for each in transaction if each.HasField("recount_samples")]
         return recounts + [
             own if own != meant or meant == final else final for own, meant, final in forms

@@ -1,29 +1,29 @@
 """The one entrance to the mirror's keys.
 
-An action is a call of the SDK, made with the actor's own client, so it has all the SDK's checks and
-warnings. Each transaction of such a client passes the gate of the current call before it is signed.
-The gate of a draft ends the call instead. Without a gate, nothing is signed.
+An action is planned with the actor's own client, so it has all the SDK's checks and warnings. For
+each request that client gets a sender of its own, which checks, logs and stores what it signs.
 """
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager, nullcontext
-from contextvars import ContextVar
-from dataclasses import dataclass, field, replace
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Final, NoReturn, TypeAlias
+from typing import Any, Final, NoReturn
 from weakref import WeakValueDictionary
 
 from twinledger.client.connection.failures import KeptOut, Rejected
-from twinledger.client.connection.warning import redirected
-from twinledger.client.ledger import Ledger, sender_of, writer_of
+from twinledger.client.connection.warning import redirected, warn
+from twinledger.client.ledger import Ledger, sender_of, session_of, with_sender
 from twinledger.client.operations import Operation
+from twinledger.client.plans.plan import Plan
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.sending.consent import consenting
-from twinledger.client.sending.sender import Sign
+from twinledger.client.sending.sender import Sender
 from twinledger.client.sending.transactions import SignedTransaction
+from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.mirror.reading.mirror import Mirror
@@ -40,9 +40,6 @@ from twinledger.portal.signing.outcomes import outcome_of, wait_for_block
 FOLLOWING_S: Final = 5.0
 """How long `followed` waits for the mirror to store a receipt's block."""
 _TIDYING_S: Final = 5.0
-
-_Gate: TypeAlias = Callable[[Sequence[Operation], Sign], Awaitable[SignedTransaction]]
-_gate: Final = ContextVar[_Gate | None]("gate", default=None)
 
 _logger = logging.getLogger("twinledger.mirror.signing.signer")
 
@@ -75,26 +72,49 @@ class Result:
     """
 
     receipt: TransactionReceipt
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Finding, ...] = ()
     is_repetition: bool = False
 
 
-class _Drafted(BaseException):
-    """Ends a call at its first transaction. No handler of errors may stop it."""
+class _Unsigned(Sender):
+    """The sender of a client that only plans and simulates."""
 
-    def __init__(self, operations: Sequence[Operation]) -> None:
-        self.operations = operations
+    def __init__(self, ledger: Ledger) -> None:
+        super().__init__(session_of(ledger), like=sender_of(ledger))
+
+    def draft(self, *_: object, **__: object) -> NoReturn:
+        raise LedgerError(Code.INTERNAL, "a signature was asked for outside an action")
 
 
-@dataclass(slots=True)
-class _Request:
-    """One action on its way. `transaction` is the last that was signed, apart from recounts."""
+class _ActorSender(Sender):
+    """Signs for one request. `transaction` is the last that it signed, apart from recounts."""
 
-    actor: Actor
-    once: Idempotency | None
-    draft: Draft | None
-    transaction: SignedTransaction | None = None
-    warnings: dict[str, None] = field(default_factory=dict)
+    def __init__(
+        self,
+        ledger: Ledger,
+        actor: Actor,
+        confirmed: Draft | None = None,
+        store: Callable[[SignedTransaction, bool], Awaitable[None]] | None = None,
+    ) -> None:
+        """`store` gets each such transaction before it is sent, and whether it replaces one."""
+        super().__init__(session_of(ledger), like=sender_of(ledger))
+        self._actor, self._store, self._confirmed = actor, store, confirmed
+        self.transaction: SignedTransaction | None = None
+
+    async def sign(
+        self, operations: Sequence[Operation], *terms: Any, **named: Any
+    ) -> SignedTransaction:
+        is_deciding = bool(deciding(operations))
+        if is_deciding and self._confirmed:
+            operations = self._confirmed.confirmed(operations)
+        self._actor.check()
+        transaction = await super().sign(operations, *terms, **named)
+        _log_signature(self._actor, transaction, operations)
+        if is_deciding:
+            rejected, self.transaction = self.transaction, transaction
+            if self._store:
+                await self._store(transaction, rejected is not None)
+        return transaction
 
 
 class Signer:
@@ -113,7 +133,7 @@ class Signer:
         self.lookups: Lookups = Lookups(mirror)
         self._mirror = mirror
         self._store = Store(folder)
-        self._clients = Clients(mirror, keys, _prepare_client)
+        self._clients = Clients(mirror, keys)
         self._turns = WeakValueDictionary[bytes, asyncio.Lock]()
 
     async def draft(self, actor: Actor, action: Action) -> Draft:
@@ -123,24 +143,26 @@ class Signer:
             Rejected: it would have no effect.
             LedgerError: as `submit`.
         """
-        actor.check()
-        warnings: dict[str, None] = {}
-        async with self._clients.of(actor.identity) as ledger:
+        warnings: dict[Finding, None] = {}
+        async with self._lent(actor, signs=False) as ledger:
             with redirected(warnings.setdefault), consenting(*action.consent):
-                transaction = await _first_transaction(ledger, action)
-                sent, simulation = transaction, None
-                if action.is_simulated:
-                    sent, simulation = await _simulated(ledger, transaction, warnings)
-        operations, meant = tuple(deciding(sent)), tuple(deciding(transaction))
-        return Draft(actor.identity, operations, simulation, tuple(warnings), action, meant)
+                meant = tuple(deciding(await action.build(ledger, True)))
+                plan, simulation = Plan(meant), None
+                if action.trial is None:
+                    plan = await ledger.plan(*meant)
+                    simulation = await _simulated(ledger, plan)
+        for each in warnings:
+            if each.weight is Weight.STOP:
+                raise LedgerError(Code(each.code), each.fields.get("detail", ""))
+        plan = replace(plan, findings=tuple(warnings), meant=meant)
+        return Draft(actor.identity, plan, simulation, action)
 
     async def effect(self, actor: Actor, draft: Draft) -> Simulation | None:
         """Returns a draft's effect; for an approval, that of executing it. Raises like `draft`."""
         if draft.action.trial is None:
             return draft.simulation
-        async with self._clients.of(actor.identity) as ledger:
-            # The draft has these warnings.
-            with redirected(lambda _text: None), consenting(*draft.action.consent):
+        async with self._lent(actor, signs=False) as ledger:
+            with consenting(*draft.action.consent):
                 return await draft.action.trial(ledger)
 
     async def confirm(self, actor: Actor, draft: Draft) -> Result:
@@ -151,7 +173,7 @@ class Signer:
         """
         if draft.identity != actor.identity:
             raise LedgerError(Code.CONFIRMATION_OUTDATED, f"it was made for {draft.identity}")
-        return await self._submit(_Request(actor, Idempotency(draft.key, b""), draft), draft.action)
+        return await self._submit(actor, draft.action, Idempotency(draft.key, b""), draft)
 
     async def submit(self, actor: Actor, action: Action, once: Idempotency | None = None) -> Result:
         """Signs and sends an action, and returns when it is in a block.
@@ -165,23 +187,18 @@ class Signer:
             LedgerError: NO_SIGNING_KEY, ADMIN_KEY_REFUSED, IDEMPOTENCY_KEY_REUSED,
                 IDEMPOTENCY_UNAVAILABLE, the actor's own error, or one of the action's call.
         """
-        return await self._submit(_Request(actor, once, None), action)
+        return await self._submit(actor, action, once, None)
 
     @asynccontextmanager
     async def _lent(self, actor: Actor, *, signs: bool) -> AsyncIterator[Ledger]:
-        """Yields an actor's client to `imports`. It is private, so that no page can get a key."""
-
-        async def gate(operations: Sequence[Operation], sign: Sign) -> SignedTransaction:
-            actor.check()
-            transaction = await sign(operations)
-            _log_signature(actor, transaction, operations)
-            return transaction
-
+        """Yields an actor's client, also to `imports`. It is private, so no page can get a key."""
         actor.check()
         async with self._clients.of(actor.identity) as ledger:
             # Its warnings are in the plan already, and would otherwise go to the mirror's log.
-            with _gated(gate) if signs else nullcontext(), redirected(lambda _warning: None):
-                yield ledger
+            with redirected(lambda _warning: None):
+                yield with_sender(
+                    ledger, _ActorSender(ledger, actor) if signs else _Unsigned(ledger)
+                )
 
     async def followed(self, receipt: TransactionReceipt) -> bool:
         """Waits until the mirror's answers include a receipt's block; False if that takes long."""
@@ -207,12 +224,13 @@ class Signer:
         await self._clients.close()
         await self._store.close()
 
-    async def _submit(self, request: _Request, action: Action) -> Result:
-        actor, once = request.actor, request.once
+    async def _submit(
+        self, actor: Actor, action: Action, once: Idempotency | None, draft: Draft | None
+    ) -> Result:
         actor.check()
         async with self._clients.of(actor.identity) as ledger:
             if once is None:
-                return await self._call(request, action, ledger)
+                return await _act(action, ledger, _ActorSender(ledger, actor))
             name = once.name(actor.identity)
             async with self._turns.setdefault(name, asyncio.Lock()):
                 if stored := self._store.find(name):
@@ -223,103 +241,56 @@ class Signer:
                     if receipt := await outcome_of(stored, actor.identity, ledger, self._mirror):
                         return Result(receipt, is_repetition=True)
                     await self._store.remove(name)
-                return await self._call_once(request, action, ledger, once)
+                return await self._act_once(actor, action, ledger, once, draft)
 
-    async def _call_once(
-        self, request: _Request, action: Action, ledger: Ledger, once: Idempotency
+    async def _act_once(
+        self, actor: Actor, action: Action, ledger: Ledger, once: Idempotency, draft: Draft | None
     ) -> Result:
-        name = once.name(request.actor.identity)
+        async def store(transaction: SignedTransaction, replaces: bool) -> None:
+            if replaces:
+                await self._store.remove(name)
+            height = self._mirror.follower.progress.height or 0
+            await self._store.put(name, Stored(once.fingerprint, height, transaction))
+
+        name, sender = once.name(actor.identity), _ActorSender(ledger, actor, draft, store)
         try:
-            return await self._call(request, action, ledger)
+            return await _act(action, ledger, sender)
         except NothingToChange as unchanged:  # a repetition must not find something to change
             await self._store.put(name, Unchanged(once.fingerprint, unchanged.version))
             raise
         except LedgerError as error:
-            if request.transaction and _had_no_effect(request.transaction, error):
+            if sender.transaction and _had_no_effect(sender.transaction, error):
                 await self._store.remove(name)
             raise
 
-    async def _call(self, request: _Request, action: Action, ledger: Ledger) -> Result:
-        async def gate(operations: Sequence[Operation], sign: Sign) -> SignedTransaction:
-            is_deciding = bool(deciding(operations))
-            if is_deciding and request.draft:
-                operations = request.draft.confirmed(operations)
-            request.actor.check()
-            transaction = await sign(operations)
-            _log_signature(request.actor, transaction, operations)
-            if is_deciding:
-                rejected, request.transaction = request.transaction, transaction
-                if once := request.once:
-                    name = once.name(request.actor.identity)
-                    if rejected:
-                        await self._store.remove(name)
-                    height = self._mirror.follower.progress.height or 0
-                    await self._store.put(name, Stored(once.fingerprint, height, transaction))
-            return transaction
 
-        with _gated(gate), redirected(request.warnings.setdefault), consenting(*action.consent):
-            try:
-                receipt = await action.call(ledger, False)
-            except Rejected as error:
-                last = request.transaction
-                if last is None or last.id != error.receipt.transaction_id:  # as of a simulation
-                    error.receipt = replace(error.receipt, height=0)
-                raise
-        return Result(receipt, tuple(request.warnings))
+async def _act(action: Action, client: Ledger, sender: _ActorSender) -> Result:
+    ledger, warnings = with_sender(client, sender), dict[Finding, None]()
+    with redirected(warnings.setdefault), consenting(*action.consent):
+        try:
+            if action.send:
+                receipt = await action.send(ledger)
+            else:
+                receipt = await ledger.submit(*await action.build(ledger, False))
+        except Rejected as error:
+            last = sender.transaction
+            if last is None or last.id != error.receipt.transaction_id:  # as of a simulation
+                error.receipt = replace(error.receipt, height=0)
+            raise
+    return Result(receipt, tuple(warnings))
 
 
-def _prepare_client(ledger: Ledger) -> None:
-    async def pass_gate(operations: Sequence[Operation], sign: Sign) -> SignedTransaction:
-        if (gate := _gate.get()) is None:
-            raise LedgerError(Code.INTERNAL, "a signature was asked for outside an action")
-        return await gate(operations, sign)
-
-    sender_of(ledger).around_sign = pass_gate
-    writer_of(ledger).refuses_misfits = True  # a program does not read warnings
-
-
-@contextmanager
-def _gated(gate: _Gate) -> Iterator[None]:
-    token = _gate.set(gate)
+async def _simulated(ledger: Ledger, plan: Plan) -> Simulation | None:
+    """Returns a plan's effect, if that may be seen."""
+    plan.check()
     try:
-        yield
-    finally:
-        _gate.reset(token)
-
-
-async def _first_transaction(ledger: Ledger, action: Action) -> Sequence[Operation]:
-    async def stop(operations: Sequence[Operation], _sign: Sign) -> NoReturn:
-        raise _Drafted(operations)
-
-    try:
-        with _gated(stop):
-            await action.call(ledger, True)
-    except _Drafted as drafted:
-        if deciding(drafted.operations):
-            return drafted.operations
-    detail = "it needs several transactions before it can be shown; use the command line"
-    raise LedgerError(Code.TOO_LARGE, detail)
-
-
-async def _simulated(
-    ledger: Ledger, transaction: Sequence[Operation], warnings: dict[str, None]
-) -> tuple[Sequence[Operation], Simulation | None]:
-    """Returns a transaction in the form that its twins need, and its effect if that may be seen."""
-    sender, sent = sender_of(ledger), transaction
-
-    async def attempt(operations: Sequence[Operation]) -> Simulation:
-        nonlocal sent
-        sent = operations
-        return await sender.simulate_once(operations, None)
-
-    try:
-        simulation = await sender.write(transaction, attempt, None, dry_run=True)
+        return await ledger.simulate(plan)
     except LedgerError as error:
         if isinstance(error, Rejected) or error.code is not Code.ACCESS_DENIED:
             raise
-        warnings["Its effect was not tried out: you may not read all that it changes."] = None
-        return sent, None
-    return sent, simulation
+    text = "Its effect was not tried out: you may not read all that it changes."
+    warn([Finding("NOT_CHECKED", text, Weight.NOTE)])
+    return None
 
 
 def _had_no_effect(transaction: SignedTransaction, error: LedgerError) -> bool:

@@ -67,7 +67,7 @@ def test_an_input_leaves_out_samples_that_arrive_while_it_is_read(rig: Rig, monk
     before = rig.write(op.create_twin("p-busy"), op.record("p-busy", {"level": [(DAY_US, 1.0)]}))
 
     async def overtaken(session, *arguments):
-        await Sender(session).commit(op.record("p-busy", {"level": [(DAY_US + 1, 2.0)]}), None)
+        await Sender(session).commit([op.record("p-busy", {"level": [(DAY_US + 1, 2.0)]})])
         return await read_samples(session, *arguments)
 
     monkeypatch.setattr(sdk, "read_samples", overtaken)

@@ -209,7 +209,7 @@ def test_a_draft_changes_nothing_and_takes_effect_once_however_often_it_is_confi
 def test_a_confirmation_signs_nothing_but_its_draft_and_for_nobody_else(rig):
     ana, twin_id, values = rig.actor(), rig.twin(flow=0), iter([1, 2])
     drifting = actions.Action(
-        lambda ledger, _: ledger.twins.update(twin_id, set={"flow": next(values)})
+        lambda *arguments: setting(twin_id, "flow", next(values)).build(*arguments)
     )
     draft = rig.run(rig.signer.draft(ana, drifting))
     assert refusal(rig, rig.signer.confirm(rig.actor(), draft)) is Code.CONFIRMATION_OUTDATED
@@ -223,7 +223,7 @@ def test_a_draft_shows_the_form_in_which_an_object_is_written(rig):
     receipt = rig.run(rig.signer.confirm(ana, draft)).receipt
     assert rig.run(rig.signer.followed(receipt))
     stored = rig.run(rig.mirror.ask(ana.identity, chain.transaction, receipt.transaction_id))
-    assert stored.operations == draft.operations != draft.meant
+    assert stored.operations == draft.operations != draft.plan.meant
     assert rig.read(twin_id).reported == {"motor": {"rpm": 2, "volts": 230}}
 
 

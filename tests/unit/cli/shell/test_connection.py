@@ -15,7 +15,6 @@ from tests.support.client.fake_node import FakeNode
 from tests.support.ledger.refusals import refused
 from twinledger.cli.shell import connection
 from twinledger.client import Identity, Profile, TrustedNode
-from twinledger.client.sending.sender import Sender
 from twinledger.devnet.creation import create
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -86,9 +85,10 @@ def test_nobody_is_told_to_create_a_twin_that_may_only_be_uncertified(
     @asynccontextmanager
     async def connect(*_: Any, **__: Any) -> AsyncIterator[Mock]:
         twins = Mock(get=AsyncMock(side_effect=LedgerError(Code.TWIN_NOT_FOUND, "major-1")))
-        yield Mock(uncertified_height=uncertified_height, _sender=Sender(Mock()), twins=twins)
+        yield Mock(uncertified_height=uncertified_height, twins=twins)
 
     monkeypatch.setattr(connection, "connect", connect)
+    monkeypatch.setattr(connection.Sending, "attach", lambda _, ledger: ledger)
     printed = run("twin", "get", "major-1", "--profile", profile).stderr
     assert "TWIN_NOT_FOUND: There is no such twin: major-1." in printed
     assert advice in printed.partition("Next:")[2]

@@ -1,12 +1,12 @@
 """`--ask`: puts the transaction of any writing command up for approval instead of executing it.
 
-The SDK ends the command at its first write (``client.sending.asking``), so the command prints
-nothing of its own after that. A command calls `refuse_if_asking` before any other lasting effect.
+A command hands its operations to `submit` or `ask`, which prints the approval and exits. It calls
+`refuse_to_ask` before any other lasting effect. One that does neither cannot sign (``sending``).
 """
 
 import functools
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 import click
 
@@ -22,13 +22,10 @@ from twinledger.cli.shell.output import (
     warnings_json,
 )
 from twinledger.cli.shell.rendering import read_warnings
-from twinledger.client import AskedApproval, Ledger, Rejected
-from twinledger.client.ledger import session_of
-from twinledger.client.sending.asking import (
-    AskingTerms,
-    asked_by,
-    asking_terms,
-)
+from twinledger.client import AskedApproval, Ledger, Operation, Rejected, TransactionReceipt
+from twinledger.client.ledger import session_of, writer_of
+from twinledger.client.records.approvals import AskingTerms
+from twinledger.client.sending.asking import not_approvable
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
@@ -41,8 +38,8 @@ else:
     rendering = deferred("twinledger.cli.shell.asking.rendering")
     asker = deferred("twinledger.client.approvals.asker")
 
+_TERMS: Final = "twinledger.asking"
 _HINT_SECONDS: Final = 2.0
-_OTHERS_MISSING: Final = ("accepting ", "only an admin or a delegate of ")
 
 
 def ask_options(command: Command) -> Callable[..., Any]:
@@ -101,10 +98,43 @@ def ask_options(command: Command) -> Callable[..., Any]:
             kwargs["dry_run"] = False  # the command must come as far as its write
         if ctx.params.get("also"):
             raise click.UsageError("with --ask the others sign later, so leave out --also-sign")
-        terms = AskingTerms(reason, approvers, expires, dry_run)
-        return _print_asked(asked_by(lambda: command(*args, **kwargs), terms))
+        ctx.meta[_TERMS] = AskingTerms(reason, approvers, expires, dry_run)
+        command(*args, **kwargs)
+        raise _nothing_to_ask()
 
     return with_asking
+
+
+def asking_terms() -> AskingTerms | None:
+    """Returns the terms on which the command asks for approval; None without `--ask`."""
+    ctx = click.get_current_context(silent=True)
+    return ctx.meta.get(_TERMS) if ctx else None
+
+
+def refuse_to_ask(fault: str) -> None:
+    """Raises NOT_APPROVABLE with `--ask`."""
+    if asking_terms():
+        raise not_approvable(fault)
+
+
+async def submit(ledger: Ledger, *changes: Operation) -> TransactionReceipt:
+    """Submits a transaction or, with `--ask`, does what `ask` does."""
+    if asking_terms():
+        await ask(ledger, changes)
+    return await ledger.submit(*changes)
+
+
+async def ask(ledger: Ledger, changes: Sequence[Operation]) -> NoReturn:
+    """Puts a transaction up for approval, prints that, and exits."""
+    if not changes:
+        raise _nothing_to_ask()
+    ctx = click.get_current_context()
+    _print_asked(await asker.Asker(writer_of(ledger), ctx.meta[_TERMS]).ask(changes))
+    raise click.exceptions.Exit
+
+
+def _nothing_to_ask() -> LedgerError:
+    return LedgerError(Code.APPROVAL_NOT_NEEDED, "it would change nothing")
 
 
 def _print_asked(asked: AskedApproval) -> None:
@@ -130,22 +160,10 @@ def _print_asked(asked: AskedApproval) -> None:
     print_warnings(warnings)
 
 
-class _CanBeAsked(Rejected):
-    """A change lacks signatures that an approval would collect."""
-
-    @property
-    def next_step(self) -> str:
-        """The advice, which begins with the option that needs nobody else's key."""
-        return (
-            "Repeat it with --ask --reason TEXT, and the others approve with their own keys. If"
-            " you have their keys, add --also-sign KEY instead."
-        )
-
-
 async def pointing_to_ask(ledger: Ledger, error: LedgerError) -> LedgerError:
     """Returns an error with advice to ask, if that would help and is possible; else itself."""
     ctx = click.get_current_context(silent=True)
-    lacks_buyer = error.code is Code.ACCESS_DENIED and error.detail.startswith(_OTHERS_MISSING)
+    lacks_buyer = error.fields.get("case") == "others_must_sign"
     if not (isinstance(error, Rejected) and (lacks_buyer or error.code is Code.SIGN_OFF_MISSING)):
         return error
     if ctx is None or "ask" not in ctx.params or asking_terms():
@@ -154,4 +172,8 @@ async def pointing_to_ask(ledger: Ledger, error: LedgerError) -> LedgerError:
         await asker.require_protocol_2(session_of(ledger), _HINT_SECONDS)
     except LedgerError:
         return error
-    return _CanBeAsked(error.code, error.detail, error.receipt)
+    advice = (
+        "Repeat it with --ask --reason TEXT, and the others approve with their own keys. If you"
+        " have their keys, add --also-sign KEY instead."
+    )
+    return Rejected(error.code, error.detail, error.receipt, next_step=advice)

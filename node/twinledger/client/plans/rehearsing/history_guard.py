@@ -14,6 +14,7 @@ from twinledger.client.plans.consequences.cache import RuleCache
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import TwinSummary
 from twinledger.client.sending.consent import OLD_US, current_consent
+from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import LedgerError
 
@@ -57,11 +58,17 @@ class HistoryGuard:
         seconds: float | None,
         *,
         dry_run: bool = False,
-        member: str = "",
     ) -> None:
         """Raises OLD_SAMPLES_WOULD_COMMAND unless the call allows it; a dry run only warns."""
         old_before_us = self._session.time.now_us - OLD_US
-        stop(await self._harm(transactions, old_before_us, seconds, member), dry_run=dry_run)
+        stop(await self._harm(transactions, old_before_us, seconds), dry_run=dry_run)
+
+    async def refusal(
+        self, transactions: Sequence[Sequence[Operation]], seconds: float | None, member: str
+    ) -> LedgerError | None:
+        """Returns the error that `check` would raise for a member's transactions."""
+        harm = await self._harm(transactions, self._session.time.now_us - OLD_US, seconds, member)
+        return tally.refusal(harm) if harm else None
 
     async def refusals(
         self, transactions: Sequence[Sequence[Operation]], old_before_us: int, seconds: float | None
@@ -157,7 +164,8 @@ def stop(firings: "Sequence[rule_records.RuleFirings]", *, dry_run: bool) -> Non
     if firings and (error := tally.refusal(firings)):
         if not dry_run:
             raise error
-        warn([f"This needs --allow-commands, because of its old samples: {error.detail}."])
+        text = f"This needs --allow-commands, because of its old samples: {error.detail}."
+        warn([Finding(error.code, text, Weight.STOP, detail=error.detail)])
 
 
 def has_acceptance(transaction: Iterable[Operation]) -> bool:

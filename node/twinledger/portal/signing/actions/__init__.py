@@ -6,40 +6,46 @@ module has the general ones; `twins` and `patches` (with `merging`) change twins
 """
 
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from twinledger.client.ledger import Ledger
+from twinledger.client.approvals.asker import Asker
+from twinledger.client.ledger import Ledger, writer_of
 from twinledger.client.operations import Operation
-from twinledger.client.records.approvals import AskedApproval
+from twinledger.client.records.approvals import EXPIRES_SECONDS, AskingTerms
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
-from twinledger.client.sending.asking import EXPIRES_SECONDS
 from twinledger.client.sending.consent import NO_CONSENT, Consent
 from twinledger.ledger.errors import Code, LedgerError
 
 
 @dataclass(frozen=True, slots=True)
 class Action:
-    """A call of the SDK, which only the signer makes.
+    """A change, which only the signer makes. Each function gets the actor's client.
 
     Attributes:
-        call: Makes the call with the actor's client, and returns the receipt. Its second argument
-            is True for a draft. The call then ends at its first transaction, and must not have
-            staged any content. Both calls must come to the same operations.
-        is_simulated: False if the call tries its operations out by itself.
-        trial: Returns the effect of such a call, or None if the actor may not see it.
+        build: Returns the operations. Its second argument is True if they are only to be shown or
+            approved, and then it stages no content. Both must give the same operations.
+        send: Makes the change, if that takes more than submitting those operations.
+        trial: Returns the effect, or None if the actor may not see it. With it, the operations are
+            neither planned nor simulated for a draft, since `build` has checked them.
+        recounted: Returns the operations after the recounts that their approval needs.
         consent: The refusals that the actor has chosen to override.
     """
 
-    call: Callable[[Ledger, bool], Awaitable[TransactionReceipt]]
-    is_simulated: bool = True
+    build: Callable[[Ledger, bool], Awaitable[Sequence[Operation]]]
+    send: Callable[[Ledger], Awaitable[TransactionReceipt]] | None = None
     trial: Callable[[Ledger], Awaitable[Simulation | None]] | None = None
+    recounted: Callable[[Ledger], Awaitable[Sequence[Operation]]] | None = None
     consent: Consent = NO_CONSENT
 
 
 def submit(*operations: Operation) -> Action:
     """Submits operations that succeed or fail together."""
-    return Action(lambda ledger, _is_draft: ledger.submit(*operations))
+
+    async def build(_ledger: Ledger, _is_draft: bool) -> Sequence[Operation]:
+        return operations
+
+    return Action(build)
 
 
 def ask_approval(
@@ -49,23 +55,22 @@ def ask_approval(
     expires_seconds: float = EXPIRES_SECONDS,
 ) -> Action:
     """Puts an action up for the approval of those whose signatures it needs, or of `approvers`."""
+    terms = AskingTerms(reason, tuple(approvers), expires_seconds)
+    dry = replace(terms, dry_run=True)
 
-    async def ask(ledger: Ledger, *, dry_run: bool) -> AskedApproval:
-        return await ledger.approvals.ask_for(
-            lambda: action.call(ledger, False),  # asking stages nothing
-            reason=reason,
-            approvers=approvers,
-            expires_seconds=expires_seconds,
-            dry_run=dry_run,
-        )
+    def changes(ledger: Ledger) -> Awaitable[Sequence[Operation]]:
+        return action.recounted(ledger) if action.recounted else action.build(ledger, True)
 
-    async def call(ledger: Ledger, _is_draft: bool) -> TransactionReceipt:
-        return present((await ask(ledger, dry_run=False)).receipt)
+    async def build(ledger: Ledger, _is_draft: bool) -> Sequence[Operation]:
+        return (await Asker(writer_of(ledger), dry).transaction(await changes(ledger)))[0]
+
+    async def send(ledger: Ledger) -> TransactionReceipt:
+        return present((await Asker(writer_of(ledger), terms).ask(await changes(ledger))).receipt)
 
     async def trial(ledger: Ledger) -> Simulation | None:
-        return (await ask(ledger, dry_run=True)).preview.simulation
+        return (await Asker(writer_of(ledger), dry).ask(await changes(ledger))).preview.simulation
 
-    return Action(call, is_simulated=False, trial=trial, consent=action.consent)
+    return Action(build, send, trial, consent=action.consent)
 
 
 def present(receipt: TransactionReceipt | None) -> TransactionReceipt:

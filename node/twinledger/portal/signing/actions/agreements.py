@@ -1,48 +1,57 @@
 """The actions that answer other members: approvals, proposals, offered rules and alarms."""
 
 from twinledger.client import operations
+from twinledger.client.alarms import closing
+from twinledger.client.approvals.approvals import declining
 from twinledger.client.connecting import connect
 from twinledger.client.connection.warning import warn
 from twinledger.client.governing.review import check_approval, proposal_to_vote_on
-from twinledger.client.ledger import Ledger, session_of
+from twinledger.client.ledger import Ledger, session_of, writer_of
+from twinledger.client.operations import Operation
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
+from twinledger.client.rules import acceptance
+from twinledger.ledger.escapes import escape_path, escape_twin_id
 from twinledger.portal.signing.actions import Action, present
 
 
 def approve(number: int, approval_hash: bytes) -> Action:
     """Approves the approval that has this hash."""
 
-    async def call(ledger: Ledger, is_draft: bool) -> TransactionReceipt:
-        answered = await ledger.approvals.approve(number, approval_hash, dry_run=is_draft)
-        if is_draft:  # the first real transaction may be a recount
-            await ledger.submit(operations.approve(number, approval_hash))
-        return present(answered.receipt)
+    async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
+        await ledger.approvals.approve(number, approval_hash, dry_run=True)
+        return [operations.approve(number, approval_hash)]
+
+    async def send(ledger: Ledger) -> TransactionReceipt:
+        return present((await ledger.approvals.approve(number, approval_hash)).receipt)
 
     async def trial(ledger: Ledger) -> Simulation | None:
         return (await ledger.approvals.preview(number)).simulation
 
-    return Action(call, is_simulated=False, trial=trial)
+    return Action(build, send, trial)
 
 
 def decline(number: int, reason: str = "") -> Action:
     """Declines an approval for the actor's party."""
 
-    async def call(ledger: Ledger, _is_draft: bool) -> TransactionReceipt:
-        return present((await ledger.approvals.decline(number, reason)).receipt)
+    async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
+        return [await declining(ledger.approvals, number, reason)]
 
-    return Action(call, is_simulated=False)
+    async def trial(_ledger: Ledger) -> None:
+        """It changes no twin."""
+
+    return Action(build, trial=trial)
 
 
 def vote(number: int, plan: bytes, *, approves: bool) -> Action:
     """Votes on the proposal that has this plan; for it only if that would not stop the ledger."""
 
-    async def call(ledger: Ledger, _is_draft: bool) -> TransactionReceipt:
+    async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
         if approves:
             await _check_vote(ledger, number, plan)
-        return await ledger.submit(operations.vote(number, plan, approve=approves))
+        return [operations.vote(number, plan, approve=approves)]
 
-    return Action(call)
+    return Action(build)
 
 
 async def _check_vote(ledger: Ledger, number: int, plan: bytes) -> None:
@@ -55,16 +64,18 @@ async def _check_vote(ledger: Ledger, number: int, plan: bytes) -> None:
 
 def accept_rule(version: str) -> Action:
     """Binds the actor's member's twins by a version of a rule, such as `acme/service@2`."""
-    return Action(lambda ledger, _is_draft: ledger.rules.accept(version))
+
+    async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
+        return [acceptance(ledger.rules, version)]
+
+    return Action(build)
 
 
 def close_alarm(twin_id: str, name: str, through_version: int, reason: str = "") -> Action:
     """Closes a twin's alarms of one name, up to the one that made a version."""
 
-    async def call(ledger: Ledger, _is_draft: bool) -> TransactionReceipt:
-        closed = await ledger.twins.close_alarm(
-            twin_id, name, through_version=through_version, reason=reason
-        )
-        return closed.receipt
+    async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
+        request = escape_twin_id(twin_id), escape_path(name), through_version, reason
+        return [(await closing(writer_of(ledger), request, None))[0]]
 
-    return Action(call)
+    return Action(build)

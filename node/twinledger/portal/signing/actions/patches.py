@@ -13,7 +13,7 @@ from typing import Final
 from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.content.private_paths import private_paths_of
-from twinledger.client.ledger import Ledger, sender_of, session_of, writer_of
+from twinledger.client.ledger import Ledger, planner_of, sender_of, session_of
 from twinledger.client.operations import Change, Operation
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.receipts import TransactionReceipt
@@ -59,11 +59,11 @@ def create(twin_id: str, model: str, values: Patch, *, observed_at: int | None =
         changes = _settings(merge.values)
         return operations.create_twin(twin_id, changes, model=model, observed_at=observed_at)
 
-    async def call(ledger: Ledger, _is_draft: bool) -> TransactionReceipt:
+    async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
         merge = await _empty_merge(ledger, model, values)
-        return await ledger.submit(await asyncio.to_thread(operation, merge))
+        return [await asyncio.to_thread(operation, merge)]
 
-    return Action(call)
+    return Action(build)
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,11 +83,17 @@ class MergePatch:
 
     def action(self) -> Action:
         """Returns its action."""
-        return Action(self._call)
+        return Action(self._build, self._send)
 
-    async def _call(self, ledger: Ledger, is_draft: bool) -> TransactionReceipt:
+    async def _build(self, ledger: Ledger, is_draft: bool) -> list[Operation]:
         known = await self.lookups.paths(self.twin_id, self.patch)
-        if known.is_current and not is_draft and self._is_plain(known.private):
+        named = (path for path, _ in paths_of(self.patch))
+        standing = await self.lookups.standing(_me(ledger), self.twin_id, known.private, named)
+        return await self._operations(ledger, await self._twin(ledger), standing.private, is_draft)
+
+    async def _send(self, ledger: Ledger) -> TransactionReceipt:
+        known = await self.lookups.paths(self.twin_id, self.patch)
+        if known.is_current and self._is_plain(known.private):
             if len(self.patch) > _BUILT_AT_ONCE_MAX:
                 changes = await asyncio.to_thread(_settings, self.patch)
             else:
@@ -99,8 +105,8 @@ class MergePatch:
                     raise
         named = (path for path, _ in paths_of(self.patch))
         standing = await self.lookups.standing(_me(ledger), self.twin_id, known.private, named)
-        if is_draft or not standing.may_write:  # it changes nothing, so it holds up no writer
-            return await self._read_and_write(ledger, standing.private, is_draft)
+        if not standing.may_write:  # it changes nothing, so it holds up no writer
+            return await self._read_and_write(ledger, standing.private)
         turn = self.lookups.turn(self.twin_id)
         try:
             async with asyncio.timeout(TURN_S):
@@ -108,7 +114,7 @@ class MergePatch:
         except TimeoutError:
             raise LedgerError(Code.OVERLOADED, f"too many patches of {self.twin_id} wait") from None
         try:
-            return await self._read_and_write(ledger, standing.private, is_draft)
+            return await self._read_and_write(ledger, standing.private)
         finally:
             turn.release()
 
@@ -123,11 +129,11 @@ class MergePatch:
         )
 
     async def _read_and_write(
-        self, ledger: Ledger, private: Mapping[str, bool], is_draft: bool
+        self, ledger: Ledger, private: Mapping[str, bool]
     ) -> TransactionReceipt:
         twin, attempts = await self._twin(ledger), 0
         while True:
-            steps = await self._operations(ledger, twin, private, is_draft)
+            steps = await self._operations(ledger, twin, private, is_draft=False)
             try:
                 return await ledger.submit(*steps)
             except Rejected as error:
@@ -220,7 +226,7 @@ def _me(ledger: Ledger) -> str:
 async def _empty_merge(ledger: Ledger, model_id: str, patch: Patch) -> Merge:
     """Returns a merge that knows in which forms a twin of a model can store the patch's objects."""
     has_objects = any(isinstance(value, dict) for value in patch.values())
-    model = await writer_of(ledger).model(model_id) if has_objects else None
+    model = await planner_of(ledger).models.get(model_id) if has_objects else None
     tops = {path.partition("/")[0] for path in model.parts if "/" in path} if model else set()
     depth_max = session_of(ledger).limits.max_path_depth
 

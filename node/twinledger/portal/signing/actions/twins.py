@@ -7,8 +7,9 @@ from typing import NamedTuple
 
 from twinledger.arguments.forms import Time
 from twinledger.client import operations
+from twinledger.client.access import transferring
 from twinledger.client.content.private_paths import overlap
-from twinledger.client.correcting.corrector import Corrected
+from twinledger.client.correcting.corrector import SeriesCorrector, Wanted
 from twinledger.client.ledger import Ledger, session_of, writer_of
 from twinledger.client.operations import Change, Operation
 from twinledger.client.reading.plain_reads import PlainReads
@@ -17,10 +18,10 @@ from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.samples import Pairs, samples_by_series
 from twinledger.client.wire import PropertyValue, Value, from_message
-from twinledger.inputs.fitting import RelationshipTypes, enum_values
 from twinledger.ledger.canonical import CanonicalValue, encode
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.portal.signing.actions import Action
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import escape_path, escape_twin_id
+from twinledger.portal.signing.actions import Action, submit
 from twinledger.twins.content.records import Content
 from twinledger.twins.operations.exposure import path_of
 
@@ -36,7 +37,7 @@ def update(
     """Changes properties, all or none. A private one stays so; with `readers` all are private."""
     plain = partial(operations.update_twin, twin_id, observed_at=observed_at)
 
-    async def call(ledger: Ledger, is_draft: bool) -> TransactionReceipt:
+    async def build(ledger: Ledger, is_draft: bool) -> list[Operation]:
         paths = await ledger.content.private_paths(twin_id) if readers is None else []
         public, private = list[Change](), list[Change]()
         for each in changes:
@@ -56,9 +57,9 @@ def update(
                 observed_at=observed_at,
                 dry_run=is_draft,
             )
-        return await ledger.submit(*steps)
+        return steps
 
-    return Action(call)
+    return Action(build)
 
 
 def mark_of(
@@ -77,15 +78,15 @@ def if_unchanged(action: Action, twin_id: str, key: str, mark: frozenset[object]
     is checked just before signing, so it misses a change that is on its way at that moment.
     """
 
-    async def call(ledger: Ledger, is_draft: bool) -> TransactionReceipt:
+    async def build(ledger: Ledger, is_draft: bool) -> list[Operation]:
         await session_of(ledger).linearize(None)
         twin = await PlainReads(session_of(ledger)).twin(twin_id, None)
         public = {f"{each.section}/{each.path}": each.value for each in twin.properties}
         if mark_of(key, public, twin.contents) != mark:
             raise LedgerError(Code.VALUE_CHANGED, f"{key} of {twin_id}")
-        return await action.call(ledger, is_draft)
+        return [*await action.build(ledger, is_draft)]
 
-    return replace(action, call=call)
+    return replace(action, build=build, send=None)
 
 
 def _by_section(changes: Sequence[Change]) -> dict[str, dict[str, Value]]:
@@ -109,22 +110,8 @@ def relate(
     observed_at: Time | None = None,
 ) -> Action:
     """Adds a relationship, whose name is in the ledger's form."""
-
-    async def call(ledger: Ledger, _is_draft: bool) -> TransactionReceipt:
-        typed, model = {**properties}, None
-        if properties:
-            with suppress_codes(Code.TWIN_NOT_FOUND):  # it may write what it may not read
-                source = await PlainReads(session_of(ledger)).twin(source_id, None)
-                model = await writer_of(ledger).model(source.model)
-        if model:  # the ledger checks them, but stores them as they are signed
-            types = RelationshipTypes(model.compiled, model.parts)
-            for key, value in properties.items():
-                named = enum_values(value, model.parts, f"{name}/{key}")
-                typed[key] = types.type_of(name, key).conform(named)
-        relating = partial(operations.relate, source_id, name, target_id, observed_at=observed_at)
-        return await ledger.submit(relating(properties=typed, expected_version=expected_version))
-
-    return Action(call)
+    relating = partial(operations.relate, source_id, name, target_id, observed_at=observed_at)
+    return submit(relating(properties=properties, expected_version=expected_version))
 
 
 def record(
@@ -133,13 +120,11 @@ def record(
     """Records samples in one transaction, sorted by time if a rule needs that."""
     given = samples_by_series(samples)
 
-    async def call(ledger: Ledger, _is_draft: bool) -> TransactionReceipt:
+    async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
         ordered = await in_order_for_rules(session_of(ledger), twin_id, given, None)
-        return await ledger.submit(
-            operations.record(twin_id, ordered, expected_version=expected_version)
-        )
+        return [operations.record(twin_id, ordered, expected_version=expected_version)]
 
-    return Action(call)
+    return Action(build)
 
 
 def correct(
@@ -153,23 +138,23 @@ def correct(
     withdrawn: bool = False,
 ) -> Action:
     """Gives a sample another value, or withdraws it."""
+    wanted = [Wanted.of(time, old, value, withdrawn=withdrawn)]
 
-    async def run(ledger: Ledger, *, dry_run: bool) -> Corrected:
-        sample = twin_id, series, time
-        if withdrawn:
-            return await ledger.twins.withdraw(*sample, reason=reason, old=old, dry_run=dry_run)
-        return await ledger.twins.correct(*sample, value, reason=reason, old=old, dry_run=dry_run)
+    def corrector(ledger: Ledger) -> SeriesCorrector:
+        writer, names = writer_of(ledger), (escape_twin_id(twin_id), escape_path(series))
+        return SeriesCorrector(writer.session, writer, writer.reads, *names, reason)
+
+    async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
+        changes = (await corrector(ledger).run(wanted, dry_run=True)).changes
+        return [operations.correct_samples(twin_id, series, changes, reason)]
+
+    async def send(ledger: Ledger) -> TransactionReceipt:
+        return (await corrector(ledger).run(wanted)).receipts[-1]
 
     async def trial(ledger: Ledger) -> Simulation | None:
-        return (await run(ledger, dry_run=True)).simulation
+        return (await corrector(ledger).run(wanted, dry_run=True)).simulation
 
-    async def call(ledger: Ledger, is_draft: bool) -> TransactionReceipt:
-        result = await run(ledger, dry_run=is_draft)
-        if is_draft:  # the first real transaction may be a recount
-            await ledger.submit(operations.correct_samples(twin_id, series, result.changes, reason))
-        return result.receipts[-1]
-
-    return Action(call, is_simulated=False, trial=trial)
+    return Action(build, send, trial, lambda ledger: corrector(ledger).for_approval(wanted))
 
 
 def command(
@@ -177,12 +162,12 @@ def command(
 ) -> Action:
     """Sends a request to a twin's devices. The version in the receipt's event is its number."""
 
-    async def call(ledger: Ledger, _is_draft: bool) -> TransactionReceipt:
+    async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
         request = operations.send_command(twin_id, name, value, deadline=0, device=device)
         request.send_command.deadline_us = ledger.now_us + round(within_seconds * 1e6)
-        return await ledger.submit(request)
+        return [request]
 
-    return Action(call)
+    return Action(build)
 
 
 def attach(
@@ -197,7 +182,7 @@ def attach(
 ) -> Action:
     """Attaches a file. The operations of `then`, as to close an alarm, succeed or fail with it."""
 
-    async def call(ledger: Ledger, is_draft: bool) -> TransactionReceipt:
+    async def build(ledger: Ledger, is_draft: bool) -> list[Operation]:
         put = await ledger.content.stage_file(
             twin_id,
             content,
@@ -207,9 +192,9 @@ def attach(
             expected_version=expected_version,
             dry_run=is_draft,
         )
-        return await ledger.submit(put, *then)
+        return [put, *then]
 
-    return Action(call)
+    return Action(build)
 
 
 class File(NamedTuple):
@@ -225,18 +210,19 @@ def attach_all(
 ) -> Action:
     """Attaches several files and makes the operations of `then`, all or none."""
 
-    async def call(ledger: Ledger, is_draft: bool) -> TransactionReceipt:
+    async def build(ledger: Ledger, is_draft: bool) -> list[Operation]:
         stage = partial(ledger.content.stage_file, twin_id, readers=readers, dry_run=is_draft)
         puts = [await stage(it.content, name=it.name, media_type=it.media_type) for it in files]
-        return await ledger.submit(*puts, *then)
+        return [*puts, *then]
 
-    return Action(call)
+    return Action(build)
 
 
 def transfer(twin_id: str, new_owner: str, *, expected_version: int | None = None) -> Action:
     """Hands a twin over with the rules that follow it. It works only through `ask_approval`."""
-    return Action(
-        lambda ledger, _is_draft: ledger.access.transfer(
-            twin_id, new_owner, expected_version=expected_version
-        )
-    )
+
+    async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
+        sale = escape_twin_id(twin_id), new_owner, None, expected_version
+        return [await transferring(session_of(ledger), *sale, None)]
+
+    return Action(build)

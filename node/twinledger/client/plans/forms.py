@@ -1,0 +1,228 @@
+"""Gives operations the form that their twins need, before anything is signed.
+
+A value must fit its twin's model (``fitting``), and a change of an object must match how that is
+stored (``objects``). Nearly all do, so there are two steps. `doubts` decides from memory which
+twins need a closer look. `plan` reads those, and changes the operations.
+
+A client's first writes, and two in each second after them, are *thorough*: they trust no memory.
+So a person always gets the present state, and a stream hardly pays for that.
+"""
+
+import asyncio
+import time
+from collections import Counter
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Final
+from weakref import WeakValueDictionary
+
+from twinledger.client.connection.failures import Rejected
+from twinledger.client.connection.session import Session
+from twinledger.client.operations import Operation
+from twinledger.client.plans.fitting import WITH_CHANGES, WITH_VALUES, fits, fitted
+from twinledger.client.plans.plan import Plan, stopped
+from twinledger.client.plans.twin_models import TwinModels
+from twinledger.client.reading.best_effort import best_effort
+from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.client.sending.guards import check_operations
+from twinledger.client.sending.sender import Sender
+from twinledger.ledger.deferred import deferred
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.twins.models.records import CHECKED_PREFIX
+
+if TYPE_CHECKING:
+    from twinledger.client.plans import objects
+    from twinledger.client.sending import packing
+else:
+    objects = deferred("twinledger.client.plans.objects")
+    packing = deferred("twinledger.client.sending.packing")
+
+THOROUGH_WRITES: Final = 16
+_THOROUGH_EVERY_SECONDS: Final = 0.5
+_ALIKE: Final = 16
+"""After so many twins in a row stored an object as it was written, a stream assumes that of all."""
+_REMEMBERED_MAX: Final = 50_000
+_NAMES_MODEL: Final = ("create_twin", "migrate_twin")
+
+
+class Forms:
+    """Finds the forms of one client's writes.
+
+    Attributes:
+        turns: A lock for each twin, held from reading an object until writing it.
+    """
+
+    def __init__(self, session: Session, models: TwinModels, sender: Sender) -> None:
+        self._session = session
+        self._models = models
+        self._sender = sender
+        self._paid_until = float("-inf")
+        """When the thorough writes so far are paid off, by the monotonic clock."""
+        self._alike = Counter[str]()
+        self._reshaped: set[str] = set()
+        """The twins whose last change of an object needed another form."""
+        self.turns: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
+
+    async def doubts(
+        self,
+        transactions: Sequence[Sequence[Operation]],
+        seconds: float | None,
+        *,
+        is_thorough: bool = False,
+    ) -> list[set[str]]:
+        """Returns for each transaction the twins that may not take it as it is."""
+        hints, doubts = self._models.hints, [set[str]() for _ in transactions]
+        writes = _writes(transactions)
+        is_thorough = is_thorough or (len(transactions) == 1 and self._may_be_thorough())
+        if unknown := {each[4] for each in writes if is_thorough or each[4] not in hints}:
+            unknown -= {each[4] for each in writes if each[2] in _NAMES_MODEL}
+        if unknown:
+            await self._models.look_up(unknown, seconds, is_thorough=is_thorough)
+        for number, operation, kind, message, twin_id in writes:
+            if kind in _NAMES_MODEL:
+                self._models.note(twin_id, message.model)
+            if (model_id := hints.get(twin_id, "")).startswith(CHECKED_PREFIX):
+                model = await self._models.hinted(model_id, seconds)
+                if model and not fits(operation, model):
+                    doubts[number].add(twin_id)
+                    continue
+            if (
+                kind in WITH_CHANGES
+                and (changed := _changed_objects(message))
+                and await self._is_reshaped(
+                    transactions[number], twin_id, changed, seconds, is_thorough
+                )
+            ):
+                doubts[number].add(twin_id)
+        return doubts
+
+    def _may_be_thorough(self) -> bool:
+        now = time.monotonic()
+        if self._paid_until + _THOROUGH_EVERY_SECONDS > now:
+            return False
+        earliest = now - THOROUGH_WRITES * _THOROUGH_EVERY_SECONDS
+        self._paid_until = max(self._paid_until, earliest) + _THOROUGH_EVERY_SECONDS
+        return True
+
+    async def _is_reshaped(
+        self,
+        transaction: Sequence[Operation],
+        twin_id: str,
+        changed: set[str],
+        seconds: float | None,
+        is_thorough: bool,
+    ) -> bool:
+        """Returns whether a twin stores an object in another form, by any node's word."""
+        if twin_id in self._reshaped:
+            return True
+        if not is_thorough and all(self._alike[each] >= _ALIKE for each in changed):
+            return False
+        if len(self._alike) >= _REMEMBERED_MAX:
+            self._alike.clear()
+        async with best_effort(self._session, seconds):
+            twin = None
+            if not _creates(transaction, twin_id):
+                twin = await PlainReads(self._session).twin(twin_id, None)
+            if objects.reshaped(transaction, twin_id, twin) != [*transaction]:
+                return True
+        self._alike.update(changed)
+        return False
+
+    def forget(self, operations: Sequence[Operation]) -> None:
+        """Notes that operations have given no twin a model after all."""
+        for each in operations:
+            self._models.hints.pop(each.create_twin.twin_id or each.migrate_twin.twin_id, None)
+
+    async def plan(
+        self, plan: Plan, twin_ids: Collection[str], seconds: float | None, *, refuses: bool = True
+    ) -> Plan:
+        """Returns a plan with what it means in the form that some twins need now.
+
+        If it `refuses`, a value that fits in no form stops the plan. A node's simulation confirms
+        that, so the error is the one that a block would give.
+
+        Raises:
+            LedgerError: an object has no such form, or that may not be sent.
+        """
+        result, do_fit = await self._formed(plan, twin_ids, seconds)
+        if refuses and not do_fit:
+            async with best_effort(self._session, seconds):
+                await self._session.linearize(None)  # another client may just have migrated a twin
+                result, _ = await self._formed(plan, twin_ids, seconds)
+                try:
+                    await self._sender.simulate(result.operations, None)
+                except Rejected as rejection:
+                    if rejection.code is Code.MODEL_VIOLATION:
+                        rejection.receipt = replace(rejection.receipt, height=0)
+                        return stopped(result, rejection)
+        return result
+
+    async def _formed(
+        self, plan: Plan, twin_ids: Collection[str], seconds: float | None
+    ) -> tuple[Plan, bool]:
+        """Also returns whether all values fit. What cannot be read is left to the ledger."""
+        operations, do_fit, heights = [*plan.meant], True, []
+        for twin_id in sorted(twin_ids):
+            twin, named = None, []
+            async with best_effort(self._session, seconds):
+                if not _creates(operations, twin_id):
+                    twin = await self._models.twin(twin_id)
+                model_id = twin.model if twin else ""
+                for each in operations:
+                    model = None
+                    if objects.changed_twin(each) == twin_id:
+                        model_id = each.create_twin.model or each.migrate_twin.model or model_id
+                        model = await self._models.get(model_id)
+                    named.append(fitted(each, model) if model else each)
+                    do_fit = do_fit and (model is None or fits(named[-1], model))
+            if len(named) == len(operations):
+                operations = objects.reshaped(named, twin_id, twin)
+                self._note_form(twin_id, named, is_reshaped=operations != named)
+                if twin and objects.expected_versions(operations) != objects.expected_versions(
+                    named
+                ):
+                    heights.append(twin.height)
+        if operations != [*plan.meant]:
+            check_operations(operations, self._session.time.now_us)
+            limits = self._session.limits
+            room = packing.Room.of(limits)
+            if heights and sum(room.share(packing.Cost.of(it, limits)) for it in operations) > 1:
+                raise LedgerError(Code.TOO_LARGE, "with each object written whole")
+        return replace(plan, operations=tuple(operations), height=min(heights, default=0)), do_fit
+
+    def _note_form(self, twin_id: str, meant: Sequence[Operation], *, is_reshaped: bool) -> None:
+        if len(self._reshaped) >= _REMEMBERED_MAX:
+            self._reshaped.clear()
+        self._reshaped.discard(twin_id)
+        if is_reshaped:
+            self._reshaped.add(twin_id)
+            for name in {it for each in meant for it in _changed_objects(each.update_twin)}:
+                del self._alike[name]
+
+
+def _writes(
+    transactions: Sequence[Sequence[Operation]],
+) -> list[tuple[int, Operation, str, Any, str]]:
+    """Returns each operation with values: its transaction, itself, its kind, message and twin."""
+    writes: list[tuple[int, Operation, str, Any, str]] = []
+    for number, transaction in enumerate(transactions):
+        for operation in transaction:
+            if (kind := operation.WhichOneof("kind") or "") in WITH_VALUES:
+                message = getattr(operation, kind)
+                twin_id = message.source_id if kind == "relate" else message.twin_id
+                if kind != "relate" or message.HasField("properties"):
+                    writes.append((number, operation, kind, message, twin_id))
+    return writes
+
+
+def _changed_objects(message: Any) -> set[str]:
+    """Returns the properties that may be objects: `site/` if by fields, and `site` if whole."""
+    return {
+        each.path[: each.path.find("/") + 1 or None]
+        for each in message.changes[:]
+        if "/" in each.path or each.HasField("delete") or each.set.HasField("map_value")
+    }
+
+
+def _creates(transaction: Sequence[Operation], twin_id: str) -> bool:
+    return any(each.create_twin.twin_id == twin_id for each in transaction)

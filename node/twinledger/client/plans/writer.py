@@ -1,0 +1,264 @@
+"""Acts on plans: submits them, or simulates them.
+
+A plan can be outdated by another writer, and a client that may not read cannot plan fully. Then
+the operations get another form after a block has rejected them. They take effect at most once,
+because the own member's node must report that rejection, or another must prove it.
+"""
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import AsyncExitStack
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Final, TypeAlias, TypeVar
+
+from twinledger.client.connection.failures import KeptOut, Rejected
+from twinledger.client.connection.nodes import RemoteNode
+from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import warn
+from twinledger.client.operations import Operation
+from twinledger.client.plans.plan import Plan
+from twinledger.client.plans.planner import Planner
+from twinledger.client.reading.best_effort import best_effort
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.receipts import Stage, TransactionReceipt, TransactionStatus, Wait
+from twinledger.client.records.simulations import Simulation
+from twinledger.client.sending.asking import current_adapter
+from twinledger.client.sending.consent import consenting
+from twinledger.client.sending.sender import Sender, receipt_of
+from twinledger.client.sending.transactions import SignedTransaction
+from twinledger.credentials.identity import Identity
+from twinledger.ledger.deferred import deferred
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.frozen import frozen
+from twinledger.v1.ledger_service_pb2 import GetTransactionRequest
+
+if TYPE_CHECKING:
+    from twinledger.client.plans import objects
+else:
+    objects = deferred("twinledger.client.plans.objects")
+
+Result = TypeVar("Result")
+Attempt: TypeAlias = Callable[[Sequence[Operation]], Awaitable[Result]]
+"""Submits or simulates the operations of one transaction."""
+
+_ATTEMPTS_MAX: Final = 8
+"""How often an object is read and written, if other writers keep changing its twin."""
+_OF_A_FORM: Final = (Code.PATH_CONFLICT, Code.PROPERTY_NOT_FOUND, Code.MODEL_VIOLATION)
+_BUSY: Final = (
+    "The client must read this object to change it, and other writes to the twin keep coming"
+    " between. Write it in the form in which it is stored: whole, or by fields"
+)
+
+
+@frozen
+class Writer:
+    """The write path of one client.
+
+    Attributes:
+        refuses_misfits: Whether a private value that does not fit its model is an error.
+    """
+
+    session: Session
+    reads: Reads
+    planner: Planner
+    sender: Sender
+    refuses_misfits: bool = False
+
+    async def commit(
+        self, operation: Operation, seconds: float | None, authors: Sequence[Identity] = ()
+    ) -> TransactionReceipt:
+        """Does what `commit_all` does, for a single operation."""
+        return await self.commit_all([operation], seconds, authors)
+
+    async def commit_all(
+        self,
+        operations: Sequence[Operation],
+        seconds: float | None,
+        authors: Sequence[Identity] = (),
+        wait: Wait = Wait.COMMITTED,
+    ) -> TransactionReceipt:
+        """Plans and submits operations that succeed or fail together."""
+        if ask := current_adapter():
+            await ask(self, operations, authors)
+        began, seconds = time.monotonic(), self.session.seconds(seconds)
+        plan = await self.planner.plan(operations, seconds, authors)
+        return await self.submit(plan, seconds - min(time.monotonic() - began, seconds / 3), wait)
+
+    async def apply(
+        self,
+        operations: Sequence[Operation],
+        seconds: float | None,
+        authors: Sequence[Identity],
+        dry_run: bool,
+    ) -> TransactionReceipt | Simulation:
+        """Commits operations or, in a dry run, simulates them."""
+        if dry_run:
+            return await self.simulate(operations, seconds, self.co_authors(authors))
+        return await self.commit_all(operations, seconds, authors)
+
+    def co_authors(self, authors: Sequence[Identity]) -> list[str]:
+        """Returns the names of the authors besides this client's own identity."""
+        return [each.name for each in authors if each.name != self.sender.signer().identity]
+
+    async def submit(
+        self, plan: Plan, seconds: float | None, wait: Wait = Wait.COMMITTED
+    ) -> TransactionReceipt:
+        """Warns of a plan's findings, and signs and sends it. Raises like `Sender.submit`."""
+
+        async def attempt(operations: Sequence[Operation]) -> TransactionStatus:
+            return await self.relay(await self.sender.sign(operations, plan.authors), wait, seconds)
+
+        return await self.warn_after(receipt_of(await self.send(plan, attempt, seconds)))
+
+    def relay(
+        self, transaction: SignedTransaction, wait: Wait, seconds: float | None
+    ) -> Awaitable[TransactionStatus]:
+        """Sends a signed transaction without a look at it. A certified receipt is proven."""
+        prove = self.reads.prove_receipt if wait is Wait.CERTIFIED else None
+        return self.sender.submit(transaction, wait, seconds, prove_receipt=prove)
+
+    async def simulate(
+        self,
+        what: Plan | Sequence[Operation],
+        seconds: float | None,
+        co_authors: Sequence[str] = (),
+    ) -> Simulation:
+        """Warns of a plan's findings, and asks a node what it would do, even if one stops it."""
+        if not isinstance(plan := what, Plan):
+            with consenting(allow_commands=True):  # the simulation shows the commands themselves
+                plan = await self.planner.plan(plan, seconds, dry_run=True, refuses_misfits=False)
+        if plan.refusal and not isinstance(plan.refusal, Rejected):
+            plan = replace(plan, refusal=None)
+        attempt = partial(self.sender.simulate, timeout_seconds=seconds, co_authors=co_authors)
+        simulation = await self.send(plan, attempt, seconds, dry_run=True)
+        self.planner.lookout.after(simulation.receipt, simulated=True)
+        return simulation
+
+    async def simulate_as_is(
+        self, operations: Sequence[Operation], seconds: float | None
+    ) -> Simulation:
+        """Simulates operations whose values were checked, and warns only of their consequences."""
+        findings = await self.planner.consequences(operations, seconds)
+        return await self.simulate(Plan(tuple(operations), tuple(findings)), seconds)
+
+    async def warn_after(self, receipt: TransactionReceipt) -> TransactionReceipt:
+        """Warns of the rules that failed or are not finished, and returns the receipt."""
+        self.planner.lookout.after(receipt)
+        if receipt.firings:
+            await self.planner.lookout.after_firings(receipt)
+        return receipt
+
+    async def send(
+        self,
+        plan: Plan,
+        attempt: Attempt[Result],
+        seconds: float | None,
+        *,
+        dry_run: bool = False,
+        rejection: Rejected | None = None,
+    ) -> Result:
+        """Warns of a plan's findings and attempts it, again if it proves to need another form.
+
+        `rejection` is that of a first attempt, if the caller has made one.
+
+        Raises:
+            LedgerError: the plan's refusal, or the error of the last attempt.
+        """
+        try:
+            if plan.findings:
+                plan.check()
+                warn(plan.findings)
+            if rejection is None and not (plan.height and plan.meant):
+                try:
+                    return await attempt(plan.operations)
+                except Rejected as error:
+                    rejection = error
+            return await self._send_in_turn(plan, attempt, seconds, rejection, dry_run)
+        except BaseException:
+            self.planner.forget(plan.meant)
+            raise
+
+    async def _send_in_turn(
+        self,
+        plan: Plan,
+        attempt: Attempt[Result],
+        seconds: float | None,
+        rejection: Rejected | None,
+        dry_run: bool,
+    ) -> Result:
+        attempts_left, has_turn = _ATTEMPTS_MAX, dry_run
+        twin_ids = {*map(objects.changed_twin, plan.meant)} - {""}
+        async with AsyncExitStack() as turn:
+            while True:
+                if rejection:
+                    plan = await self._amended(plan, twin_ids, rejection, seconds, dry_run)
+                if plan.height and not has_turn:
+                    has_turn = True
+                    await self._take_turn(min(twin_ids), turn, seconds)
+                    if self.session.seen.height > plan.height:
+                        plan = await self.planner.refit(plan, twin_ids, seconds, refuses=False)
+                try:
+                    return await attempt(plan.operations)
+                except Rejected as error:
+                    rejection, attempts_left = error, attempts_left - 1
+                    if not attempts_left:
+                        error.detail += f". {_BUSY}" * (error.code is Code.VERSION_MISMATCH)
+                        raise
+
+    async def _amended(
+        self,
+        plan: Plan,
+        twin_ids: set[str],
+        rejection: Rejected,
+        seconds: float | None,
+        dry_run: bool,
+    ) -> Plan:
+        """Returns a rejected plan in another form, or raises the rejection if none may help."""
+        is_overtaken = plan.height and rejection.code is Code.VERSION_MISMATCH
+        failed = plan.meant[rejection.receipt.failed_operation or 0 :][:1]
+        if isinstance(rejection, KeptOut) or not (
+            failed and (is_overtaken or rejection.code in _OF_A_FORM)
+        ):
+            raise rejection
+        form = partial(self.planner.forms.plan, plan, seconds=seconds, refuses=False)
+        try:
+            amended = await form([objects.changed_twin(failed[0])])
+            if len(twin_ids) > 1 and amended.operations != plan.operations:
+                amended = await form(twin_ids)
+        except LedgerError as reason:
+            rejection.detail += f". No other form can be written: {reason.message}"
+            raise rejection from None
+        if amended.operations == plan.operations or not (
+            dry_run or await self._is_sure(rejection.receipt, seconds)
+        ):
+            raise rejection
+        return amended
+
+    async def _take_turn(self, twin_id: str, stack: AsyncExitStack, seconds: float | None) -> None:
+        """Keeps this connection's writes from outdating each other's reads."""
+        lock = self.planner.forms.turns.setdefault(twin_id, asyncio.Lock())
+        try:
+            async with asyncio.timeout(self.session.seconds(seconds)):
+                await stack.enter_async_context(lock)
+        except TimeoutError:
+            detail = f"the change of {twin_id} was not sent in time. {_BUSY}"
+            raise LedgerError(Code.VERSION_MISMATCH, detail) from None
+
+    async def _is_sure(self, receipt: TransactionReceipt, seconds: float | None) -> bool:
+        """Returns whether a rejected transaction has really had no effect, and never will."""
+        request = GetTransactionRequest(transaction_id=receipt.transaction_id)
+
+        async def attempt(node: RemoteNode, seconds: float) -> TransactionStatus | None:
+            if not self.session.is_own(node.endpoint):
+                return None
+            response = await node.ledger.GetTransaction(request, timeout=seconds)
+            return TransactionStatus.from_message(response.status)
+
+        async with best_effort(self.session, seconds):
+            claimed = TransactionStatus(receipt.transaction_id, Stage.REJECTED, receipt)
+            status = await self.session.read(attempt)
+            status = status or await self.reads.prove_receipt(claimed, None)
+            return status.receipt is not None and not status.receipt.committed
+        return False
