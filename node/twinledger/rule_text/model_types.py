@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Final
 
 from twinledger.ledger.canonical import CanonicalValue
@@ -142,6 +143,29 @@ class TwinModel:
     def require_relationship(self, name: str) -> None:
         """Raises unless the model has this relationship."""
         self._content(name, "relationship")
+
+    def change_in(self, other: TwinModel, path: str) -> str:
+        """Returns words such as ``lacks flow`` if one of its paths differs in another model."""
+        old, new = self.meaning(path), other.meaning(path)
+        if old in ("", new):
+            return ""
+        name = print_path(path)
+        return f"has {name} as {new}, not as {old}" if new else f"lacks {name}"
+
+    def meaning(self, path: str) -> str:
+        """Returns the type and unit at a path, as far as they concern a rule; else nothing."""
+        section, _, name = path.partition("/")
+        with suppress(LedgerError):
+            if section == "relationship":
+                self.require_relationship(name)
+                return section
+            if section == "command":
+                schema = self.request_schema(name)
+                return f"a command with {schema.text.partition(':')[0] if schema else 'no value'}"
+            if section in SECTIONS:
+                unit = self.unit(path)
+                return shortened(f"{self.read_type(path)}{f' in {unit}' * bool(unit)}", 100)
+        return ""
 
     def _content(self, path: str, *kinds: str) -> tuple[str, list[str]]:
         """Returns the content of one of these kinds that a path begins with, and the rest."""

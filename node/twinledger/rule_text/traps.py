@@ -10,7 +10,6 @@ from contextlib import suppress
 from typing import Final
 
 from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.untrusted import shortened
 from twinledger.rule_text.expressions import Positions, nodes_of, reads_of
 from twinledger.rule_text.inference import Report
 from twinledger.rule_text.model_types import TwinModel, own_path, previous_advice, relationship_of
@@ -117,8 +116,9 @@ class Traps:
         if wavers and not when.dead_time_us and not when.duration_us:
             fault = "without a dead time, a value that wavers fires the rule again and again"
             report.warn(when, f'{fault}; write "at most once in 1h" before "then"')
-        for read in self._positions.silent if self._model else ():
-            if _meaning(self._model, read.read).startswith("map") and _SERIES not in read.read:
+        for read in self._positions.silent:
+            meaning = self._model.meaning(read.read) if self._model else ""
+            if meaning.startswith("map") and _SERIES not in read.read:
                 fault = f"writes to single fields of {print_read(read.read)} do not end its silence"
                 report.pitfall(read, f"{fault}; name a field that is always written")
 
@@ -227,31 +227,13 @@ class Traps:
         for part, read in used:
             name = relationship_of(read)
             path = f"relationship/{name}" if name else own_path(read)
-            if path in seen or not (meaning := _meaning(model, path)):
+            if path in seen or model is None:
                 continue
             seen.add(path)
             for model_id, version in versions.items():
-                if (other := _meaning(version, path)) != meaning:
-                    change = f"has {print_path(path)} as {other}, not as {meaning}"
-                    fault = change if other else f"lacks {print_path(path)}"
-                    self._report.pitfall(part, f"the rule also binds {model_id}, which {fault}")
+                if change := model.change_in(version, path):
+                    self._report.pitfall(part, f"the rule also binds {model_id}, which {change}")
                     break
-
-
-def _meaning(model: TwinModel | None, path: str) -> str:
-    """Returns the type and unit at a path, as far as they concern a rule; empty if it has none."""
-    section, _, name = path.partition("/")
-    if model is not None:
-        with suppress(LedgerError):
-            if section == "relationship":
-                model.require_relationship(name)
-                return section
-            if section == "command":
-                schema = model.request_schema(name)
-                return f"a command with {schema.text.partition(':')[0] if schema else 'no value'}"
-            unit = model.unit(path)
-            return shortened(f"{model.read_type(path)}{f' in {unit}' * bool(unit)}", 100)
-    return ""
 
 
 def _guarded(condition: Expression) -> tuple[dict[str, Expression], Sequence[Expression]]:

@@ -5,18 +5,19 @@ from typing import Final
 
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
+from twinledger.client.plans.consequences.terms import kept_content
 from twinledger.client.reading.best_effort import best_effort, some
 from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.json_form import to_json
-from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import listing
 from twinledger.twins.access_rules import Effect, Rule, SignOff, in_force
 
 _TWINS_MAX: Final = 20
 
 
-async def kept_policy_warnings(session: Session, operations: Sequence[Operation]) -> list[str]:
+async def kept_policy_warnings(session: Session, operations: Sequence[Operation]) -> list[Finding]:
     """Returns the warnings for the transfers among some operations, by one node's word."""
     transfers = [each.transfer_twin for each in operations if each.HasField("transfer_twin")]
     warnings, unseen = [], {each.twin_id for each in transfers}
@@ -29,32 +30,23 @@ async def kept_policy_warnings(session: Session, operations: Sequence[Operation]
             entries: list[Rule | SignOff] = [*others, *policy.sign_offs]
             if kept := [_text(each) for each in entries if in_force(each, session.time.now_us)]:
                 text = f"The policy of {transfer.twin_id} stays with a transfer: {some(kept)}."
-                warnings.append(printable(text))
+                warnings.append(Finding("POLICY_STAYS", text, twin=transfer.twin_id))
     if unseen:
-        warnings.append(
-            f"The policy of {some(unseen)} stays with a transfer, and could not be read in full."
-            " Others may keep rights, so have an admin read it first."
-        )
+        text = f"The policy of {some(unseen)} stays with a transfer, and could not be read in full."
+        text += " Others may keep rights, so have an admin read it first."
+        warnings.append(Finding("POLICY_STAYS", text, Weight.NOTE, twin=" ".join(sorted(unseen))))
     return warnings + await kept_content_warnings(session, operations)
 
 
-async def kept_content_warnings(session: Session, operations: Sequence[Operation]) -> list[str]:
+async def kept_content_warnings(session: Session, operations: Sequence[Operation]) -> list[Finding]:
     """Names the private values and files that buyers do not hold, as far as the caller sees."""
     transfers = [each.transfer_twin for each in operations if each.HasField("transfer_twin")]
-    warnings: list[str] = []
+    warnings: list[Finding] = []
     async with best_effort(session, None):
         for transfer in transfers[:_TWINS_MAX]:
-            buyer = transfer.new_owner
             with suppress_codes(Code.TWIN_NOT_FOUND):
                 twin = await PlainReads(session).twin(transfer.twin_id, None)
-                present = (each for each in twin.contents if not each.erased)
-                if kept := [each.path for each in present if buyer not in each.present_holders]:
-                    text = (
-                        f"Private values and files keep their readers, so {buyer} does not get"
-                        f" {some(kept)} with {transfer.twin_id}. To hand those over, share them"
-                        " before the transfer."
-                    )
-                    warnings.append(printable(text))
+                warnings += kept_content(twin.id, twin.contents, transfer.new_owner)
     return warnings
 
 

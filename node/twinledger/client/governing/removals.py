@@ -15,7 +15,7 @@ from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import Change, RemoveMember
 from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.untrusted import first_few, printable
+from twinledger.ledger.untrusted import first_few
 
 _LISTING_SECONDS: Final = 30.0
 """How long a member's paths are listed: its own node could send pages without end."""
@@ -36,7 +36,7 @@ async def removal_warnings(ledger: Ledger, change: Change) -> list[str]:
         reads = PlainReads(session)
         rules = RuleCache(session, reads)
         await rules.refresh(0.0)
-        warnings += map(printable, await of_removal(rules, member))
+        warnings += await of_removal(rules, member)
     alone, shared, unchecked = await _held_by(ledger, member)
     return [*warnings, *_held_warnings(member, alone, shared), *unchecked]
 

@@ -6,9 +6,11 @@ from itertools import islice
 from typing import Final
 
 from twinledger.client.operations import Operation
-from twinledger.client.plans.consequences.twin_changes import Standing, ended_and_started
+from twinledger.client.plans.consequences.comparison import ended_and_started
+from twinledger.client.plans.consequences.rulebook import Standing
 from twinledger.client.plans.labels import label_warning, labels_of
 from twinledger.client.plans.times import SERIES, replaced_times, stated_times, time_warning
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.reading import details, rules
@@ -53,15 +55,17 @@ def _moved_twins(operations: Sequence[Operation]) -> list[str]:
     return sorted({e.migrate_twin.twin_id or e.transfer_twin.twin_id for e in operations} - {""})
 
 
-def _changed_rules(view: View, twin_id: str, operations: Sequence[Operation]) -> Iterator[str]:
+def _changed_rules(view: View, twin_id: str, operations: Sequence[Operation]) -> Iterator[Finding]:
     twin = view.twin(twin_id)
-    before = Standing(twin_id, twin.owner, twin.model)
+    before = after = Standing(twin_id, twin.owner, twin.model)
+    for move in (moves := moves_of(twin_id, operations)):
+        after = Standing(twin_id, move.owner or after.owner, move.model or after.model)
     definition_of = rules.definitions(view)
     old, new = (
         {name: definition_of(name).to_message() for name in bindings(view.state, twin, it).versions}
-        for it in ([], moves_of(twin_id, operations))
+        for it in ([], moves)
     )
-    return ended_and_started(before, before.after(operations), old, new)
+    return ended_and_started(before, after, old, new)
 
 
 def _earlier_times(view: View, twin: TwinDetail, path: str, times_us: list[int]) -> list[int]:

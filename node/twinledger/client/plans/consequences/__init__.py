@@ -1,14 +1,15 @@
-"""Warns when a transaction ends a rule, passes one by, or keeps one from working.
+"""Finds which rules, sign-offs and writers work before a transaction, and not after it.
 
-Every transaction of a client passes through here before it is sent or simulated, so a named method,
-`submit` and each command give the same warnings. They rest on one node's unproven answers: a proof
-would make a write wait for certification. They name only rules and models, which are public, and
-what the caller may read of a twin.
+    survey --> Excerpt --after(operations)--> Excerpt;  findings = faults(after) - faults(before)
 
-Read in this order: ``lookout`` (which operations are examined, and what that may cost), ``cache``
-(what it reads and remembers), then ``twin_changes``, ``rule_changes``, ``targets`` and
-``new_data``, which find the warnings, and ``rights``, which the first three share.
-``rule_checking`` compares the text of a rule with models, twins and other rules. ``terms`` says
-what an owner agrees to, ``chains`` which rule waits in vain for another's effect, and ``firings``
-what rules left undone after a transaction. ``open_approvals`` names those that a rule voids.
+A fault belongs to a state and not to an operation, so the order of the steps does not matter. All
+rests on one node's unproven answers, since a proof would make a write wait for certification.
+
+Read in this order: ``lookout`` (what is examined, and at what cost), ``cache`` and ``survey`` (the
+reads), then the pure ``rulebook``, ``excerpt``, ``faults`` with ``rule_rights``, and
+``comparison``. ``open_approvals`` names the approvals that the difference voids.
+
+The rest is not about a few twins' state: a rule's text (``rule_changes``, ``rule_checking``,
+``chains``, ``terms``), data that rules do not see (``new_data``), receipts (``firings``), and the
+whole consortium (``governance``, ``needed_parties``).
 """

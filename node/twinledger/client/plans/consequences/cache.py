@@ -7,39 +7,44 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import field
 from typing import TYPE_CHECKING, Final
 
+from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
-from twinledger.client.reading import twin_requests
 from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
+from twinledger.consortium.members import CONSORTIUM_KEY
+from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.untrusted import from_node
-from twinledger.queries.trace import Direction
-from twinledger.twins.models.family import family
 from twinledger.twins.models.records import CHECKED_PREFIX
-from twinledger.v1.rule_pb2 import RuleDefinition
-from twinledger.v1.twin_service_pb2 import TwinMove
+from twinledger.v1.consortium_service_pb2 import ListRulesRequest
+from twinledger.v1.model_pb2 import Model
 
 if TYPE_CHECKING:
-    from twinledger.client.plans.consequences import rule_checking, rule_rights
-    from twinledger.client.reading import twin_rules
+    from twinledger.client.plans.consequences import rulebook
+    from twinledger.client.reading import model_records, twin_rules
     from twinledger.client.records import rules as rule_records
-    from twinledger.queries import twin_rules as rule_queries
     from twinledger.twins.rules import definitions as definitions_module
     from twinledger.twins.rules import expressions, well_formed
 else:
+    rulebook = deferred("twinledger.client.plans.consequences.rulebook")
+    model_records = deferred("twinledger.client.reading.model_records")
     twin_rules = deferred("twinledger.client.reading.twin_rules")
     rule_records = deferred("twinledger.client.records.rules")
-    rule_rights = deferred("twinledger.client.plans.consequences.rule_rights")
-    rule_checking = deferred("twinledger.client.plans.consequences.rule_checking")
-    rule_queries = deferred("twinledger.queries.twin_rules")
     definitions_module = deferred("twinledger.twins.rules.definitions")
     expressions = deferred("twinledger.twins.rules.expressions")
     well_formed = deferred("twinledger.twins.rules.well_formed")
 
+UNCHECKED: Final = "CONSEQUENCES_UNCHECKED"
+"""The code of a note that a read failed, or a search was cut."""
+STREAM_AGE_SECONDS: Final = 60.0
+"""For so long, the operations of streams are compared with the rules that were read last."""
 _REMEMBERED_MAX: Final = 10_000
-_TARGET_READS_MAX: Final = 100
+_MODELS_MAX: Final = 1_000
+_STREAM_READS_MAX: Final = 300
+_SPELLED_OUT_MAX: Final = 8
 _NAME_LENGTH_MAX: Final = 300
 _SERIES: Final = "telemetry/"
 
@@ -62,7 +67,7 @@ class Writing:
 
 
 class RuleCache:
-    """The rules of a ledger, and the ancestors of the models that a client has used.
+    """The rules of a ledger, and the models that a client has used.
 
     Attributes:
         reads: Reads without proofs.
@@ -74,10 +79,13 @@ class RuleCache:
         on_series: Each `require` and `when` of the first edition, with each series that it reads.
         on_durations: Each `when` with a duration, with each series that its condition reads.
         on_properties: Each rule with each property that it reads, by section and path.
-        following: Those that read or act along a relationship, by its name.
-        target_reads_left: How many more twins may be examined for those, until the next `refresh`.
+        following: The relationships along which they read or act.
+        related_names: The first segment of each property and series that a `require` reads there.
+        scopes: The twins, models and labels that they name.
+        stream_reads_left: How many more twins the streams may have read in this minute.
+        unreached: Those of them to which no such relationship leads.
         writing: The twins whose samples or private values a rule may read, by id.
-        creating: The warnings for a new twin, by its owner and its registered model.
+        creating: The findings about the model of a new twin, by its owner and that model.
     """
 
     def __init__(self, session: Session, reads: PlainReads) -> None:
@@ -90,15 +98,23 @@ class RuleCache:
         self.on_series: Sequence[tuple[rule_records.RuleRecord, str]] = ()
         self.on_durations: Sequence[tuple[rule_records.RuleRecord, str]] = ()
         self.on_properties: Sequence[tuple[rule_records.RuleRecord, str]] = ()
-        self.following: Mapping[str, Sequence[rule_records.RuleRecord]] = {}
-        self.target_reads_left: int = 0
+        self.following: set[str] = set()
+        self.related_names: set[str] = set()
+        self.scopes: set[str] = set()
+        self.stream_reads_left: int = 0
+        self.unreached: set[str] = set()
         self.writing: dict[str, Writing] = {}
-        self.creating: dict[tuple[str, str], list[str]] = {}
-        self._parents: dict[str, Sequence[str]] = {}
-        self._read_at = self._failed_at = self._expired_at = -math.inf
+        self.creating: dict[tuple[str, str], list[Finding]] = {}
+        self._models: dict[str, dict[str, Model]] = {}
+        self._read_at = self._failed_at = self._expired_at = self._renewed_at = -math.inf
         self._lock = asyncio.Lock()
         self._protocol = 1
         self._protocol_read_at = -math.inf
+
+    @property
+    def has_rules(self) -> bool:
+        """Whether any twin may have a rule."""
+        return bool(self.rules) or self.has_unlisted
 
     def is_fresh(self, age_seconds: float) -> bool:
         """Returns whether the rules were read, or given up on, at most so long ago."""
@@ -112,17 +128,21 @@ class RuleCache:
             if self._read_at > max(oldest, self._expired_at):
                 return
             started = time.monotonic()
-            listed = await rule_checking.all_rules(self.reads, None)
+            has_any = bool(self.offered) or await self._session.read(_has_any_rule)
+            listed = await all_rules(self.reads, None) if has_any else []
             rules = [it for it in listed if it.accepted_by or (it.has_terms and not it.disabled)]
             self.offered = [each for each in listed if not each.disabled]
             newest = {each.name: each.latest for each in listed}
             self.has_unlisted = sum(newest.values()) > len(listed)
-            self._read_at, self.target_reads_left = started, _TARGET_READS_MAX
+            self._read_at = started
+            if rules != self.rules or started >= self._renewed_at + STREAM_AGE_SECONDS:
+                self._renewed_at, self.stream_reads_left = started, _STREAM_READS_MAX
+                self.unreached, self.creating = set(), {}
             if rules != self.rules:
                 self._arrange(rules)
 
     def _arrange(self, rules: "Sequence[rule_records.RuleRecord]") -> None:
-        self.rules, self.writing, self.creating = rules, {}, {}
+        self.rules, self.writing = rules, {}
         definitions = [(each, well_formed.read_definition(each.definition)) for each in rules]
         self.on_series = [
             (each, path.removeprefix(_SERIES))
@@ -145,10 +165,14 @@ class RuleCache:
             if not path.startswith(_SERIES)
         ]
         self.fanning_out = {each.id for each, definition in definitions if definition.fan_out}
-        self.following = following = dict[str, list[rule_records.RuleRecord]]()
-        for each, definition in definitions:
-            for name in definition.relationships:
-                following.setdefault(name, []).append(each)
+        self.following = {name for _, each in definitions for name in each.relationships}
+        self.related_names = {
+            expressions.related_path(path)[1].split("/")[1]
+            for each, definition in definitions
+            for path in definition.paths
+            if each.kind == "require" and path.startswith(expressions.RELATED)
+        }
+        self.scopes = {each.definition.twin_id or each.definition.model for each in rules}
 
     def give_up(self) -> None:
         """Notes a read that failed, so that a stream does not repeat it for each call."""
@@ -158,45 +182,31 @@ class RuleCache:
         """Makes the next `refresh` read the rules."""
         self._expired_at = time.monotonic()
 
-    async def binding(
-        self, twin: Twin, moves: Sequence[TwinMove] = ()
-    ) -> "Sequence[rule_records.RuleVersion]":
-        """Returns the rules that bind a twin after some transfers and migrations.
+    def book(self) -> "rulebook.Rulebook":
+        """Returns the rules in a book of the caller's own, which has no models yet."""
+        return rulebook.Rulebook({each.id: each for each in self.offered})
 
-        A node is asked only if a rule may bind subtypes, or may have followed the twin.
-        """
-        owner, model = twin.owner, twin.model
-        for move in moves:
-            owner, model = move.owner or owner, move.model or model
-        is_open = any(
-            each.has_terms or (each.definition.second.subtypes and owner in each.accepted_by)
-            for each in self.rules
-        )
-        is_open = is_open or (self.has_unlisted and await self.has_second_edition())
-        if is_open and len(moves) <= rule_queries.MOVES_MAX:
-            return await twin_rules.reported(self._session, twin.id, None, moves)
-        return self._accepted_for(twin.id, owner, model)
+    async def read_models(self, book: "rulebook.Rulebook", model_ids: Iterable[str]) -> None:
+        """Puts the registered ones of some models into a book. Each is read once."""
+        for model_id in model_ids:
+            if model_id.startswith(CHECKED_PREFIX) and model_id not in book.models:
+                if not self._models.get(model_id):
+                    records = await model_records.with_needed(self.reads, [model_id], None)
+                    if len(self._models) >= _MODELS_MAX:
+                        self._models.clear()
+                    self._models[model_id] = {key: each.model for key, each in records.items()}
+                book.models |= self._models[model_id]
 
-    def _accepted_for(
-        self, twin_id: str, owner: str, model: str
-    ) -> "Sequence[rule_records.RuleVersion]":
-        return [
-            each
-            for each in self.rules
-            if owner in each.accepted_by
-            if (each.definition.twin_id or twin_id, each.definition.model or model)
-            == (twin_id, model)
-        ]
-
-    async def is_for(self, rule: "rule_records.RuleVersion", twin_id: str, model: str) -> bool:
-        """Returns whether a twin with this id and model is in a rule's scope."""
-        return await self.covers(rule.definition, twin_id, model)
-
-    async def covers(self, definition: RuleDefinition, twin_id: str, model: str) -> bool:
-        """Returns the same for a definition."""
-        if definition.second.subtypes and model.startswith(CHECKED_PREFIX):
-            return model in family(definition.model, await self.ancestry([model]))
-        return (definition.twin_id or twin_id, definition.model or model) == (twin_id, model)
+    async def standing(self, book: "rulebook.Rulebook", twin: Twin) -> "rulebook.Standing":
+        """Reads what a book needs to bind a twin: its model, and the rules that followed it."""
+        followed = []
+        if any(each.definition.second.subtypes for each in book.rules.values()):
+            await self.read_models(book, [twin.model])
+        has_terms = any(each.has_terms for each in self.rules)
+        if has_terms or (self.has_unlisted and await self.has_second_edition()):
+            rules = await twin_rules.reported(self._session, twin.id, None)
+            followed = [each for each in rules if each.followed]
+        return rulebook.Standing(twin.id, twin.owner, twin.model, followed)
 
     async def twin(self, twin_id: str) -> Twin | None:
         """Reads a twin; None if it does not exist or is hidden from this client."""
@@ -207,17 +217,6 @@ class RuleCache:
                 raise
             return None
 
-    async def sources(self, twin_id: str) -> list[Twin]:
-        """Returns the first few twins from which a rule may read this one, or act on it."""
-        if not (names := sorted(self.following)):
-            return []
-        request = twin_requests.trace(
-            twin_id, Direction.UPSTREAM, 1, names, rule_rights.SAMPLED_TWINS + 1
-        )
-        reached = (await self.reads.trace(request, None)).twins
-        sources = [await self.twin(each.id) for each in reached if each.id != twin_id]
-        return [each for each in sources if each and not each.retired]
-
     async def start_writing(self, twin_id: str, *, is_whole: bool) -> Writing:
         """Reads and remembers a twin that this client records to."""
         if len(self.writing) >= _REMEMBERED_MAX:
@@ -225,51 +224,36 @@ class RuleCache:
         # Until the answer is there, and if none comes, other calls do not ask again.
         writing = self.writing[twin_id] = Writing(frozenset(), {})
         if twin := await self.twin(twin_id):
-            rules = self._accepted_for(twin.id, twin.owner, twin.model)
-            if is_whole := is_whole or bool(rules):  # one that has followed may displace these
-                rules = await self.binding(twin)
-            ids = frozenset(each.id for each in rules)
+            book = self.book()
+            ids = frozenset(book.binding(rulebook.Standing(twin.id, twin.owner, twin.model)))
+            if is_whole := is_whole or bool(ids):  # one that has followed may displace these
+                ids = frozenset(book.binding(await self.standing(book, twin)))
             latest_us = {each.name: each.latest_us for each in twin.series}
             writing = self.writing[twin_id] = Writing(ids, latest_us, is_whole=is_whole)
         return writing
 
-    async def has_fleet_rules(self) -> bool:
-        """Returns whether the protocol in force has fleet rules."""
-        if self._protocol == 1:
-            agreed = await self.reads.consortium(None, allow_uncertified=True)
-            self._protocol = agreed.protocol_in_force
-        return self._protocol > 1
-
     async def has_second_edition(self) -> bool:
-        """Returns the same of the second edition, asking at most once for each `refresh`."""
-        if self._protocol_read_at < self._read_at:
-            self._protocol_read_at = self._read_at
-            await self.has_fleet_rules()
+        """Returns whether protocol 2 is in force, asking at most once for each `refresh`."""
+        if self._protocol == 1 and self._protocol_read_at < self._read_at:
+            agreed = await self.reads.consortium(None, allow_uncertified=True)
+            self._protocol, self._protocol_read_at = agreed.protocol_in_force, self._read_at
         return self._protocol > 1
 
-    async def fleet_names(self, model: str) -> set[str]:
-        """Returns the names under which fleet rules cover the twins of a model or free label."""
-        return rule_rights.lineage(
-            model, await self.ancestry([model] if model.startswith(CHECKED_PREFIX) else [])
-        )
 
-    async def ancestry(self, model_ids: Iterable[str]) -> Mapping[str, Sequence[str]]:
-        """Returns what some models and their ancestors extend. Each registered one is read once."""
-        if len(self._parents) >= _REMEMBERED_MAX:
-            self._parents.clear()
-            self.creating.clear()
-        ancestry: dict[str, Sequence[str]] = {}
-        wanted = [*model_ids]
-        while wanted and len(ancestry) < _REMEMBERED_MAX:
-            if (model_id := wanted.pop()) in ancestry:
-                continue
-            if model_id not in self._parents:
-                for record in (await self.reads.models([model_id], None)).values():
-                    self._parents[model_id] = [*record.model.extends]
-            if model_id in self._parents:
-                ancestry[model_id] = self._parents[model_id]
-                wanted += ancestry[model_id]
-        return ancestry
+async def _has_any_rule(node: RemoteNode, seconds: float) -> bool:
+    """Asks without loading the modules that read a rule, which a short command would feel."""
+    page = await node.consortium.ListRules(ListRulesRequest(), timeout=seconds)
+    return any(each.key != CONSORTIUM_KEY for each in page.records)
+
+
+async def all_rules(reads: Reads, timeout_seconds: float | None) -> "list[rule_records.RuleRecord]":
+    """Returns the newest version and the accepted versions of every rule."""
+    request, rules = ListRulesRequest(), []
+    while True:
+        versions, request.after_name = await reads.rule_page(request, timeout_seconds)
+        rules += versions
+        if not request.after_name:
+            return rules
 
 
 def read_along(definition: "definitions_module.Definition") -> set[str]:
@@ -294,3 +278,11 @@ def acting_along(definition: "definitions_module.Definition") -> set[str]:
 def harmless(name: str) -> str:
     """Returns a name that a node or another member chose, such that it cannot pose as advice."""
     return from_node(name.replace("`", "'"), _NAME_LENGTH_MAX)
+
+
+def first_few(findings: Iterable[Finding]) -> list[Finding]:
+    """Returns the findings that are spelled out, warnings first, and a count of the others."""
+    distinct = sorted(dict.fromkeys(findings), key=lambda each: each.weight is Weight.NOTE)
+    first, rest = distinct[:_SPELLED_OUT_MAX], distinct[_SPELLED_OUT_MAX:]
+    text = f"And {len(rest)} more like these. Mend these first, then check again."
+    return [*first, Finding("MORE_FINDINGS", text, rest[0].weight)] if rest else first

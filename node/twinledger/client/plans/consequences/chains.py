@@ -1,16 +1,15 @@
 """Warnings for two rules of which one sets what the other waits for: an effect fires no rule."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import suppress
 from typing import Final
 
-from twinledger.client.plans.consequences.cache import RuleCache, harmless
-from twinledger.client.plans.consequences.rights import first_few
-from twinledger.client.reading.model_records import resolve
+from twinledger.client.plans.consequences.cache import RuleCache, first_few, harmless
+from twinledger.client.plans.consequences.rulebook import Rulebook
 from twinledger.client.records.rules import RuleRecord
-from twinledger.ledger.errors import Code, LedgerError, suppress_codes
+from twinledger.inputs.findings import Finding
+from twinledger.ledger.errors import LedgerError
 from twinledger.rule_text.model_types import TwinModel
-from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.rules.deciding import Budget, holds
 from twinledger.twins.rules.definitions import Definition, overlap
 from twinledger.twins.rules.evaluating import MAX_STEPS, MISSING, Meter, evaluate
@@ -23,19 +22,19 @@ _EXAMINED_MAX: Final = 32
 """For how many effects the models and twins of both rules are read."""
 
 
-async def of_rule(cache: RuleCache, rule: RuleRecord, along: Sequence[RuleRecord]) -> list[str]:
-    """Returns the warnings for a version, whichever of the two it is, given those sent with it."""
+async def of_rule(cache: RuleCache, book: Rulebook, rule: RuleRecord) -> list[Finding]:
+    """Returns the warnings for a version, whichever of the two it is."""
     if rule.kind != "when":
         return []
-    known = {each.id: each for each in (*cache.offered, *along)}.values()
+    known = (each for each in book.rules.values() if not each.disabled)
     others = [each for each in known if each.name != rule.name and each.kind == "when"]
     pairs = [(rule, rule), *((rule, it) for it in others), *((it, rule) for it in others)]
     effects = [(*pair, *each) for pair in pairs for each in _awaited(*pair)]
     return first_few(
         [
-            _text(setter, waiter, action, path)
+            Finding("RULE_PITFALL", _text(setter, waiter, action, path), rule=waiter.id, path=path)
             for setter, waiter, action, path in effects[:_EXAMINED_MAX]
-            if await _reaches(cache, setter, action, waiter)
+            if await _reaches(cache, book, setter, action, waiter)
         ]
     )
 
@@ -69,40 +68,29 @@ def _may_satisfy(assignment: Assignment, waiter: Definition) -> bool:
 
 
 async def _reaches(
-    cache: RuleCache, setter: RuleRecord, action: RuleAction, waiter: RuleRecord
+    cache: RuleCache, book: Rulebook, setter: RuleRecord, action: RuleAction, waiter: RuleRecord
 ) -> bool:
     """Returns whether an action may change a twin that another rule is for."""
     own_id, awaited_id = setter.definition.twin_id, waiter.definition.twin_id
+    own, model = await _model(cache, setter), await _model(cache, waiter)
+    await cache.read_models(book, [own, model, action.create.model])
     if action.HasField("create"):
-        return await cache.is_for(waiter, "", action.create.model)
+        return book.is_for(waiter, "", action.create.model)
     if not (relationship := action.set.relationship):
-        return setter is not waiter and (
-            await cache.is_for(waiter, own_id, await _model(cache, setter))
-            or await cache.is_for(setter, awaited_id, await _model(cache, waiter))
-        )
+        is_shared = book.is_for(waiter, own_id, own) or book.is_for(setter, awaited_id, model)
+        return setter is not waiter and is_shared
     if own_id and own_id == awaited_id:
         return False
-    if not (target := await _target(cache, await _model(cache, setter), relationship)):
-        return True
-    model = await _model(cache, waiter)
-    is_subtype = model.startswith(CHECKED_PREFIX) and target in await cache.ancestry([model])
-    return is_subtype or not model or await cache.is_for(waiter, "", target)
+    target = TwinModel(own, book.models).target_id(relationship) if own in book.models else ""
+    await cache.read_models(book, [target])
+    is_open = not (target and model)
+    return is_open or target in book.ancestry(model) or book.is_for(waiter, "", target)
 
 
 async def _model(cache: RuleCache, rule: RuleRecord) -> str:
     """Returns the model or label of a rule's twins; nothing if that is not known."""
     twin = await cache.twin(rule.definition.twin_id) if rule.definition.twin_id else None
     return twin.model if twin else rule.definition.model
-
-
-async def _target(cache: RuleCache, model: str, relationship: str) -> str:
-    """Returns the model that a relationship's targets must have; nothing if any will do."""
-    if model.startswith(CHECKED_PREFIX):
-        with suppress_codes(Code.MODEL_NOT_FOUND):
-            records = await resolve(cache.reads, model)
-            models = {key: each.model for key, each in records.items()}
-            return TwinModel(model, models).target_id(relationship)
-    return ""
 
 
 def _text(setter: RuleRecord, waiter: RuleRecord, action: RuleAction, path: str) -> str:

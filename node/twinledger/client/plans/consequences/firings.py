@@ -8,10 +8,10 @@ from twinledger.client.plans.consequences.cache import harmless
 from twinledger.client.reading import twin_rules
 from twinledger.client.reading.best_effort import best_effort, some
 from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.receipt import EventKind, Firing
-from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
 
 _TWINS_READ_MAX: Final = 8
@@ -27,7 +27,7 @@ REFUSED_TWINS: Final = (
 )
 
 
-def failures(firings: Iterable[Firing], *, simulated: bool = False) -> Iterator[str]:
+def failures(firings: Iterable[Firing], *, simulated: bool = False) -> Iterator[Finding]:
     """Yields a warning for each rule that failed, with like failures taken together."""
     groups: dict[tuple[str, str, str], list[Firing]] = {}
     for each in firings:
@@ -47,10 +47,13 @@ def failures(firings: Iterable[Firing], *, simulated: bool = False) -> Iterator[
             text = f"The rule {rule} {fails} on {twins} ({reason})."
             text += f" The transaction itself {takes} effect."
             advice = f" {REFUSED_TWINS}." if origin and not simulated else ""
-            yield printable(text.replace("`", "'")) + advice
+            fields = {"rule": rule, "twin": each.twin_id, "error": each.code}
+            yield Finding("RULE_FAILED", text.replace("`", "'") + advice, **fields)
 
 
-async def unfinished(session: Session, receipt: TransactionReceipt, known: set[str]) -> list[str]:
+async def unfinished(
+    session: Session, receipt: TransactionReceipt, known: set[str]
+) -> list[Finding]:
     """Returns a warning for each action on each related twin that a transaction has only begun.
 
     A receipt does not say whether twins are left, so a node is asked. `known` has versions with
@@ -81,7 +84,8 @@ def _begun(firings: Sequence[Firing], known: set[str]) -> list[tuple[str, str]]:
     return [(each.rule, each.twin_id) for each in fired if each.rule in rules or not each.events]
 
 
-def _advice(version: str, twin_id: str, text: str) -> str:
+def _advice(version: str, twin_id: str, text: str) -> Finding:
     name = harmless(version)
     trigger = Step.TRIGGER_RULE.inline(rule=name.partition("@")[0], twin=harmless(twin_id))
-    return f"The rule {name} {text}. {_CONTINUED}: {trigger}"
+    text = f"The rule {name} {text}. {_CONTINUED}: {trigger}"
+    return Finding("RULE_UNFINISHED", text, rule=version, twin=twin_id)

@@ -25,10 +25,10 @@ from twinledger.consortium.governance.plan import Plan, Quorums
 from twinledger.consortium.governance.proposals import Status
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.nodes import NodeCertificate
+from twinledger.inputs.findings import Finding, findings
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName, is_address
-from twinledger.ledger.untrusted import printable
 
 if TYPE_CHECKING:
     from twinledger.client import node_addresses, operated_node
@@ -59,38 +59,36 @@ class _NeedsLeavingNode(LedgerError):  # noqa: N818 - likewise
 
 async def examine(
     session: Session, operations: Sequence[Operation], seconds: float | None, *, refuses: bool
-) -> list[str]:
+) -> list[Finding]:
     """Returns the warnings about a transaction. The ledger itself reports what is invalid in it.
 
     Raises:
         LedgerError: if it `refuses`, QUORUM_IMPOSSIBLE for the deciding approval of a removal that
             too few nodes could certify.
     """
-    warnings: list[str] = []
+    warnings: list[Finding] = []
     leaving = {each.revoke_identity.identity for each in operations} - {""}
     deciding: list[Plan] = []
     async with best_effort(session, seconds):
         for operation in operations:
             if operation.HasField("update_node") or operation.HasField("replace_node"):
                 before = (await session.read(read_consortium)).consortium
-                warnings += node_addresses.node_warnings(
-                    before, with_node_changed(before, operation)
-                )
+                after = with_node_changed(before, operation)
+                warnings += findings("NODE_ADDRESS", node_addresses.node_warnings(before, after))
             planned, is_deciding = await _approved_plan(session, operation)
             if planned is not None:
-                warnings += node_addresses.node_warnings(
-                    planned.before, planned.after
-                ) + limit_warnings(planned)
+                texts = node_addresses.node_warnings(planned.before, planned.after)
+                warnings += findings("NODE_ADDRESS", texts) + limit_warnings(planned)
             if planned is not None and planned.removed:
                 leaving.add(planned.removed.name)
                 deciding += [planned] * is_deciding
     warnings += (await needed_parties.losses_without(session, leaving, seconds)).warnings()
     for planned in deciding if refuses else ():
         warnings += await _check_deciding_removal(session, planned, session.seconds(seconds) / 2)
-    return [*map(printable, warnings)]
+    return warnings
 
 
-def limit_warnings(planned: Plan) -> list[str]:
+def limit_warnings(planned: Plan) -> list[Finding]:
     """Returns a warning if a change allows fewer signers than a sign-off may need."""
     most = planned.after.limits.max_authors
     if most >= planned.before.limits.max_authors:
@@ -101,7 +99,7 @@ def limit_warnings(planned: Plan) -> list[str]:
         f" nor lifted, and {approvals}. What it guards is frozen until it expires or a vote raises"
         " the limit again, so have such sign-offs changed first."
     )
-    return [text]
+    return [Finding("SIGN_OFF_UNMEETABLE", text)]
 
 
 def with_join_file(before: Consortium, file: JoinFile) -> Consortium:
@@ -161,7 +159,7 @@ async def _approved_plan(session: Session, operation: Operation) -> tuple[Plan |
     return None, False
 
 
-async def _check_deciding_removal(session: Session, planned: Plan, seconds: float) -> list[str]:
+async def _check_deciding_removal(session: Session, planned: Plan, seconds: float) -> list[Finding]:
     """Returns warnings. Refuses only for nodes that are seen to be down: it may know few nodes."""
     try:
         await check_removal(session, planned, seconds)
@@ -170,7 +168,7 @@ async def _check_deciding_removal(session: Session, planned: Plan, seconds: floa
             "The removal cannot be certified without the node that it removes. Keep that node"
             " running until it is, or certification stops until others are back."
         )
-        return [text]
+        return [Finding("QUORUM_AT_RISK", text)]
     except _TooFewAnswer as error:
         override = "To send it all the same, use ledger.send(ledger.sign(operation))"
         raise LedgerError(error.code, f"{error.detail}. {override}") from None

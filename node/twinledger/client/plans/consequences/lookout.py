@@ -8,60 +8,47 @@ from twinledger.client.connection.failures import RETRYABLE
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Operation
-from twinledger.client.plans.consequences.cache import RuleCache
+from twinledger.client.plans.consequences.cache import STREAM_AGE_SECONDS, UNCHECKED, RuleCache
 from twinledger.client.plans.consequences.governance import GOVERNING, examine
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.transactions import SignedTransaction, TransactionInput, read_body
-from twinledger.inputs.findings import Finding, findings
+from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.receipt import EventKind
-from twinledger.ledger.untrusted import printable
 from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.v1.access_pb2 import EFFECT_REVOKE
+from twinledger.v1.rule_pb2 import AcceptRule
 
 if TYPE_CHECKING:
-    from twinledger.client.plans.consequences import (
-        firings,
-        fleets,
-        new_data,
-        open_approvals,
-        rights,
-        rule_changes,
-        targets,
-        twin_changes,
-    )
+    from twinledger.client.plans.consequences import firings, new_data, survey
     from twinledger.client.records import rules as rule_records
 else:
     rule_records = deferred("twinledger.client.records.rules")
     firings = deferred("twinledger.client.plans.consequences.firings")
-    fleets = deferred("twinledger.client.plans.consequences.fleets")
     new_data = deferred("twinledger.client.plans.consequences.new_data")
-    open_approvals = deferred("twinledger.client.plans.consequences.open_approvals")
-    rights = deferred("twinledger.client.plans.consequences.rights")
-    rule_changes = deferred("twinledger.client.plans.consequences.rule_changes")
-    targets = deferred("twinledger.client.plans.consequences.targets")
-    twin_changes = deferred("twinledger.client.plans.consequences.twin_changes")
+    survey = deferred("twinledger.client.plans.consequences.survey")
 
-_STREAM_AGE_SECONDS: Final = 60.0
-"""For so long, the operations of streams are compared with the rules that were read last."""
 _PIPELINE_AGE_SECONDS: Final = 1.0
-"""The same for the other operations in `submit_many`. A single call reads the rules anew."""
+"""How old the rules may be for a change in `submit_many`. A single call reads them anew."""
 _STREAM_SECONDS_MAX: Final = 2.0
 _CHANGE_SECONDS_MAX: Final = 20.0
 
 _IN_STREAMS: Final = frozenset(
-    {"create_twin", "record", "put_content", "relate", "unrelate", "retire_twin"}
+    {"create_twin", "update_twin", "record", "put_content", "relate", "unrelate", "retire_twin"}
+    | {"put_access_rule"}
 )
 _ENDING_RULES: Final = frozenset({"migrate_twin", "transfer_twin", "accept_rule"})
-_EXAMINED: Final = (
-    _IN_STREAMS
-    | _ENDING_RULES
-    | GOVERNING
-    | {"add_rule", "disable_rule", "end_rule", "register_model"}
-    | {"put_access_rule", "delete_access_rule", "put_sign_off", "delete_sign_off"}
-    | {"put_fleet_rule", "delete_fleet_rule"}
+_WITHOUT_RULES: Final = _ENDING_RULES.union(
+    {"add_rule", "put_sign_off", "delete_sign_off", "put_fleet_rule"}
+)
+"""The changes that have consequences also on a ledger without rules."""
+_CHANGES: Final = (
+    _WITHOUT_RULES
+    | {"disable_rule", "end_rule", "register_model", "delete_access_rule", "delete_fleet_rule"}
+    | {"revoke_access", "remove_member"}
 )
 _RULE_EVENTS: Final = (EventKind.RULE_ACCEPTED, EventKind.RULE_DISABLED)
 _TWIN_EVENTS: Final = (
@@ -70,7 +57,7 @@ _TWIN_EVENTS: Final = (
     EventKind.TWIN_TRANSFERRED,
     EventKind.RULE_ENDED,
 )
-_UNCHECKED: Final = "No node said in time which rules this ends, starts or keeps from working."
+_NO_ANSWER: Final = "No node said in time which rules this ends, starts or keeps from working."
 
 
 class Lookout:
@@ -98,40 +85,34 @@ class Lookout:
         """Returns the findings about a member's transaction. A read that fails stops nothing.
 
         Raises:
-            LedgerError: if it `refuses`, as `consequences.examine` does.
+            LedgerError: if it `refuses`, as `governance.examine` does.
         """
-        examined = [each for each in operations if _is_examined(each)]
-        if not examined:
-            return []
-        first: list[Finding] = []
-        if governing := [each for each in examined if each.WhichOneof("kind") in GOVERNING]:
-            first = findings(
-                "GOVERNANCE",
-                await examine(self._session, governing, timeout_seconds, refuses=refuses),
-            )
-            examined = [e for e in examined if e not in governing or e.propose.remove_member.member]
-            if not examined:
-                return first
-        cache, kinds = self._cache, {each.WhichOneof("kind") for each in examined}
+        cache, kinds = self._cache, {*map(_kind_of, operations)}
+        findings: list[Finding] = []
+        if not kinds.isdisjoint(GOVERNING) or "remove_member" in kinds:
+            findings = await examine(self._session, operations, timeout_seconds, refuses=refuses)
         age, seconds = _PIPELINE_AGE_SECONDS if pipelined else 0.0, _CHANGE_SECONDS_MAX
         is_fresh = False
-        if kinds <= _IN_STREAMS:
-            age, seconds = _STREAM_AGE_SECONDS, _STREAM_SECONDS_MAX
+        if in_stream := kinds.isdisjoint(_CHANGES):
+            age, seconds = STREAM_AGE_SECONDS, _STREAM_SECONDS_MAX
             is_fresh = cache.is_fresh(age)
-            on_samples = cache.on_series or cache.on_durations
-            if is_fresh and not (on_samples if kinds == {"record"} else cache.rules):
-                return first
+            if self._is_idle(operations, kinds) if is_fresh else kinds.isdisjoint(_IN_STREAMS):
+                return findings
         try:
             async with asyncio.timeout(min(seconds, self._session.seconds(timeout_seconds))):
                 if not is_fresh:
                     await cache.refresh(age)
-                warnings = await self._warnings(operations, examined, member)
+                if cache.has_rules or kinds & _WITHOUT_RULES:
+                    findings += await self._compare(operations, member, in_stream=in_stream)
+                if self._may_miss_data(kinds):
+                    findings += await new_data.unseen(cache, operations, self._session.time.now_us)
         except (LedgerError, TimeoutError) as error:
             # Any other error is about the transaction or its sender, and the ledger will report it.
             is_unanswered = not isinstance(error, LedgerError) or error.code in RETRYABLE
-            warnings = [_UNCHECKED] if is_unanswered and kinds & _ENDING_RULES else []
+            if is_unanswered and kinds & _ENDING_RULES:
+                findings.append(Finding(UNCHECKED, _NO_ANSWER, Weight.NOTE))
             cache.give_up()
-        return first + findings("RULES", dict.fromkeys(warnings))
+        return [*dict.fromkeys(findings)]
 
     async def before_item(
         self, item: TransactionInput, timeout_seconds: float | None, *, pipelined: bool = False
@@ -149,28 +130,64 @@ class Lookout:
             )
         )
 
-    async def _warnings(
-        self, operations: Sequence[Operation], examined: Sequence[Operation], member: str
-    ) -> list[str]:
-        cache, now_us = self._cache, self._session.time.now_us
-        warnings = await rule_changes.of_rules(cache, member, operations, now_us)
-        warnings += await open_approvals.of_acceptances(self._session, cache, member, operations)
-        warnings += await rule_changes.of_endings(cache, member, examined)
-        for twin_id in filter(None, dict.fromkeys(map(twin_changes.affected_twin, examined))):
-            warnings += await twin_changes.of_twin(cache, twin_id, operations, now_us)
-        warnings += await fleets.of_operations(cache, member, operations, now_us)
-        for removed in filter(None, (each.propose.remove_member.member for each in examined)):
-            warnings += await rule_changes.of_removal(cache, removed)
-        if models := [e.register_model.model for e in examined if e.HasField("register_model")]:
-            warnings += await new_data.of_models(cache, models)
-        for model_id in filter(None, dict.fromkeys(each.create_twin.model for each in examined)):
-            warnings += await new_data.of_creation(cache, member, model_id)
-        warnings += await targets.of_relationships(cache, operations)
-        puts = [each.put_content for each in examined if each.HasField("put_content")]
-        warnings += await new_data.of_private_values(cache, puts)
-        records = [each.record for each in examined if each.HasField("record")]
-        warnings += await new_data.of_late_samples(cache, records, now_us)
-        return warnings + await new_data.of_samples(cache, records, now_us)
+    def _is_idle(self, operations: Sequence[Operation], kinds: set[str]) -> bool:
+        """Returns whether no rule is concerned. Each write of a stream pays for this."""
+        if not self._cache.rules:
+            return True
+        return not (self._may_miss_data(kinds) or any(map(self._concerns, operations)))
+
+    def _may_miss_data(self, kinds: set[str]) -> bool:
+        cache = self._cache
+        has_samples = "record" in kinds and (cache.on_series or cache.on_durations)
+        return bool(has_samples or ("put_content" in kinds and cache.on_properties))
+
+    def _concerns(self, operation: Operation) -> bool:
+        """Returns whether an operation may change what works, without reading anything."""
+        cache = self._cache
+        match kind := _kind_of(operation):
+            case "update_twin" | "record" if cache.related_names:
+                body = getattr(operation, kind)
+                paths = (
+                    [it.series for it in body.batches]
+                    if kind == "record"
+                    else [it.path for it in body.changes]
+                )
+                is_read = any(it.partition("/")[0] in cache.related_names for it in paths)
+                return is_read and body.twin_id not in cache.unreached
+            case "create_twin":
+                twin_id, model = operation.create_twin.twin_id, operation.create_twin.model
+                return model.startswith(CHECKED_PREFIX) or bool(cache.scopes & {twin_id, model})
+            case "relate" | "unrelate":
+                return getattr(operation, kind).name in cache.following
+            case "retire_twin":
+                return bool(cache.following)
+            case "put_access_rule":  # a grant replaces the earlier one, which may have been wider
+                return not operation.put_access_rule.rule.subject.endswith(":device")
+        return kind in _CHANGES
+
+    async def _compare(
+        self, operations: Sequence[Operation], member: str, *, in_stream: bool
+    ) -> list[Finding]:
+        """In a stream, the first new twin of a model stands for the others."""
+        cache, concerned, findings = self._cache, [], list[Finding]()
+        if not in_stream:
+            cache.creating.clear()
+        for each in filter(self._concerns, operations):
+            cache.unreached.discard(each.relate.target_id)
+            known = cache.creating.get((member, each.create_twin.model))
+            if known is None or each.create_twin.twin_id in cache.scopes:
+                concerned.append(each)
+            findings += known or ()
+        if concerned and (cache.stream_reads_left > 0 or not in_stream):
+            cache.stream_reads_left -= in_stream
+            models = {each.create_twin.model for each in concerned if in_stream} - {""}
+            cache.creating |= {(member, each): [] for each in models}  # so no other call reads too
+            reads = survey.Survey(self._session, cache, member, in_stream=in_stream)
+            findings += await reads.findings(operations, concerned)
+            for model in models:
+                about = [each for each in findings if model in each.fields.get("model", "").split()]
+                cache.creating[member, model] = about
+        return findings
 
     def after(self, receipt: TransactionReceipt, *, simulated: bool = False) -> None:
         """Forgets what a transaction has outdated, and warns of each rule that failed after it."""
@@ -187,20 +204,20 @@ class Lookout:
         texts = await firings.unfinished(self._session, receipt, self._cache.fanning_out)
         warn(texts, may_raise=False)
 
-    async def of_acceptance(self, member: str, rule: "rule_records.RuleRecord") -> list[str]:
-        """Returns the warnings for a member that accepts a version, or has accepted it."""
+    async def of_acceptance(self, member: str, rule: "rule_records.RuleRecord") -> list[Finding]:
+        """Returns the findings for a member that accepts a version, or has accepted it."""
         await self._cache.refresh(0.0)
-        outlook = rights.Outlook(self._cache, self._session.time.now_us)
-        warnings = await rule_changes.of_acceptance(self._cache, member, rule, outlook)
-        return [*map(printable, warnings)]
+        acceptance = Operation(accept_rule=AcceptRule(rule=rule.name, version=rule.version))
+        return [*dict.fromkeys(await self._compare([acceptance], member, in_stream=False))]
 
 
-def _is_examined(operation: Operation) -> bool:
-    kind = operation.WhichOneof("kind")
-    if kind not in _EXAMINED:
-        return False
-    if kind == "create_twin":
-        return operation.create_twin.model.startswith(CHECKED_PREFIX)
-    if kind == "put_content":
-        return not is_file(operation.put_content.path)
-    return kind != "put_access_rule" or bool(twin_changes.affected_twin(operation))
+def _kind_of(operation: Operation) -> str:
+    """Returns an operation's kind, with names of their own for three that are examined apart."""
+    match kind := operation.WhichOneof("kind"):
+        case "put_access_rule" if operation.put_access_rule.rule.effect == EFFECT_REVOKE:
+            return "revoke_access"
+        case "propose" if operation.propose.remove_member.member:
+            return "remove_member"
+        case "put_content" if is_file(operation.put_content.path):
+            return "put_file"
+    return kind or ""

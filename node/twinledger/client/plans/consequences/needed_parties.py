@@ -6,7 +6,7 @@ can admit somebody for it. The reads are one node's word, so they work while not
 """
 
 import asyncio
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import aclosing, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
@@ -15,16 +15,17 @@ from typing import Final
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
+from twinledger.client.plans.consequences.cache import UNCHECKED
 from twinledger.client.reading.best_effort import some
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.records.consortium import ConsortiumState
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.consortium.identities import IdentityRecord
+from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.ledger.names import MemberName
-from twinledger.ledger.untrusted import printable
 from twinledger.twins.access import READ_ALL
 from twinledger.twins.access_rules import SignOff, Subject, in_force, read_sign_off
 from twinledger.twins.approvals import ApprovalRecord, ApprovalStatus
@@ -62,36 +63,31 @@ class Losses:
     unchecked: str = ""
     is_in_doubt: bool = False
 
-    @property
-    def frozen(self) -> str:
-        """A clause that names the sign-offs."""
-        return f"without {self.name} the sign-off of {some(self.sign_offs)} cannot be met"
-
-    def warnings(self) -> list[str]:
-        """Returns a warning for each kind of loss."""
-        warnings = []
-        if self.sign_offs:
-            warnings.append(
-                f"W{self.frozen[1:]}, nor lifted: what it guards is frozen until it expires, if"
-                " ever. Have its parties lift or change it first (docs/operations/access.md)."
-            )
-        if self.of_others:
-            warnings.append(
-                f"Without {self.name} the sign-off of {some(self.of_others)} cannot be met, nor"
-                " lifted: what it guards is frozen until it expires, if ever. Tell its owner."
-            )
+    def warnings(self) -> list[Finding]:
+        """Returns a finding for each kind of loss."""
+        name, warnings = self.name, []
+        for twins, advice in (
+            (
+                self.sign_offs,
+                "Have its parties lift or change it first (docs/operations/access.md)",
+            ),
+            (self.of_others, "Tell its owner"),
+        ):
+            if twins:
+                text = f"Without {name} the sign-off of {some(twins)} cannot be met, nor lifted:"
+                text += f" what it guards is frozen until it expires, if ever. {advice}."
+                warnings.append(Finding("SIGN_OFF_UNMEETABLE", text, party=name))
         if self.owned:
-            warnings.append(
-                f"{self.name} owns {some(self.owned)}. Afterwards nobody has an owner's rights"
-                " there, so have it transfer what others need first (docs/operations/access.md)."
-            )
+            text = f"{name} owns {some(self.owned)}. Afterwards nobody has an owner's rights there,"
+            text += " so have it transfer what others need first (docs/operations/access.md)."
+            warnings.append(Finding("OWNER_LEAVES", text, party=name))
         if self.approvals:
-            warnings.append(
-                f"Without {self.name} the open approval {some(self.approvals)} cannot pass. Have it"
-                " answered first, or ask other parties anew."
-            )
+            text = f"Without {name} the open approval {some(self.approvals)} cannot pass. Have it"
+            text += " answered first, or ask other parties anew."
+            warnings.append(Finding("APPROVAL_VOIDED", text, approval=" ".join(self.approvals)))
         if self.unchecked:
-            warnings.append(f"More sign-offs or twins may need {self.name}: {self.unchecked}.")
+            text = f"More sign-offs or twins may need {name}: {self.unchecked}."
+            warnings.append(Finding(UNCHECKED, text, Weight.NOTE))
         return warnings
 
 
@@ -129,11 +125,12 @@ async def check_revocation(
     """Raises IDENTITY_NEEDED if a sign-off of their own member needs them. Warns of the rest."""
     losses = await losses_without(session, identities, timeout_seconds)
     if losses.sign_offs:
-        raise LedgerError(Code.IDENTITY_NEEDED, losses.frozen)
+        detail = f"without {losses.name} the sign-off of {some(losses.sign_offs)} cannot be met"
+        raise LedgerError(Code.IDENTITY_NEEDED, detail)
     if losses.is_in_doubt:
         detail = f"sign-offs name {losses.name}, and {losses.unchecked}; allow more time"
         raise LedgerError(Code.IDENTITY_NEEDED, detail)
-    warn(map(printable, losses.warnings()))
+    warn(losses.warnings())
 
 
 class _Search:
@@ -167,7 +164,7 @@ class _Search:
         for member in removed:
             await self._owned(member)
         caller = self._session.identity
-        record = await self._identity(caller.name) if caller else None
+        record = await read_identity(self._reads, caller.name, self._identities) if caller else None
         if record and record.role not in READ_ALL:
             self._losses.unchecked = "only an admin or an auditor sees all of them"
 
@@ -213,23 +210,14 @@ class _Search:
                     return
 
     async def _approvals(self) -> None:
-        request = pb.ListApprovalsRequest(open_only=True, page_size=100)
-
-        async def read(node: RemoteNode, seconds: float) -> pb.ListApprovalsResponse:
-            page: pb.ListApprovalsResponse
-            page = await node.consortium.ListApprovals(request, timeout=seconds)
-            return page
-
+        older = 0
         while True:
-            page = await self._session.read(read)
-            for each in page.approvals:
-                record = ApprovalRecord.decode(each.number, each.record)
+            records, older = await open_approvals(self._session, older)
+            for record in records:
                 parties = [Subject.parse(seat.party) for seat in record.seats if not seat.declined]
-                is_open = record.status_at(self._session.time.now_us) is ApprovalStatus.OPEN
-                if is_open and await self._is_lost(parties, record.required):
+                if await self._is_lost(parties, record.required):
                     self._losses.approvals.append(str(record.number))
-            request.before_number = page.next_before_number
-            if not request.before_number or self._is_full(self._losses.approvals):
+            if not older or self._is_full(self._losses.approvals):
                 return
 
     def _is_full(self, found: list[str]) -> bool:
@@ -242,34 +230,59 @@ class _Search:
         going = {
             it for it in parties if not self._leaving.isdisjoint((_member_of(it), it.identity))
         }
-        before = [each for each in parties if going and await self._can_sign(each)]
+        members, now_us = (
+            [it.name for it in self._now.consortium.members],
+            self._session.time.now_us,
+        )
+        for each in parties if going else ():
+            if each.identity and _member_of(each) in members:
+                await read_identity(self._reads, each.identity, self._identities)
+        before = [it for it in parties if going and can_sign(members, self._identities, now_us, it)]
         return len(set(before) - going) < required <= len(before)
 
-    async def _can_sign(self, party: Subject) -> bool:
-        """An identity that does not exist yet may still be admitted."""
-        if self._now.consortium.member(_member_of(party)) is None:
-            return False
-        record = await self._identity(party.identity) if party.identity else None
-        if record is None:
-            return True
-        return not record.revoked and not 0 < record.valid_until_us <= self._session.time.now_us
 
-    async def _identity(self, name: str) -> IdentityRecord | None:
-        if name not in self._identities:
-            # The list is ordered by name, so it reaches this one soon after its name's beginning.
-            request = pb.ListIdentitiesRequest(
-                member=name.partition("/")[0],
-                after_identity=name[:-1],
-                page_size=_IDENTITIES_A_PAGE,
-            )
-            self._identities[name], count = None, 0
-            async with aclosing(self._reads.identities(request)) as records:
-                async for record in records:
-                    self._identities[record.identity] = record
-                    count += 1
-                    if record.identity >= name and count % _IDENTITIES_A_PAGE == 0:
-                        break
-        return self._identities[name]
+def can_sign(
+    members: Collection[str],
+    known: Mapping[str, IdentityRecord | None],
+    now_us: int,
+    party: Subject,
+) -> bool:
+    """Returns whether a party can sign. An identity that does not exist may still be admitted."""
+    record = known.get(party.identity or "")
+    has_ended = record is not None and (record.revoked or 0 < record.valid_until_us <= now_us)
+    return _member_of(party) in members and not has_ended
+
+
+async def read_identity(
+    reads: PlainReads, name: str, known: dict[str, IdentityRecord | None]
+) -> IdentityRecord | None:
+    """Returns an identity, and adds it to those that are known, with the others of its page."""
+    if name not in known:
+        # The list is ordered by name, so it reaches this one soon after its name's beginning.
+        request = pb.ListIdentitiesRequest(
+            member=name.partition("/")[0], after_identity=name[:-1], page_size=_IDENTITIES_A_PAGE
+        )
+        known[name], count = None, 0
+        async with aclosing(reads.identities(request)) as records:
+            async for record in records:
+                known[record.identity] = record
+                count += 1
+                if record.identity >= name and count % _IDENTITIES_A_PAGE == 0:
+                    break
+    return known[name]
+
+
+async def open_approvals(session: Session, before_number: int) -> tuple[list[ApprovalRecord], int]:
+    """Returns a page of open approvals, and the number before which more follow; else 0."""
+    request = pb.ListApprovalsRequest(open_only=True, page_size=100, before_number=before_number)
+
+    async def read(node: RemoteNode, seconds: float) -> tuple[list[ApprovalRecord], int]:
+        page = await node.consortium.ListApprovals(request, timeout=seconds)
+        listed = (ApprovalRecord.decode(each.number, each.record) for each in page.approvals)
+        records = [it for it in listed if it.status_at(session.time.now_us) is ApprovalStatus.OPEN]
+        return records, page.next_before_number
+
+    return await session.read(read)
 
 
 def _member_of(party: Subject) -> MemberName:

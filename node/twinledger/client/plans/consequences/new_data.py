@@ -1,18 +1,18 @@
-"""Warnings for models, twins, samples and private values that accepted rules will not see.
+"""Warnings for samples and private values that accepted rules will not see.
 
-Twins and samples come in streams. So their texts name the rule and not the twin, which lets Python
-display each once. A model is read once, and a twin again only if its samples go back in time.
+Samples come in streams. So their texts name the rule and not the twin, which lets Python display
+each once. A twin is read again only if its samples go back in time.
 """
 
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
+from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.cache import RuleCache
 from twinledger.client.records.rules import RuleRecord
-from twinledger.rule_text.coverage import left_out, omission
+from twinledger.inputs.findings import Finding
 from twinledger.twins.rules.definitions import overlap
 from twinledger.v1.content_pb2 import PutContent
-from twinledger.v1.model_pb2 import Model
 from twinledger.v1.telemetry_pb2 import Record
 
 _TWINS_READ_MAX: Final = 32
@@ -22,6 +22,8 @@ _RECENT_US: Final = 60_000_000
 _SECOND_EDITION: Final = (
     ' A new version of the rule with "edition 2" after its scope sees every sample, also late ones.'
 )
+_CODE: Final = "RULE_MISSES_DATA"
+_PRIVATE: Final = "The rule {} does not see private values, so for it {} is missing."
 _LATE: Final = (
     "The rule {rule} has a duration, and some of these samples are older than the latest of"
     " {series}. The ledger does not know their neighbours: it takes late samples up to an hour"
@@ -38,42 +40,17 @@ class _Span(NamedTuple):
     newest_us: int
 
 
-async def of_models(cache: RuleCache, models: Sequence[Model]) -> list[str]:
-    """Returns a warning for each member's rule that leaves out some of the models to register."""
-    if not any(each.definition.model for each in cache.rules):
-        return []
-    new = {each.id: [*each.extends] for each in models}
-    older = await cache.ancestry({it for each in new.values() for it in each} - new.keys())
-    members = sorted({member for each in cache.rules for member in each.accepted_by})
-    parents = {**older, **new}
-    return [text for member in members for text in _omissions(cache, member, [*new], parents)]
+async def unseen(cache: RuleCache, operations: Sequence[Operation], now_us: int) -> list[Finding]:
+    """Returns the warnings for a transaction."""
+    puts = [each.put_content for each in operations if each.HasField("put_content")]
+    records = [each.record for each in operations if each.HasField("record")]
+    warnings = await _of_private_values(cache, puts) + await _of_late_samples(
+        cache, records, now_us
+    )
+    return warnings + await _of_samples(cache, records, now_us)
 
 
-async def of_creation(cache: RuleCache, member: str, model_id: str) -> list[str]:
-    """Returns a warning for each rule of a member that leaves out the model of its new twin."""
-    if (member, model_id) in cache.creating:
-        return cache.creating[member, model_id]
-    if all(each.definition.model in ("", model_id) for each in cache.rules):
-        return []
-    if model_id not in (ancestry := await cache.ancestry([model_id])):
-        return []
-    cache.creating[member, model_id] = _omissions(cache, member, [model_id], ancestry)
-    return cache.creating[member, model_id]
-
-
-def _omissions(
-    cache: RuleCache, member: str, model_ids: Sequence[str], parents: Mapping[str, Sequence[str]]
-) -> list[str]:
-    own = [each for each in cache.rules if member in each.accepted_by]
-    definitions, wanted = [each.definition for each in own], set(model_ids)
-    return [
-        f"The rule {rule.id}, which {member} has accepted, {omission(rule.definition, omitted)}."
-        for rule in own
-        if (omitted := [e for e in left_out(rule.definition, parents, definitions) if e in wanted])
-    ]
-
-
-async def of_private_values(cache: RuleCache, puts: Sequence[PutContent]) -> list[str]:
+async def _of_private_values(cache: RuleCache, puts: Sequence[PutContent]) -> list[Finding]:
     """Returns a warning for each rule that reads a property which gets a private value."""
     warnings, reads_left = [], _TWINS_READ_MAX
     for put in puts:
@@ -83,14 +60,14 @@ async def of_private_values(cache: RuleCache, puts: Sequence[PutContent]) -> lis
             reads_left -= 1
             writing = await cache.start_writing(put.twin_id, is_whole=True)
         warnings += [
-            f"The rule {each.id} does not see private values, so for it {put.path} is missing."
+            Finding(_CODE, _PRIVATE.format(each.id, put.path), rule=each.id, path=put.path)
             for each in rules
             if writing and each.id in writing.rules
         ]
     return warnings
 
 
-async def of_samples(cache: RuleCache, records: Sequence[Record], now_us: int) -> list[str]:
+async def _of_samples(cache: RuleCache, records: Sequence[Record], now_us: int) -> list[Finding]:
     """Returns a warning for each rule that will not see some of a transaction's samples."""
     warnings: dict[tuple[str, str], str] = {}
     reads_left = _TWINS_READ_MAX
@@ -114,13 +91,15 @@ async def of_samples(cache: RuleCache, records: Sequence[Record], now_us: int) -
                 warnings[rule.id, series] = _unseen_text(rule, series, is_backdated=is_backdated)
         writing.sent_us[series] = max(newest_us, writing.sent_us.get(series, newest_us))
     advice = _SECOND_EDITION if warnings and await cache.has_second_edition() else ""
-    return [each + advice for each in warnings.values()]
+    return _findings(warnings, advice)
 
 
-async def of_late_samples(cache: RuleCache, records: Sequence[Record], now_us: int) -> list[str]:
+async def _of_late_samples(
+    cache: RuleCache, records: Sequence[Record], now_us: int
+) -> list[Finding]:
     """Returns a warning for each rule with a duration that gets samples older than the latest.
 
-    `of_samples` must follow, since it notes what was sent.
+    `_of_samples` must follow, since it notes what was sent.
     """
     warnings: dict[tuple[str, str], str] = {}
     reads_left = _TWINS_READ_MAX
@@ -138,7 +117,14 @@ async def of_late_samples(cache: RuleCache, records: Sequence[Record], now_us: i
         if writing and oldest_us < writing.latest_us.get(series, oldest_us):
             for rule in (each for each in rules if each.id in writing.rules):
                 warnings[rule.id, series] = _LATE.format(rule=rule.id, series=series)
-    return [*warnings.values()]
+    return _findings(warnings, "")
+
+
+def _findings(texts: Mapping[tuple[str, str], str], advice: str) -> list[Finding]:
+    return [
+        Finding(_CODE, text + advice, rule=rule_id, path=f"telemetry/{series}")
+        for (rule_id, series), text in texts.items()
+    ]
 
 
 def _spans(records: Sequence[Record]) -> dict[tuple[str, str], _Span]:

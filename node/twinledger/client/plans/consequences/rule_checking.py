@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterable
 from functools import partial
 
 from twinledger import rule_text
+from twinledger.client.plans.consequences.cache import all_rules
 from twinledger.client.plans.consequences.rule_rights import sampled_twins
 from twinledger.client.reading.model_records import resolve
 from twinledger.client.reading.twin_lists import model_parents
@@ -13,7 +14,6 @@ from twinledger.client.records.rules import RuleRecord
 from twinledger.rule_text import Checked
 from twinledger.rule_text.parser import SECOND
 from twinledger.twins.models.records import CHECKED_PREFIX
-from twinledger.v1.consortium_service_pb2 import ListRulesRequest
 from twinledger.v1.model_pb2 import Model
 
 
@@ -71,16 +71,6 @@ async def check(
         default_edition=default_edition,
         is_stored=default_edition is None,
     )
-
-
-async def all_rules(reads: Reads, timeout_seconds: float | None) -> list[RuleRecord]:
-    """Returns the newest version and the accepted versions of every rule."""
-    request, rules = ListRulesRequest(), list[RuleRecord]()
-    while True:
-        versions, request.after_name = await reads.rule_page(request, timeout_seconds)
-        rules += versions
-        if not request.after_name:
-            return rules
 
 
 async def _read_models(

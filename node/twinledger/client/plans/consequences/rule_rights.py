@@ -3,7 +3,7 @@
 It serves only to warn. Execution makes the real decision.
 """
 
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from functools import reduce
 from typing import Final, NamedTuple, assert_never
@@ -11,12 +11,12 @@ from typing import Final, NamedTuple, assert_never
 from twinledger.client.reading.twin_lists import model_parents
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.access import TwinPolicy
-from twinledger.client.records.twins import Twin, TwinSummary
+from twinledger.client.records.twins import Twin
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.names import MemberName
 from twinledger.twins.access import Access
-from twinledger.twins.access_rules import COMMANDS, EVENTS, RELATIONSHIPS, Permission
+from twinledger.twins.access_rules import COMMANDS, EVENTS, RELATIONSHIPS, FleetRule, Permission
 from twinledger.twins.fleets import fleet_name
 from twinledger.twins.models.family import family
 from twinledger.twins.policy import NO_POLICY, Policy
@@ -31,6 +31,9 @@ from twinledger.v1.twin_service_pb2 import ListTwinsRequest
 SAMPLED_TWINS: Final = 10
 """How many twins of a model stand for all of them."""
 _SAMPLED_MODELS: Final = 32
+
+Links = Mapping[tuple[str, str], str]
+"""The member that made each relationship of a twin, by its name and target."""
 
 
 class Need(NamedTuple):
@@ -77,7 +80,7 @@ class RuleRights:
 def needs_of(message: RuleDefinition) -> list[Need]:
     """Returns what a rule must be allowed on existing twins, each once."""
     implied = implied_rights(message)
-    return [each for each in _uses(message) if each not in implied]
+    return [each for each in uses_of(message) if each not in implied]
 
 
 def implied_rights(message: RuleDefinition) -> list[Need]:
@@ -87,13 +90,14 @@ def implied_rights(message: RuleDefinition) -> list[Need]:
     """
     return [
         each
-        for each in (_uses(message) if message.HasField("second") else ())
+        for each in (uses_of(message) if message.HasField("second") else ())
         if not each.relationship
         and (each.permission is Permission.READ or each.path.startswith(f"{EVENTS}/"))
     ]
 
 
-def _uses(message: RuleDefinition) -> list[Need]:
+def uses_of(message: RuleDefinition) -> list[Need]:
+    """Returns all that a rule reads and does on existing twins, each once."""
     definition = read_definition(message)
     own = own_paths([*definition.paths, *message.when.silent])
     needs = [Need("", Permission.READ, path) for path in own]
@@ -123,29 +127,27 @@ async def sampled_twins(
     reads: Reads, definition: RuleDefinition, owner: str, timeout_seconds: float | None
 ) -> list[Twin]:
     """Returns the first few active twins in a rule's scope; with `owner` only that member's."""
-    ids, models = ([definition.twin_id], []) if definition.twin_id else ([], [definition.model])
-    if definition.second.subtypes:
-        models += sorted(family(definition.model, await model_parents(reads)) - {definition.model})
-    for model in models[:_SAMPLED_MODELS]:
-        if len(ids) < SAMPLED_TWINS:
-            request = ListTwinsRequest(
-                model=model, owner=owner, only_active=True, page_size=SAMPLED_TWINS
-            )
-            ids += await _first_ids(reads.summaries(request))
     twins = []
-    for twin_id in ids[:SAMPLED_TWINS]:
+    for twin_id in await sampled_ids(reads, definition, owner):
         with suppress_codes(Code.TWIN_NOT_FOUND):
             twins.append(await reads.twin(twin_id, timeout_seconds))
     return [each for each in twins if owner in ("", each.owner) and not each.retired]
 
 
-async def _first_ids(summaries: AsyncGenerator[TwinSummary, None]) -> list[str]:
-    ids = []
-    async with aclosing(summaries):
-        async for each in summaries:
-            ids.append(each.id)
-            if len(ids) == SAMPLED_TWINS:
-                break
+async def sampled_ids(reads: Reads, definition: RuleDefinition, owner: str) -> list[str]:
+    """Returns their ids. The twin of a rule for one twin need not exist, or be the owner's."""
+    ids, models = ([definition.twin_id], []) if definition.twin_id else ([], [definition.model])
+    if definition.second.subtypes:
+        models += sorted(family(definition.model, await model_parents(reads)) - {definition.model})
+    for model in models[:_SAMPLED_MODELS]:
+        request = ListTwinsRequest(
+            model=model, owner=owner, only_active=True, page_size=SAMPLED_TWINS
+        )
+        async with aclosing(reads.summaries(request)) as summaries:
+            async for each in summaries:
+                ids.append(each.id)
+                if len(ids) == SAMPLED_TWINS:
+                    return ids
     return ids
 
 
@@ -160,31 +162,44 @@ async def missing_rights(
 
     `policy_of` returns None for a related twin that is hidden from the caller.
     """
-    caller = acting_identity(version_name)
-    needs = needs_of(definition)
-    fan_out = read_definition(definition).fan_out
-    wanted = dict.fromkeys(
-        (target, need.path, need.permission, _relaters(twin, need, caller.member, definition))
-        for twin in twins
-        for need in needs
-        for target in _targets(twin, need, fan_out.relationship if fan_out else "")
-    )
-    accesses: dict[str, Access | None] = {}
-    missing = []
-    for twin_id, path, permission, relaters in wanted:
-        if twin_id not in accesses:
+    accesses, missing = dict[str, Access | None](), list[MissingRight]()
+    for twin in twins:
+        links, ids = links_of(twin), {twin.id}
+        for name in read_definition(definition).relationships:
+            ids.update([target for each, target in links if each == name][:SAMPLED_TWINS])
+        for twin_id in ids - accesses.keys():
             policy = await policy_of(twin_id)
             accesses[twin_id] = access_of(policy, now_us) if policy else None
-        if access := accesses[twin_id]:
-            allowed = access.decide(caller, permission, path).allowed
-            if not allowed or any(access.sign_offs(permission, path)):
-                missing.append(MissingRight(twin_id, path, permission, sign_off=allowed))
-            elif relaters and not any(
-                access.decide(acting_identity(f"{each}/@"), permission, path).allowed
-                for each in relaters
-            ):
-                missing.append(MissingRight(twin_id, path, permission, False, relaters[0]))
+        missing += lacking(version_name, definition, twin.id, links, accesses.get)
     return [*dict.fromkeys(missing)]
+
+
+def lacking(
+    version_name: str,
+    definition: RuleDefinition,
+    twin_id: str,
+    links: Links,
+    access_to: Callable[[str], Access | None],
+) -> Iterator[MissingRight]:
+    """Yields what a version lacks for one twin, there and on the targets whose access is known."""
+    caller, fan_out = acting_identity(version_name), read_definition(definition).fan_out
+    buyers = [own.owner] if definition.second.follows and (own := access_to(twin_id)) else []
+    for name, permission, path in needs_of(definition):
+        targets = [target for each, target in links if each == name] if name else [twin_id]
+        is_read = permission is Permission.READ
+        on_each = fan_out is not None and fan_out.relationship == name and not is_read
+        # The ledger asks for the right to read one relationship, and not all of that name.
+        paths = [f"{path}/{it}" for each, it in links if path == f"{RELATIONSHIPS}/{each}"]
+        for target in targets if on_each or len(targets) == 1 else ():
+            if (access := access_to(target)) is None:
+                continue
+            allowed = all(access.decide(caller, permission, it).allowed for it in paths or [path])
+            if not allowed or any(access.sign_offs(permission, path)):
+                yield MissingRight(target, path, permission, sign_off=allowed)
+            elif name and is_read and (maker := links[name, target]) != caller.member:
+                readers = (acting_identity(f"{each}/@") for each in (maker, *buyers))
+                if not any(access.decide(each, permission, path).allowed for each in readers):
+                    yield MissingRight(target, path, permission, False, maker)
 
 
 async def visible_policy(
@@ -196,33 +211,29 @@ async def visible_policy(
     return None
 
 
-def _targets(twin: Twin, need: Need, on_each: str) -> list[str]:
-    """Returns the one twin that a need is about, if any, or the first few targets of `on_each`."""
-    if not need.relationship:
-        return [twin.id]
-    targets: list[str] = [e.target_id for e in twin.relationships if e.name == need.relationship]
-    if need.relationship == on_each and need.permission is not Permission.READ:
-        return targets[:SAMPLED_TWINS]
-    return targets if len(targets) == 1 else []
-
-
-def _relaters(twin: Twin, need: Need, member: str, definition: RuleDefinition) -> tuple[str, ...]:
-    """Returns the members of which one must be allowed to read a related value besides `member`."""
-    if need.relationship and need.permission is Permission.READ:
-        for each in twin.relationships:
-            if each.name == need.relationship and (maker := maker_of(each.origin)) != member:
-                return (maker, twin.owner) if definition.second.follows else (maker,)
-    return ()
+def links_of(twin: Twin) -> Links:
+    """Returns a twin's relationships."""
+    return {(each.name, each.target_id): maker_of(each.origin) for each in twin.relationships}
 
 
 def access_of(policy: TwinPolicy, now_us: int) -> Access:
     """Returns what decides on access under a policy that was read, as a node would."""
+    whole = own_policy(policy).with_fleet(fleet_of(policy.fleet_rules), now_us)
+    return Access(MemberName(policy.owner), whole, now_us)
+
+
+def own_policy(policy: TwinPolicy) -> Policy:
+    """Returns a twin's own rules and sign-offs in the ledger's form."""
     with_rules = reduce(Policy.with_rule, policy.rules, NO_POLICY)
-    whole = reduce(Policy.with_sign_off, policy.sign_offs, with_rules)
+    return reduce(Policy.with_sign_off, policy.sign_offs, with_rules)
+
+
+def fleet_of(rules: Iterable[FleetRule]) -> dict[str, Policy]:
+    """Returns fleet rules in the ledger's form."""
     fleet: dict[str, Policy] = {}
-    for rule in policy.fleet_rules:
+    for rule in rules:
         fleet[rule.model] = fleet.get(rule.model, NO_POLICY).with_rule(rule)
-    return Access(MemberName(policy.owner), whole.with_fleet(fleet, now_us), now_us)
+    return fleet
 
 
 def lineage(model: str, parents: Mapping[str, Iterable[str]]) -> set[str]:

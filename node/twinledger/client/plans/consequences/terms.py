@@ -1,11 +1,13 @@
-"""Says what an owner agrees to with a rule of the second edition, by accepting or buying."""
+"""Says what an owner agrees to by accepting a rule of the second edition, or by buying a twin."""
 
 from collections.abc import Iterator, Sequence
 
 from twinledger.client.plans.consequences.cache import harmless
 from twinledger.client.reading.best_effort import some
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.proofs.wording.phrases import listing
+from twinledger.twins.content.records import Content
 from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.rule_pb2 import RuleDefinition
 
@@ -15,13 +17,22 @@ def coming_with(twin_id: str, count: int) -> str:
     return f"{'One rule comes' if count == 1 else f'{count} rules come'} with {harmless(twin_id)}"
 
 
-def sale_warning(twin_id: str, new_owner: str, versions: Sequence[str]) -> str:
+def sale_warning(twin_id: str, new_owner: str, versions: Sequence[str]) -> Finding:
     """Returns the warning for a transfer that some rules follow."""
     show = Step.SHOW_RULE.inline(rule=harmless(versions[0]))
-    return (
+    text = (
         f"{coming_with(twin_id, len(versions))}, and {harmless(new_owner)} agrees by signing:"
         f" {some(versions)}. To read {'it' if len(versions) == 1 else 'the first'}: {show}"
     )
+    return Finding("RULE_FOLLOWS", text, twin=twin_id, rule=" ".join(versions))
+
+
+def kept_content(twin_id: str, contents: Sequence[Content], buyer: str) -> Iterator[Finding]:
+    """Yields a warning if a twin has private values or files that its buyer does not hold."""
+    if kept := [it.path for it in contents if not it.erased and buyer not in it.present_holders]:
+        text = f"Private values and files keep their readers, so {buyer} does not get {some(kept)}"
+        text += f" with {twin_id}. To hand those over, share them before the transfer."
+        yield Finding("CONTENT_STAYS", text, twin=twin_id)
 
 
 def commitments(definition: RuleDefinition, member: str) -> Iterator[str]:

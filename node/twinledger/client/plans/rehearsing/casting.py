@@ -4,13 +4,14 @@ Every read is a node's word, and none may fail. Where a twin is hidden or beyond
 stand-in takes its place, with every rule that it may have.
 """
 
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import aclosing
-from dataclasses import dataclass
 from typing import Final
 
 from twinledger.client.connection.session import Session
+from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.cache import RuleCache, read_along
+from twinledger.client.plans.consequences.rulebook import Rulebook, Standing
 from twinledger.client.plans.rehearsing.stand_in import Binding, Leaves, Scene, StandIn, is_silent
 from twinledger.client.reading import twin_requests, twin_rules
 from twinledger.client.records.rules import RuleVersion
@@ -19,12 +20,9 @@ from twinledger.inputs.fitting import ResolvedModel
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.queries.trace import MAX_TWINS, Direction
 from twinledger.twins.models import compile_model, read_model
-from twinledger.twins.models.family import family
 from twinledger.twins.rules.definitions import ActionKind, Definition
 from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.model_pb2 import Model
-from twinledger.v1.rule_pb2 import AcceptRule, AddRule, RuleDefinition
-from twinledger.v1.twin_service_pb2 import TwinMove
 
 Resolve = Callable[[str], Awaitable[ResolvedModel | None]]
 """Returns a registered model; None for a free label."""
@@ -33,13 +31,6 @@ _TARGETS_MAX: Final = 1_000
 """The most twins of one relationship that are read."""
 _STEPS_MAX: Final = 3
 """How many relationships lie between a written twin and the last whose rules are followed."""
-
-
-@dataclass(frozen=True, slots=True)
-class _AddedRule(RuleVersion):
-    name: str
-    version: int
-    definition: RuleDefinition
 
 
 class Cast:
@@ -59,14 +50,14 @@ class Cast:
         self._member = scene.member
         self._definitions: dict[str, Definition] = {}
         self._new_models: dict[str, Model] = {}
-        self._parents: dict[str, Sequence[str]] = {}
+        self._book = cache.book()
+        self._book_before = Rulebook({**self._book.rules}, self._book.models)
         self._compiled: dict[str, ResolvedModel] = {}
         self._twins: dict[str, StandIn] = {}
-        self._seen: dict[str, tuple[str, str]] = {}
+        self._seen: dict[str, Standing] = {}
         """Each twin's model and owner, empty if hidden. Only those that rules read are kept too."""
         self._bare_targets: dict[str, StandIn] = {}
         """Stand-ins without values for the others, where a rule acts on them."""
-        self._offered: list[RuleVersion] = [*cache.offered]
         self._newly_accepted: list[RuleVersion] = []
         self._passed_samples: dict[str, Leaves] = {}
         """The latest samples that the write gives the others, which may yet get a rule."""
@@ -76,24 +67,20 @@ class Cast:
         """How far the relationships of each twin have been followed."""
         self._read_along = {name for it in cache.rules for name in read_along(self._definition(it))}
 
-    def add_model(self, model: Model) -> None:
-        """Notes a model that the write registers."""
-        self._new_models[model.id], self._parents[model.id] = model, model.extends[:]
-
-    def add_rule(self, added: AddRule) -> None:
-        """Notes a rule that the write adds."""
-        name = f"{self._member}/{added.definition.name}"
-        self._offered.append(_AddedRule(name, added.version, added.definition))
-
-    async def accept_rule(self, acceptance: AcceptRule) -> None:
-        """Binds the own member's twins by a rule that the write accepts."""
-        wanted = acceptance.rule, acceptance.version
-        if rule := next((it for it in self._offered if (it.name, it.version) == wanted), None):
+    async def define(self, operation: Operation) -> None:
+        """Notes a model that the write registers, or a rule that it adds or accepts."""
+        book = self._book
+        if operation.HasField("register_model"):
+            model = operation.register_model.model
+            self._new_models[model.id] = model
+            await self._cache.read_models(book, read_model(model).needs)
+        book.apply(operation, self._member)
+        for rule in book.accepted_in([operation]):
             self._newly_accepted.append(rule)
             self._read_along |= (along := read_along(self._definition(rule)))
-            for twin_id, (model, owner) in [*self._seen.items()]:
-                if along or not owner or await self._is_for(rule, twin_id, model):
-                    await self.rebind(twin_id)
+            for twin in [*self._seen.values()]:
+                if along or not twin.owner or rule in await self._rules(twin):
+                    await self.rebind(twin.id)
 
     async def model(self, model_id: str) -> ResolvedModel | None:
         """Returns a model. One that the write registers has no names of enums."""
@@ -107,8 +94,8 @@ class Cast:
     async def written(self, twin_id: str, new_model: str | None, *, is_new: bool) -> StandIn | None:
         """Returns a twin that the write changes, creates or migrates; None if no rule sees it."""
         if is_new and twin_id not in self._twins:
-            self._seen[twin_id] = new_model or "", self._member
-            if twin := self._keep(await self._new(twin_id, new_model or "", self._member)):
+            self._seen[twin_id] = Standing(twin_id, self._member, new_model or "")
+            if twin := self._keep(await self._new(self._seen[twin_id])):
                 self._steps_left[twin_id] = _STEPS_MAX  # nothing is related to it yet
         elif new_model and not is_new:
             twin = await self.rebind(twin_id, model=new_model)
@@ -147,16 +134,15 @@ class Cast:
         """Gives a twin its rules after an acceptance, a migration or a transfer."""
         was_passed_over, is_migration = twin_id in self._seen, bool(model)
         twin, stored = await self._existing(twin_id, is_written=True), await self._read(twin_id)
-        old_model, old_owner = self._seen[twin_id]
-        model, owner = self._seen[twin_id] = model or old_model, owner or old_owner
-        rules = await self._accepted(twin_id, model, owner or self._member)
-        if stored is not None:  # some rules follow their twin
-            rules += await self._cache.binding(stored, [TwinMove(owner=owner, model=model)])
-        elif not (model or old_owner):
+        old = self._seen[twin_id]
+        await self._cache.read_models(self._book, [old.model, model])
+        new = self._seen[twin_id] = self._book.moved(old, owner=owner, model=model)
+        model, rules = new.model, await self._rules(new._replace(owner=new.owner or self._member))
+        if not (model or old.owner):
             rules += self._possible(twin_id)
         if twin is None:
             twin = self._bare_targets.get(twin_id) or StandIn(twin_id, model, self._scene)
-            if stored is not None or not old_owner:
+            if stored is not None or not old.owner:
                 twin.begin(stored)
             twin.is_partial |= twin_id in self._partial or twin_id in self._bare_targets
             twin.exists |= was_passed_over
@@ -170,41 +156,28 @@ class Cast:
                 kept.meet_new_rules()
         return kept
 
-    async def _new(self, twin_id: str, model: str, owner: str, steps: int = _STEPS_MAX) -> StandIn:
-        rules = await self._accepted(twin_id, model, owner)
-        return await self._stand_in(twin_id, model, rules, steps)
+    async def _new(self, twin: Standing, steps: int = _STEPS_MAX) -> StandIn:
+        return await self._stand_in(twin.id, twin.model, await self._rules(twin), steps)
 
-    async def _accepted(self, twin_id: str, model: str, owner: str) -> list[RuleVersion]:
-        earlier = (each for each in self._cache.rules if owner in each.accepted_by)
-        accepted = [*earlier, *(self._newly_accepted if owner == self._member else ())]
-        return [each for each in accepted if await self._is_for(each, twin_id, model)]
-
-    async def _is_for(self, rule: RuleVersion, twin_id: str, model: str) -> bool:
-        if not (rule.definition.second.subtypes and model in self._parents):
-            return await self._cache.is_for(rule, twin_id, model)
-        registered = {it for each in self._parents.values() for it in each} - self._parents.keys()
-        return model in family(
-            rule.definition.model, {**await self._cache.ancestry(registered), **self._parents}
-        )
+    async def _rules(self, twin: Standing) -> list[RuleVersion]:
+        if any(each.definition.second.subtypes for each in self._book.rules.values()):
+            await self._cache.read_models(self._book, [twin.model])
+        # A rule that the write replaces may fire before that.
+        return [*(self._book_before.binding(twin) | self._book.binding(twin)).values()]
 
     async def _existing(self, twin_id: str, *, is_written: bool = False) -> StandIn | None:
         """Returns the stand-in of a twin; None if no rule reads its values."""
         if twin_id in self._seen:
             return self._twins.get(twin_id)
         twin = await self._read(twin_id)
-        self._seen[twin_id] = (twin.model, twin.owner) if twin else ("", "")
-        rules: Sequence[RuleVersion]
         if twin is not None:
-            rules = await self._cache.binding(twin)
-        elif is_written:
-            rules = (await twin_rules.for_writer(self._session, twin_id)).binding
+            self._seen[twin_id] = await self._cache.standing(self._book, twin)
+            rules = await self._rules(self._seen[twin_id])
         else:
-            rules = self._possible(twin_id)
-        for each in self._newly_accepted:
-            if not twin or (
-                twin.owner == self._member and await self._is_for(each, twin_id, twin.model)
-            ):
-                rules = [*rules, each]
+            self._seen[twin_id], rules = Standing(twin_id, "", ""), self._possible(twin_id)
+            if is_written:
+                known = await twin_rules.for_writer(self._session, twin_id)
+                rules = [*known.binding, *self._newly_accepted]
         stand_in = await self._stand_in(twin_id, twin.model if twin else "", rules, _STEPS_MAX)
         stand_in.begin(twin)
         stand_in.is_linked = False
@@ -247,7 +220,8 @@ class Cast:
         twin.rebind(bindings)
         for each in bindings if steps else ():
             for action in (it for it in each.definition.actions if it.kind is ActionKind.CREATE):
-                child = await self._new("", action.name, each.rule_id.partition("/")[0], steps - 1)
+                owner = each.rule_id.partition("/")[0]
+                child = await self._new(Standing("", owner, action.name), steps - 1)
                 if child.bindings:
                     child.targets[action.relationship].append(twin)
                     twin.offspring[action.name] = child

@@ -1,7 +1,7 @@
 """Takes the transactions of one write through the stand-ins of its twins."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any, Final
 
@@ -49,7 +49,6 @@ class Rehearsal:
 
     async def take(self, operations: Sequence[Operation]) -> None:
         """Takes the next transaction."""
-        await self._note_definitions(operations)
         by_twin, links = defaultdict[str, list[Operation]](list), []
         for each in operations:
             if (kind := each.WhichOneof("kind")) in _KINDS:
@@ -57,6 +56,8 @@ class Rehearsal:
             elif kind in ("relate", "unrelate"):
                 note = self._cast.relate if kind == "relate" else self._cast.unrelate
                 links.append((note, getattr(each, kind)))
+            else:
+                await self._cast.define(each)
         for twin_id, own in by_twin.items():
             models = (each.migrate_twin.model or each.create_twin.model for each in reversed(own))
             model, is_new = next(filter(None, models), None), own[0].HasField("create_twin")
@@ -73,16 +74,6 @@ class Rehearsal:
                 for each in own:
                     is_partial = each.HasField("correct_samples") or bool(_changes(each))
                     self._cast.pass_over(twin_id, _last_samples(each), is_partial=is_partial)
-
-    async def _note_definitions(self, operations: Iterable[Operation]) -> None:
-        for each in operations:
-            match each.WhichOneof("kind"):
-                case "register_model":
-                    self._cast.add_model(each.register_model.model)
-                case "add_rule":
-                    self._cast.add_rule(each.add_rule)
-                case "accept_rule":
-                    await self._cast.accept_rule(each.accept_rule)
 
     def firings(self) -> tuple[RuleFirings, ...]:
         """Returns what each rule would do if the write ended here."""

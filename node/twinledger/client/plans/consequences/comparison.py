@@ -1,0 +1,210 @@
+"""The difference between an excerpt before a transaction and after it, as findings. It is pure."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from twinledger.client.operations import put_fleet_rule
+from twinledger.client.operations import rule as access_rule
+from twinledger.client.plans.consequences.cache import first_few, harmless
+from twinledger.client.plans.consequences.excerpt import Excerpt
+from twinledger.client.plans.consequences.faults import LACKS_RIGHT, effect_of_lack, faults
+from twinledger.client.plans.consequences.rule_rights import SAMPLED_TWINS, needs_of
+from twinledger.client.plans.consequences.rulebook import Standing
+from twinledger.client.plans.consequences.terms import kept_content
+from twinledger.client.records.rules import RuleVersion
+from twinledger.inputs.findings import Finding, Weight
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.json_form import to_json
+from twinledger.proofs.wording.phrases import listing
+from twinledger.rule_text.coverage import same_effect
+from twinledger.twins.access_rules import Effect, FleetRule, PolicyPath, Subject, in_force
+from twinledger.twins.fleets import fleet_name
+from twinledger.twins.policy import NO_POLICY
+from twinledger.twins.rules.deciding import NOTICE_MIGRATED, NOTICE_UNRELATED, acting_identity
+from twinledger.twins.rules.well_formed import read_definition
+from twinledger.v1.rule_pb2 import RuleDefinition
+
+_NEEDS_GRANTS: Final = "RULE_NEEDS_GRANTS"
+
+
+def compare(before: Excerpt, after: Excerpt, member: str) -> list[Finding]:
+    """Returns what a member's transaction ends or starts for twins, and the faults that it adds."""
+    running = _bindings(before)
+    earlier = {*faults(before, running)}
+    added = [each for each in dict.fromkeys(faults(after, running)) if each not in earlier]
+    changes, fleet_changes, advice = list[Finding](), list[Finding](), list[Finding]()
+    certain = [each for each in added if (each.code, each.weight) == (LACKS_RIGHT, Weight.WARN)]
+    lacks = {(each.fields["rule"], each.fields["path"]) for each in certain}
+    for twin_id, twin in before.twins.items():
+        old, new = twin.standing, after.twins[twin_id].standing
+        changes += _of_twin(before, after, old, new)
+        fleet_changes += _of_fleet_rules(before, after, old, new)
+        for rule in after.book.binding(new).values() if lacks and old != new else ():
+            grants = _fleet_grants(after, new.owner, rule)
+            advice += [_advice(rule, it, True) for it in grants if (rule.id, it.path) in lacks]
+    accepted, advised = {each.id for each in before.book.accepted_by(member)}, list[FleetRule]()
+    idle = after.book.rules.keys() - {rule_id for rule_id, _ in _bindings(after)}
+    for rule in after.book.accepted_by(member):
+        grants = _fleet_grants(after, member, rule)
+        if rule.id in accepted:
+            known = {each.path for each in _fleet_grants(before, member, rule)} if grants else ()
+            grants = [each for each in grants if each.path not in known]
+        elif member in after.fleets:
+            advised += grants
+        elif rule.member != member:
+            advice += _advice_without_fleets(rule, rule.id in dict(lacks))
+        advice += [
+            _advice(rule, it, rule.id in idle or (rule.id, it.path) in lacks) for it in grants
+        ]
+    if advised:  # of each twin, only what those grants would leave is said
+        puts = [
+            put_fleet_rule(it.model, access_rule(it.subject.text, [it.permissions], path=it.path))
+            for it in advised
+        ]
+        left = {*faults(after.after(puts, member), running)}
+        added = [each for each in added if each.code != LACKS_RIGHT or each in left]
+    return [*changes, *first_few(fleet_changes), *first_few(advice), *first_few(added)]
+
+
+def rebound(before: Excerpt, after: Excerpt) -> set[str]:
+    """Returns the twins that get or lose a version of a rule."""
+    return {twin_id for _, twin_id in _bindings(before) ^ _bindings(after)}
+
+
+def _bindings(excerpt: Excerpt) -> set[tuple[str, str]]:
+    twins = (each.standing for each in excerpt.twins.values())
+    return {(rule_id, twin.id) for twin in twins for rule_id in excerpt.book.binding(twin)}
+
+
+def _of_twin(before: Excerpt, after: Excerpt, old: Standing, new: Standing) -> Iterator[Finding]:
+    twin, rules = after.twins[new.id], after.book.binding(new)
+    if old.owner != new.owner:
+        yield from kept_content(new.id, twin.contents, new.owner)
+    if (old.owner, old.model) != (new.owner, new.model):
+        both = before.book.binding(old), rules
+        definitions = ({name: it.definition for name, it in each.items()} for each in both)
+        yield from ended_and_started(old, new, *definitions)
+    lost = {name for name, _ in before.twins[old.id].links.keys() - twin.links.keys()}
+    for rule in (each for each in rules.values() if each.has_terms and not twin.is_retired):
+        names = [it for it in read_definition(rule.definition).relationships if it in lost]
+        texts = [
+            f"raises the alarm {NOTICE_UNRELATED} on {new.id}, which loses a {it}" for it in names
+        ]
+        if old.model != new.model:
+            texts += [f"has terms, so the migration of {new.id} raises the alarm {NOTICE_MIGRATED}"]
+        for text in texts:
+            yield Finding("RULE_ALARMS", f"The rule {rule.id} {text}.", rule=rule.id, twin=new.id)
+
+
+def ended_and_started(
+    twin: Standing,
+    after: Standing,
+    old: Mapping[str, RuleDefinition],
+    new: Mapping[str, RuleDefinition],
+) -> Iterator[Finding]:
+    """Yields a warning for each rule that ends or starts, unless a copy takes its place."""
+    owner, model = harmless(after.owner), harmless(after.model)
+    change = "transfer" if after.owner != twin.owner else "migration"
+    is_migrated = after.model != twin.model
+    for rule_id, rule in old.items():
+        if rule_id not in new and not any(_replaces(each, rule) for each in new.values()):
+            if after.owner == twin.owner and rule.second.subtypes:
+                reason = f"{model} is no subtype or later version of {harmless(rule.model)}"
+            elif rule.model not in ("", after.model) and not rule.second.subtypes and is_migrated:
+                reason = f"it is for exactly {harmless(twin.model)}. To keep it, add and accept a"
+                reason += f" copy for {model}, under another name"
+            else:
+                reason = f"{owner} has not accepted it"
+            if parties := rule.second.parties:
+                reason += (
+                    f". That needs an admin or delegate of {harmless(' and of '.join(parties))}"
+                )
+            end = f"The {change} ends the rule {rule_id} ({rule.WhichOneof('kind')})"
+            yield Finding(
+                "RULE_ENDS", f"{end} for {twin.id}: {reason}.", rule=rule_id, twin=twin.id
+            )
+    for rule_id, rule in new.items():
+        if rule_id not in old and not any(_replaces(each, rule) for each in old.values()):
+            start = f"The {change} starts the rule {rule_id} ({rule.WhichOneof('kind')})"
+            text = f"{start} for {twin.id}: {owner} has accepted it."
+            yield Finding("RULE_STARTS", text, rule=rule_id, twin=twin.id)
+
+
+def _replaces(copy: RuleDefinition, rule: RuleDefinition) -> bool:
+    """Returns whether two rules do the same, in the same edition and under the same terms."""
+    forms = [(e.HasField("second"), e.second.follows, [*e.second.parties]) for e in (copy, rule)]
+    return same_effect(copy, rule) and forms[0] == forms[1]
+
+
+def _of_fleet_rules(
+    before: Excerpt, after: Excerpt, old: Standing, new: Standing
+) -> Iterator[Finding]:
+    """Yields the fleet rules that end or start as a side effect of a change of their twin."""
+    had, has = ({*each.twins[new.id].policy.sign_offs} for each in (before, after))
+    if (old.owner, old.model) != (new.owner, new.model):
+        cause = "transfer" if old.owner != new.owner else "migration"
+    elif had != has:
+        cause = "sign-off" if has - had else "end of the sign-off"
+    else:
+        return
+    earlier, later = (
+        [
+            (twin.owner, it)
+            for it in each.access(twin).policy.fleet_rules
+            if in_force(it, each.now_us)
+        ]
+        for each, twin in ((before, old), (after, new))
+    )
+    for code, verb, rules, others in (
+        ("FLEET_RULE_ENDS", "ends", earlier, later),
+        ("FLEET_RULE_STARTS", "starts", later, earlier),
+    ):
+        for owner, rule in (each for each in rules if each not in others):
+            may = "may" if rule.effect is Effect.GRANT else "may not"
+            part = f"at and below {rule.path}" if rule.path else "the whole twin"
+            text = f"The {cause} {verb} a fleet rule of {harmless(owner)} for {new.id}:"
+            text += f" {rule.subject.text} {may} {listing(to_json(rule.permissions))} {part}."
+            yield Finding(code, text, twin=new.id, path=rule.path, subject=rule.subject.text)
+
+
+def _fleet_grants(excerpt: Excerpt, owner: str, rule: RuleVersion) -> Sequence[FleetRule]:
+    """Returns the fleet grants that a rule for a model lacks on an owner's future twins."""
+    if not (model := rule.definition.model) or owner not in excerpt.fleets:
+        return ()
+    access, grants = excerpt.access(Standing("", owner, model)), dict[str, FleetRule]()
+    subject = Subject.parse(f"member:{rule.member}:operator")
+    fleet = excerpt.fleets[owner].get(fleet_name(model), NO_POLICY)
+    for need in needs_of(rule.definition):
+        path = PolicyPath(need.path)
+        decision = access.decide(acting_identity(rule.id), need.permission, path)
+        is_revoked = decision.rule is not None and decision.rule.path == path
+        if not (need.relationship or decision.allowed or is_revoked):
+            replaced = grants.get(path) or fleet.rule(path, subject, Effect.GRANT)
+            permissions = need.permission | replaced.permissions if replaced else need.permission
+            grants[path] = FleetRule(path, subject, Effect.GRANT, permissions, None, model)
+    return [*grants.values()]
+
+
+def _advice(rule: RuleVersion, grant: FleetRule, is_lacking: bool) -> Finding:
+    """It is only a note if the twins that were examined have, or may have, their own grants."""
+    words, model, path = to_json(grant.permissions), harmless(grant.model), grant.path
+    subject = grant.subject.text
+    command = Step.GRANT_FLEET.inline(model=model, subject=subject, permission=words, path=path)
+    weight, effect = Weight.WARN, f"Without it, it will {effect_of_lack(rule, grant.permissions)}"
+    if not is_lacking:
+        weight, effect = Weight.NOTE, "No twin was found to lack it, but a new one would"
+    text = f"{rule.id} needs the permission {listing(words)} at {path} of each twin of {model}."
+    text += f" {effect}. To grant it for all of yours, also future ones: {command}"
+    return Finding(_NEEDS_GRANTS, text, weight, rule=rule.id, model=model, path=path)
+
+
+def _advice_without_fleets(rule: RuleVersion, is_lacking: bool) -> Iterator[Finding]:
+    if (model := rule.definition.model) and (is_lacking or rule.kind == "require"):
+        weight = Weight.WARN if is_lacking else Weight.NOTE
+        effect = "rejects valid data" if rule.kind == "require" else "fails"
+        text = (
+            f"Each twin has a policy of its own, so each needs its own grants to {rule.member},"
+            f" also those that you create or buy later; without them {rule.id} {effect}. At most"
+            f" {SAMPLED_TWINS} twins were examined."
+        )
+        yield Finding(_NEEDS_GRANTS, text, weight, rule=rule.id, model=model)

@@ -1,0 +1,260 @@
+"""Which rules, sign-offs and writers do not work in an excerpt, and why. It is pure.
+
+What the excerpt establishes is a warning. What a hidden part could change is a note, or is left
+out. A fault has the same sentence in every state, so that two states can be compared.
+"""
+
+from collections.abc import Callable, Collection, Iterator
+from functools import cache, partial
+from typing import Final
+
+from twinledger import rule_text
+from twinledger.client.plans.consequences.cache import acting_along, harmless, read_along
+from twinledger.client.plans.consequences.excerpt import Excerpt, TwinState
+from twinledger.client.plans.consequences.needed_parties import can_sign
+from twinledger.client.plans.consequences.rule_rights import MissingRight, lacking, uses_of
+from twinledger.client.reading.best_effort import some
+from twinledger.client.records.rules import RuleVersion
+from twinledger.inputs.findings import Finding, Weight
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.roles import Role
+from twinledger.rule_text.coverage import left_out, omission
+from twinledger.rule_text.model_types import TwinModel
+from twinledger.twins.access import Access, signed_enough
+from twinledger.twins.access_rules import Permission, in_force
+from twinledger.twins.rules.deciding import Budget, acting_identity, entry_at, leaf_keys
+from twinledger.twins.rules.definitions import overlap
+from twinledger.twins.rules.evaluating import MAX_STEPS, MISSING, EvaluationError
+from twinledger.twins.rules.expressions import RELATED, related_path
+from twinledger.twins.rules.moments import at_rest
+from twinledger.twins.rules.printing import print_rule
+from twinledger.twins.rules.well_formed import read_definition
+
+LACKS_RIGHT: Final = "RULE_LACKS_RIGHT"
+_NO_TARGET: Final = "RULE_LACKS_TARGET"
+_MISFIT: Final = "RULE_MISFITS_MODEL"
+
+
+def faults(excerpt: Excerpt, running: Collection[tuple[str, str]]) -> Iterator[Finding]:
+    """Yields all faults.
+
+    A target or a related value that is merely absent counts only for the `running` pairs of a rule
+    and a twin. The others are still being set up.
+    """
+    book = excerpt.book
+    model_of = cache(lambda it: TwinModel(it, book.models) if it in book.models else None)
+    yield from _omissions(excerpt)
+    for future in sorted(excerpt.expected):
+        for rule in book.binding(future).values():
+            yield from _Bound(excerpt, rule, TwinState(future, future.model)).misfits(model_of)
+    for twin_id, twin in excerpt.twins.items():
+        if twin.is_retired:
+            continue
+        for rule in book.binding(twin.standing).values():
+            bound = _Bound(excerpt, rule, twin)
+            yield from bound.misfits(model_of)
+            yield from bound.obstacles(is_running=(rule.id, twin_id) in running)
+        yield from _of_sign_offs(excerpt, twin)
+        yield from _of_writers(excerpt, twin)
+
+
+def effect_of_lack(rule: RuleVersion, permissions: Permission) -> str:
+    """Returns what a rule does without some permissions, to follow "it will"."""
+    rejects = rule.kind == "require" and Permission.READ in permissions
+    return "reject updates and samples, also valid ones" if rejects else "fail"
+
+
+class _UnknownError(Exception):
+    """A rule reads a value that the excerpt does not have."""
+
+
+class _Bound:
+    """One rule on one twin."""
+
+    def __init__(self, excerpt: Excerpt, rule: RuleVersion, twin: TwinState) -> None:
+        self._excerpt, self._rule, self._twin = excerpt, rule, twin
+        self._id = harmless(twin.standing.id)
+        self._definition = definition = read_definition(rule.definition)
+        self._condition_reads = definition.second.relationships if definition.second else []
+        self._finding = partial(Finding, rule=rule.id, twin=twin.standing.id)
+
+    def obstacles(self, *, is_running: bool) -> Iterator[Finding]:
+        """Yields what keeps it from reading, from acting, or from being true."""
+        rule, twin = self._rule, self._twin
+        for each in twin.contents:
+            if any(overlap(each.path, path) for path in self._definition.watched_paths):
+                text = f"{rule.id} does not see {harmless(each.path)} of {self._id}"
+                yield self._finding(
+                    "RULE_MISSES_DATA", f"{text}, which is private.", path=each.path
+                )
+        for name in self._definition.relationships:
+            for text in self._of_relationship(name, is_running=is_running):
+                yield self._finding(_NO_TARGET, f"The rule {rule.id} {text}.", relationship=name)
+        is_tested = twin.is_written or not twin.relinked.isdisjoint(self._condition_reads)
+        if rule.kind == "require" and is_tested:
+            return  # the ledger rejects this very transaction, and says why
+        rights = lacking(rule.id, rule.definition, twin.standing.id, twin.links, self._access)
+        yield from map(self._of_right, rights)
+        if rule.kind == "require" and self._condition_reads and self._is_false(is_running):
+            yield self._finding(
+                "RULE_BLOCKS_TWIN",
+                f"The rule {rule.id} does not hold for {self._id} with the values of its"
+                f" {some(self._condition_reads)}. It will reject every update and sample of"
+                f" {self._id} that does not make it true, and it raises no alarm.",
+            )
+
+    def _of_relationship(self, name: str, *, is_running: bool) -> Iterator[str]:
+        rule, twin, fan_out = self._rule, self._twin, self._definition.fan_out
+        acts, reads = name in acting_along(self._definition), name in read_along(self._definition)
+        ids, fails = twin.targets(name), f"will fail whenever it fires on {self._id}"
+        if len(ids) > 1 and (acts or reads):
+            if name in self._condition_reads:
+                verb = "reject changes of" if rule.kind == "require" else "fail on"
+                fails = f"will {verb} {self._id}"
+            yield f"{fails}: it can follow only one {name}, and {self._id} has several {name}"
+        elif not ids and is_running and (name in twin.relinked or not twin.hides_parts):
+            if acts:
+                yield f"{fails}: it has no {name} any more. Relate another"
+            elif reads:
+                missing = "whose values will be missing"
+                yield f"reads the {name} of {self._id}, {missing}. Relate another"
+        elif acts or (fan_out and fan_out.relationship == name):
+            yield from self._out_of_reach(name, is_only=acts)
+
+    def _out_of_reach(self, name: str, *, is_only: bool) -> Iterator[str]:
+        owner, member = self._twin.standing.owner, self._rule.member
+        fails = "fails" if is_only else "fails for one twin"
+        for target in self._targets(name):
+            its = f"whenever it fires on {self._id}: its {name}, {harmless(target.standing.id)},"
+            if is_only and target.is_retired:
+                yield f"will fail {its} is retired. Relate another"
+            elif owner not in (member, target.standing.owner):
+                yield f"{fails} {its} has another owner, and no grant helps"
+            elif (maker := self._twin.links[name, target.standing.id]) not in (owner, member):
+                yield f"{fails} {its} was related by {harmless(maker)}. Relate it anew as the owner"
+
+    def _of_right(self, right: MissingRight) -> Finding:
+        rule, permission = self._rule, str(right.permission.name).lower()
+        finding = partial(self._finding, twin=right.twin_id, path=right.path, permission=permission)
+        twin_id, member = harmless(right.twin_id), harmless(right.relater or rule.member)
+        need = f"the permission {permission} at {right.path} of {twin_id}"
+        text, twin = f"{rule.id} lacks {need}", self._excerpt.twins[right.twin_id]
+        if right.sign_off:
+            text += ": that needs a sign-off, for which a rule never counts."
+            return finding(LACKS_RIGHT, text)
+        access, caller = self._excerpt.access(twin.standing), acting_identity(f"{member}/@")
+        revocation = access.decide(caller, right.permission, right.path).rule
+        # A hidden grant may decide, except against a revocation of this very path.
+        if twin.hides_policy and not (revocation and revocation.path == right.path):
+            text = f"{rule.id} needs {need}. You may not see all of that twin's policy, so have"
+            return finding(LACKS_RIGHT, f"{text} an admin check that it has it.", Weight.NOTE)
+        if right.relater:
+            text += f", since {member} made the relationship and may not read that"
+        grant = Step.GRANT_ACCESS.inline(
+            twin=twin_id,
+            subject=f"member:{member}:operator",
+            permission=permission,
+            path=right.path,
+        )
+        text += f". It will {effect_of_lack(rule, right.permission)}. To grant it to that member's"
+        return finding(LACKS_RIGHT, f"{text} operators and rules: {grant}")
+
+    def _is_false(self, is_running: bool) -> bool:
+        budget, now_us = Budget(MAX_STEPS), self._excerpt.now_us
+        try:
+            read = at_rest(self._read, budget)
+            return budget.evaluate(self._definition.expression, read, now_us) is not True
+        except EvaluationError as error:
+            return is_running or not error.missing
+        except (_UnknownError, LedgerError):
+            return False
+
+    def _read(self, path: str) -> object:
+        twin = self._twin
+        if path.startswith(RELATED):
+            name, path = related_path(path)
+            if len(twin.targets(name)) != 1 or not self._targets(name):
+                raise _UnknownError
+            (twin,) = self._targets(name)
+        if key := next((each for each in leaf_keys(path) if each in twin.values), ""):
+            return entry_at(twin.values[key], key, path)
+        if twin.hides_parts:
+            raise _UnknownError
+        return MISSING
+
+    def misfits(self, model_of: Callable[[str], TwinModel | None]) -> Iterator[Finding]:
+        """Yields each name that means something else than in the model that it was written for."""
+        rule, twin, model = self._rule, self._twin, self._twin.standing.model
+        stays = model != twin.stored_model and (rule.has_terms or rule.definition.twin_id)
+        if stays and (problem := self._problem()):
+            text = f"The rule {rule.id} stays with {self._id}, but does not fit its new model"
+            yield self._finding(_MISFIT, f"{text}: {problem}", model=model)
+            return
+        own = rule.definition.model or twin.stored_model
+        for name, _, path in uses_of(rule.definition):
+            for each in self._targets(name) if name else [twin]:
+                declared = source.target_id(name) if name and (source := model_of(own)) else ""
+                meant, actual = declared or each.stored_model if name else own, each.standing.model
+                old, new = (model_of(meant), model_of(actual)) if meant != actual else (None, None)
+                if old and new and (change := old.change_in(new, path)):
+                    how = f"reaches, as the {name} of {self._id}," if name else "also binds"
+                    text = f"{rule.id}: the rule {how} {actual}, which {change}"
+                    yield Finding(_MISFIT, text, rule=rule.id, model=actual, path=path)
+
+    def _problem(self) -> str:
+        own, standing = self._definition.to_message(), self._twin.standing
+        own.twin_id = standing.id
+        if own.second.subtypes:
+            own.second.subtypes = False
+        models = self._excerpt.book.models
+        checked = rule_text.check_rule(
+            print_rule(own), models=models, twin_model=standing.model, is_stored=True
+        )
+        return checked.problems[0].message if checked.problems else ""
+
+    def _targets(self, name: str) -> list[TwinState]:
+        return [*filter(None, map(self._excerpt.twins.get, self._twin.targets(name)))]
+
+    def _access(self, twin_id: str) -> Access | None:
+        twin = self._excerpt.twins.get(twin_id)
+        return self._excerpt.access(twin.standing) if twin else None
+
+
+def _omissions(excerpt: Excerpt) -> Iterator[Finding]:
+    """Yields the rules that leave out a subtype or later version of which twins are expected."""
+    for member in sorted({each.owner for each in excerpt.expected}):
+        wanted = {each.model for each in excerpt.expected if each.owner == member}
+        own, parents = excerpt.book.accepted_by(member), excerpt.book.ancestry(*wanted)
+        copies = [each.definition for each in own]
+        for rule in own:
+            if omitted := [it for it in left_out(rule.definition, parents, copies) if it in wanted]:
+                text = f"The rule {rule.id}, which {member} has accepted,"
+                text += f" {omission(rule.definition, omitted)}."
+                yield Finding("RULE_OMITS_MODEL", text, rule=rule.id, model=" ".join(omitted))
+
+
+def _of_sign_offs(excerpt: Excerpt, twin: TwinState) -> Iterator[Finding]:
+    is_able = partial(can_sign, excerpt.members, excerpt.identities, excerpt.now_us)
+    for each in twin.policy.sign_offs if excerpt.members else ():
+        gone = [party.text for party in each.parties if not is_able(party)]
+        if in_force(each, excerpt.now_us) and len(each.parties) - len(gone) < each.required:
+            where = harmless(twin.standing.id) + f" at {each.path}" * bool(each.path)
+            text = f"The sign-off of {where} cannot be met, nor lifted: {some(gone)} cannot sign."
+            yield Finding("SIGN_OFF_UNMEETABLE", text, twin=twin.standing.id, path=each.path)
+
+
+def _of_writers(excerpt: Excerpt, twin: TwinState) -> Iterator[Finding]:
+    """Yields the devices that may not go on recording. A person would see the refusal."""
+    access, twin_id = excerpt.access(twin.standing), twin.standing.id
+    for path, name in () if twin.hides_policy else twin.writers.items():
+        device = excerpt.identities.get(name)
+        if device is None or device.revoked or device.role is not Role.DEVICE:
+            continue
+        is_enough = all(
+            signed_enough(it, [device]) for it in access.sign_offs(Permission.WRITE, path)
+        )
+        if not (is_enough and access.decide(device, Permission.WRITE, path).allowed):
+            text = harmless(f"The device {name} records {path} of {twin_id}")
+            text += f", and will be refused: it needs {'a grant' if is_enough else 'a sign-off'}."
+            yield Finding("WRITER_LOCKED_OUT", text, twin=twin_id, path=path, identity=name)

@@ -1,0 +1,103 @@
+"""Which rules bind which twins, as ``twins.rules.binding`` decides it. It is pure."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from typing import Final, NamedTuple
+
+from twinledger.client.operations import Operation
+from twinledger.client.records.rules import RuleRecord, RuleVersion
+from twinledger.ledger.transaction import TransactionId
+from twinledger.twins.models import read_model
+from twinledger.twins.models.family import family
+from twinledger.twins.records import Origin
+from twinledger.twins.rules.binding import goes_along, with_followed
+from twinledger.twins.rules.definitions import Terms
+from twinledger.twins.rules.records import version_name
+from twinledger.twins.rules.well_formed import read_definition
+from twinledger.v1.model_pb2 import Model
+
+_NO_ORIGIN: Final = Origin(TransactionId(b""), (), None, 0, 0, 0)
+
+
+class Standing(NamedTuple):
+    """What decides on a twin's rules. Without an id, it stands for future twins."""
+
+    id: str
+    owner: str
+    model: str
+    followed: Sequence[RuleVersion] = ()
+
+
+@dataclass(slots=True)
+class Rulebook:
+    """Versions of rules, and models with all that they need, both by id."""
+
+    rules: dict[str, RuleRecord] = field(default_factory=dict)
+    models: dict[str, Model] = field(default_factory=dict)
+
+    def apply(self, operation: Operation, member: str) -> None:
+        """Takes a member's operation on rules or models, and ignores any other."""
+        match operation.WhichOneof("kind"):
+            case "register_model":
+                model = operation.register_model.model
+                if self.models.keys() >= {*read_model(model).needs}:  # so there is no cycle
+                    self.models.setdefault(model.id, model)
+            case "add_rule":
+                definition = read_definition(operation.add_rule.definition).to_message()
+                name, number = f"{member}/{definition.name}", operation.add_rule.version
+                rule = RuleRecord(name, number, number, definition, _NO_ORIGIN, (), False, None)
+                self.rules.setdefault(rule.id, rule)
+            case "accept_rule":
+                self._choose(member, operation.accept_rule.rule, operation.accept_rule.version)
+            case "disable_rule":
+                self._choose(member, operation.disable_rule.rule, None)
+
+    def _choose(self, member: str, name: str, version: int | None) -> None:
+        for rule in [it for it in self.rules.values() if it.name == name and not it.disabled]:
+            others = tuple(each for each in rule.accepted_by if each != member)
+            members = (*others, member) if rule.version == version else others
+            self.rules[rule.id] = replace(rule, accepted_by=members)
+
+    def accepted_in(self, operations: Sequence[Operation]) -> list[RuleRecord]:
+        """Returns the versions that some operations accept."""
+        ids = (version_name(it.accept_rule.rule, it.accept_rule.version) for it in operations)
+        return [self.rules[each] for each in ids if each in self.rules]
+
+    def accepted_by(self, member: str) -> list[RuleRecord]:
+        """Returns the versions that a member has accepted."""
+        return [each for each in self.rules.values() if member in each.accepted_by]
+
+    def ancestry(self, *model_ids: str) -> dict[str, Sequence[str]]:
+        """Returns what some models and each of their ancestors extend."""
+        parents, wanted = dict[str, Sequence[str]](), [*model_ids]
+        while wanted:
+            if (model_id := wanted.pop()) in self.models and model_id not in parents:
+                parents[model_id] = self.models[model_id].extends
+                wanted += parents[model_id]
+        return parents
+
+    def is_for(self, rule: RuleVersion, twin_id: str, model: str) -> bool:
+        """Returns whether a twin with this id and model is in a rule's scope."""
+        scope = rule.definition
+        if scope.second.subtypes:
+            return model in family(scope.model, self.ancestry(model))
+        return (scope.twin_id or twin_id, scope.model or model) == (twin_id, model)
+
+    def binding(self, twin: Standing) -> dict[str, RuleVersion]:
+        """Returns the versions that bind a twin, by id."""
+        own = [it.id for it in self.accepted_by(twin.owner) if self.is_for(it, twin.id, twin.model)]
+        followed = {each.id: each for each in twin.followed}
+        return {it: followed.get(it) or self.rules[it] for it in with_followed(own, [*followed])}
+
+    def moved(self, twin: Standing, *, owner: str = "", model: str = "") -> Standing:
+        """Returns a twin after a transfer or a migration, with the rules that go along."""
+        after = Standing(twin.id, owner or twin.owner, model or twin.model)
+        accepted, is_sold = self.binding(after), after.owner != twin.owner
+        kept = [
+            it
+            for name, it in self.binding(twin).items()
+            if goes_along(
+                Terms(it.follows, it.parties), is_sold, it in twin.followed, name in accepted
+            )
+        ]
+        return after._replace(followed=kept)

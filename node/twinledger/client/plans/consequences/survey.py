@@ -1,0 +1,202 @@
+"""Reads the excerpt that a transaction concerns, within bounds, and has it compared."""
+
+import asyncio
+from collections.abc import Iterable, Sequence
+from typing import Any, Final
+
+from twinledger.client.connection.session import Session
+from twinledger.client.operations import Operation
+from twinledger.client.plans.consequences import open_approvals, rule_changes, rule_rights
+from twinledger.client.plans.consequences.cache import UNCHECKED, RuleCache
+from twinledger.client.plans.consequences.comparison import compare, rebound
+from twinledger.client.plans.consequences.excerpt import Excerpt, TwinState, twin_of
+from twinledger.client.plans.consequences.needed_parties import read_identity
+from twinledger.client.reading import twin_requests
+from twinledger.client.reading.best_effort import some
+from twinledger.client.reading.twin_lists import model_parents
+from twinledger.inputs.findings import Finding, Weight
+from twinledger.ledger.errors import Code, suppress_codes
+from twinledger.queries.trace import Direction
+from twinledger.rule_text.coverage import mistaken_for
+from twinledger.twins.fleets import fleet_name
+from twinledger.twins.models import read_model
+from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.twins.rules.well_formed import read_definition
+from twinledger.v1.consortium_service_pb2 import ListRulesRequest
+from twinledger.v1.rule_pb2 import DisableRule, RuleDefinition
+
+_TWINS_MAX: Final = 1_000
+_TARGETS_MAX: Final = 3
+"""How many targets of one relationship stand for all of them."""
+_RULES_MAX: Final = 10
+"""For so many rules, a change of fleet rules is tried on their own twins."""
+_IDENTITIES_MAX: Final = 32
+
+
+class Survey:
+    """The reads for one transaction of a member."""
+
+    def __init__(self, session: Session, cache: RuleCache, member: str, *, in_stream: bool) -> None:
+        self._session, self._cache, self._member = session, cache, member
+        self._in_stream = in_stream
+        self._before = Excerpt(session.time.now_us, cache.book())
+        self._asked: set[str] = set()
+        self._findings: list[Finding] = []
+
+    async def findings(
+        self, operations: Sequence[Operation], concerned: Iterable[Operation]
+    ) -> list[Finding]:
+        """Returns the consequences of a transaction, for which the `concerned` operations read."""
+        session, cache, member, before = self._session, self._cache, self._member, self._before
+        self._asked = {each.create_twin.twin_id for each in operations}
+        for each in concerned:
+            kind = each.WhichOneof("kind") or ""
+            await self._read_for(kind, getattr(each, kind))
+        accepted = before.after(operations, member).book.accepted_in(operations)
+        for rule in accepted:
+            await self._read_sample(rule.definition, with_sources=False)
+        has_approvals = bool(accepted) and await cache.has_second_edition()
+        approvals = await open_approvals.newest(session, operations) if has_approvals else None
+        await self._read_twins(approvals.twin_ids if approvals else ())
+        await self._read_surroundings(operations)
+        after = before.after(operations, member)
+        findings = await rule_changes.remarks(cache, member, operations, before.book, after)
+        if approvals:
+            findings += await approvals.voided(session, rebound(before, after))
+        for rule in accepted:  # one that is accepted again is examined as if it were new
+            if rule.id in (each.id for each in before.book.accepted_by(member)):
+                before.book.apply(Operation(disable_rule=DisableRule(rule=rule.name)), member)
+        return findings + await asyncio.to_thread(compare, before, after, member) + self._findings
+
+    async def _read_for(self, kind: str, body: Any) -> None:
+        cache, twin_id = self._cache, twin_of(body)
+        match kind:
+            case "accept_rule":
+                request = ListRulesRequest(name=body.rule, version=body.version)
+                versions = (await cache.reads.rule_page(request, None)).versions
+                self._before.book.rules |= {each.id: each for each in versions}
+            case "put_fleet_rule" | "delete_fleet_rule":
+                await self._read_fleet(body.model, is_put=kind == "put_fleet_rule")
+            case "relate" | "unrelate":
+                await self._read_twins([twin_id, body.target_id])
+            case "update_twin" | "record" | "retire_twin":
+                if sources := await self._sources(twin_id):
+                    await self._read_twins([twin_id, *sources])
+            case _ if twin_id and kind != "create_twin":
+                await self._read_twins([twin_id, *await self._sources(twin_id)])
+
+    async def _read_fleet(self, model: str, *, is_put: bool) -> None:
+        cache, book, name = self._cache, self._before.book, fleet_name(model)
+        scope, is_label = RuleDefinition(model=name), not model.startswith(CHECKED_PREFIX)
+        if not (is_label or cache.has_rules) or not await cache.has_second_edition():
+            return
+        scope.second.subtypes = not is_label
+        if not await self._read_sample(scope, with_sources=True) and is_label and is_put:
+            text = f"No twin of {self._member} has the free label {some([model])}, so this applies"
+            text += " to none now."
+            if meant := mistaken_for(model, await model_parents(cache.reads)):
+                text += f" For the twins of a registered model, name its id: {some(meant)}"
+            self._findings.append(Finding("FLEET_IS_EMPTY", text, model=model))
+        scopes = [each.definition for each in book.accepted_by(self._member)]
+        await cache.read_models(book, (each.model for each in scopes))
+        covered = [
+            it
+            for it in scopes
+            if it.twin_id or name in rule_rights.lineage(it.model, book.ancestry(it.model))
+        ]
+        for each in covered[:_RULES_MAX]:
+            await self._read_sample(each, with_sources=False)
+
+    async def _read_sample(self, scope: RuleDefinition, *, with_sources: bool) -> list[str]:
+        ids = await rule_rights.sampled_ids(self._cache.reads, scope, self._member)
+        for each in ids:
+            await self._read_twins([each, *(await self._sources(each) if with_sources else ())])
+        return ids
+
+    async def _sources(self, twin_id: str) -> list[str]:
+        """Returns the first few twins from which a rule may read this one, or act on it."""
+        cache, sources = self._cache, []
+        if cache.following and self._may_read():
+            names, most = sorted(cache.following), rule_rights.SAMPLED_TWINS + 1
+            with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
+                request = twin_requests.trace(twin_id, Direction.UPSTREAM, 1, names, most)
+                reached = (await cache.reads.trace(request, None)).twins
+                sources = [each.id for each in reached if each.id != twin_id]
+            if not sources and self._in_stream:
+                cache.unreached.add(twin_id)
+        return sources
+
+    async def _read_twins(self, twin_ids: Iterable[str]) -> None:
+        cache = self._cache
+        for twin_id in (each for each in twin_ids if each not in self._asked and self._may_read()):
+            self._asked.add(twin_id)
+            twin = await cache.twin(twin_id)
+            if twin and (policy := await rule_rights.visible_policy(cache.reads, twin_id)):
+                series = {f"telemetry/{each.name}": each for each in twin.series}
+                values = {f"{each.section}/{each.path}": each.value for each in twin.properties}
+                self._before.twins[twin_id] = TwinState(
+                    await cache.standing(self._before.book, twin),
+                    twin.model,
+                    rule_rights.own_policy(policy),
+                    values | {path: each.value for path, each in series.items()},
+                    {path: each.latest_us for path, each in series.items()},
+                    {path: name for path, it in series.items() for name in it.origin.authors[:1]},
+                    rule_rights.links_of(twin),
+                    [each for each in twin.contents if not each.erased],
+                    is_retired=twin.retired,
+                    hides_parts=twin.partial,
+                    hides_policy=policy.partial,
+                )
+
+    def _may_read(self) -> bool:
+        if self._in_stream:
+            self._cache.stream_reads_left -= 1
+            return self._cache.stream_reads_left >= 0
+        if len(self._before.twins) >= _TWINS_MAX:
+            text = f"The consequences were examined for only {_TWINS_MAX:,} twins."
+            self._findings.append(Finding(UNCHECKED, text, Weight.NOTE))
+        return len(self._before.twins) < _TWINS_MAX
+
+    async def _read_surroundings(self, operations: Sequence[Operation]) -> None:
+        """Reads the targets, models, fleet rules and identities that decide about the twins."""
+        cache, before = self._cache, self._before
+        models = {it.create_twin.model or it.migrate_twin.model for it in operations}
+        for each in (it.register_model for it in operations if it.HasField("register_model")):
+            models.update(read_model(each.model).needs)
+        await cache.read_models(before.book, models)
+        after = before.after(operations, self._member)
+        awaited = [rule for each in after.expected for rule in after.book.binding(each).values()]
+        models = {each.definition.model for each in (*awaited, *after.book.accepted_in(operations))}
+        names = set[str]()
+        for twin in after.twins.values():
+            for rule in after.book.binding(twin.standing).values():
+                models.add(rule.definition.model)
+                for name in read_definition(rule.definition).relationships:
+                    names.add(name)
+                    await self._read_twins(twin.targets(name)[:_TARGETS_MAX])
+        twins = [each.standing for each in (*before.twins.values(), *after.twins.values())]
+        await cache.read_models(before.book, models | {each.model for each in twins})
+        contents = [it for each in before.book.models.values() for it in each.contents]
+        followed = (it.relationship.target for it in contents if it.name in names)
+        await cache.read_models(before.book, followed)
+        if await cache.has_second_edition():
+            for owner in {self._member, *(each.owner for each in twins)}:
+                rules = await cache.reads.fleet_rules(owner, None)
+                before.fleets[owner] = rule_rights.fleet_of(rules)
+        await self._read_signers(operations, after)
+
+    async def _read_signers(self, operations: Sequence[Operation], after: Excerpt) -> None:
+        """Leaves out the writers of a twin whose access rules change: to stop them is the aim."""
+        reads, before, names = self._cache.reads, self._before, set[str]()
+        for each in operations:
+            moved = each.transfer_twin.twin_id or each.migrate_twin.twin_id
+            if twin := after.twins.get(moved or each.put_sign_off.twin_id):
+                names.update(twin.writers.values())
+                parties = [party for it in twin.policy.sign_offs for party in it.parties]
+                names.update(party.identity for party in parties if party.identity)
+                if parties and not before.members:
+                    agreed = await reads.consortium(None, allow_uncertified=True)
+                    before.members = {it.name for it in agreed.consortium.members}
+        for name in sorted(names)[:_IDENTITIES_MAX]:
+            with suppress_codes(Code.ACCESS_DENIED, Code.MEMBER_NOT_FOUND):
+                await read_identity(reads, name, before.identities)
