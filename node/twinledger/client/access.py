@@ -6,7 +6,6 @@ from twinledger.arguments.checking import checked_methods
 from twinledger.arguments.forms import Count, Seconds, Time
 from twinledger.arguments.names import KeyName, TwinName
 from twinledger.client import operations
-from twinledger.client.approvals.kept_policy import kept_content_warnings
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.models import Models
@@ -303,8 +302,6 @@ async def transferring(
         rules = [each.id for each in coming]
         if rules:
             warn([sale_warning(twin_id, new_owner, rules)])
-    operation = operations.transfer_twin(
+    return operations.transfer_twin(
         twin_id, new_owner, expected_version=expected_version, rules=rules
     )
-    warn(await kept_content_warnings(session, [operation]))
-    return operation

@@ -149,7 +149,11 @@ STORIES = [  # the rule, the first steps, those in any order, and what the last 
 ]
 
 
-@pytest.mark.parametrize("story", STORIES, ids=lambda it: f"{it[1]}, {it[2]}")
+LONG = [it for it in STORIES if len(it[2].split()) == 3][1:]  # six orders each
+CASES = [pytest.param(it, marks=[pytest.mark.full] * (it in LONG)) for it in STORIES]
+
+
+@pytest.mark.parametrize("story", CASES, ids=lambda it: f"{it[1]}, {it[2]}")
 def test_only_the_step_that_breaks_something_is_warned_of(cluster, ledger, findings_of, story):
     rule, first, steps, words = story
     for order in permutations(steps.split()):

@@ -37,6 +37,7 @@ from twinledger.client import (
 from twinledger.client.connection.warning import warn
 from twinledger.client.plans.consequences.terms import commitments
 from twinledger.client.rules import rule_addition
+from twinledger.inputs.findings import Finding, findings
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.rules.printing import print_rule
@@ -71,7 +72,7 @@ def add(
     text and offer already, nothing is added, so you can run it again.
     """
 
-    async def work(ledger: Ledger) -> tuple[AddedRule, str, list[str]]:
+    async def work(ledger: Ledger) -> tuple[AddedRule, str, list[Finding]]:
         if asking_terms():
             await ask(ledger, await rule_addition(ledger.rules, file, offer_to, accept=accept))
         outcome = await ledger.rules.add(file, offer_to=offer_to, accept=accept, dry_run=dry_run)
@@ -153,7 +154,7 @@ def accept(name: str, dry_run: bool, connection: Connection) -> None:
     or --also-sign.
     """
 
-    async def work(ledger: Ledger) -> tuple[RuleRecord, TransactionReceipt | None, list[str]]:
+    async def work(ledger: Ledger) -> tuple[RuleRecord, TransactionReceipt | None, list[Finding]]:
         record = await ledger.rules.get(name)
         if "@" not in name and record.latest > 1:
             show = Step.SHOW_RULE.inline(rule=record.id)
@@ -196,7 +197,7 @@ def _print_binding(
     click.echo(f"{member} {verbs[0]} {version}, which {verbs[1]} {twins}.")
 
 
-async def _check_warnings(ledger: Ledger, record: RuleRecord) -> list[str]:
+async def _check_warnings(ledger: Ledger, record: RuleRecord) -> list[Finding]:
     """Returns the findings of a check, apart from the problems and pitfalls that the SDK gives."""
     try:
         checked = await ledger.rules.check(print_rule(record.definition, with_edition=True))
@@ -205,17 +206,19 @@ async def _check_warnings(ledger: Ledger, record: RuleRecord) -> list[str]:
     except LedgerError as error:
         if error.code not in (Code.TWIN_NOT_FOUND, Code.MODEL_NOT_FOUND):
             raise
-        return [error.summary]
+        return [Finding("RULE_IS_IDLE", error.summary, rule=record.id)]
     lesser = [each for each in checked.warnings if each not in checked.pitfalls]
-    return [f"line {each.line} of the rule: {each.message}" for each in lesser]
+    texts = (f"line {each.line} of the rule: {each.message}" for each in lesser)
+    return findings("RULE_PITFALL", texts, rule=record.id)
 
 
-async def _idle_warnings(ledger: Ledger, version: str, definition: RuleDefinition) -> list[str]:
+async def _idle_warnings(ledger: Ledger, version: str, definition: RuleDefinition) -> list[Finding]:
     """Returns a warning if the rule would bind no twin."""
     if (await ledger.rules.rights(version, definition)).twins:
         return []
     twin = scope_text(definition) if definition.twin_id else f"twin of the {scope_text(definition)}"
-    return [f"Your company owns no active {twin}, so it does nothing yet."]
+    text = f"Your company owns no active {twin}, so it does nothing yet."
+    return [Finding("RULE_IS_IDLE", text, rule=version)]
 
 
 @exampled_command(

@@ -37,7 +37,6 @@ from twinledger.client import (
     TransactionReceipt,
     operations,
 )
-from twinledger.client.approvals.kept_policy import kept_content_warnings
 from twinledger.client.connection.warning import warn
 from twinledger.client.ledger import session_of
 from twinledger.client.plans.consequences.terms import sale_warning
@@ -367,7 +366,6 @@ def transfer(
 
     async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
         await warn_if_page_ends(ledger, connection.target, twin_id, owner=new_owner)
-        warn(await kept_content_warnings(session_of(ledger), [build()]))
         coming = await following(session_of(ledger), twin_id, new_owner, None)
         versions = [each.id for each in coming]
         if versions and wants_json():

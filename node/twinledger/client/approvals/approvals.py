@@ -166,7 +166,7 @@ class Approvals:
         approval, preview = await self._reads.one(number, timeout_seconds, with_preview=True)
         _require_open(approval, approval_hash)
         _require_executable(approval, preview)
-        warn(await kept_policy_warnings(self._session, approval.operations))
+        warn(kept := await kept_policy_warnings(self._session, approval.operations))
         member = member_of(self._writer.sender.signer().identity)
         sales = (each.transfer_twin for each in approval.operations if each.transfer_twin.rules)
         warn(sale_warning(it.twin_id, member, it.rules) for it in sales if it.new_owner == member)
@@ -178,7 +178,8 @@ class Approvals:
             await check_revocation(self._session, revoked, timeout_seconds)
         with settled(revoked):
             asker, planner = member_of(approval.asked.identity), self._writer.planner
-            warn(await planner.consequences(approval.operations, timeout_seconds, asker))
+            findings = await planner.consequences(approval.operations, timeout_seconds, asker)
+        warn(each for each in findings if each not in kept)
         operation = operations.approve(number, approval.hash)
         trial = await self._try(operation, timeout_seconds)
         if dry_run and recountings:

@@ -5,11 +5,11 @@ from typing import Final
 
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
+from twinledger.client.plans.consequences.rule_rights import visible_policy
 from twinledger.client.plans.consequences.terms import kept_content
 from twinledger.client.reading.best_effort import best_effort, some
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.inputs.findings import Finding, Weight
-from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.json_form import to_json
 from twinledger.proofs.wording.phrases import listing
 from twinledger.twins.access_rules import Effect, Rule, SignOff, in_force
@@ -21,9 +21,11 @@ async def kept_policy_warnings(session: Session, operations: Sequence[Operation]
     """Returns the warnings for the transfers among some operations, by one node's word."""
     transfers = [each.transfer_twin for each in operations if each.HasField("transfer_twin")]
     warnings, unseen = [], {each.twin_id for each in transfers}
+    reads = PlainReads(session)
     async with best_effort(session, None):
         for transfer in transfers[:_TWINS_MAX]:
-            policy = await PlainReads(session).policy(transfer.twin_id, None)
+            if (policy := await visible_policy(reads, transfer.twin_id)) is None:
+                continue
             if not policy.partial:
                 unseen.discard(transfer.twin_id)
             others = (each for each in policy.rules if _is_against(each, transfer.new_owner))
@@ -31,22 +33,12 @@ async def kept_policy_warnings(session: Session, operations: Sequence[Operation]
             if kept := [_text(each) for each in entries if in_force(each, session.time.now_us)]:
                 text = f"The policy of {transfer.twin_id} stays with a transfer: {some(kept)}."
                 warnings.append(Finding("POLICY_STAYS", text, twin=transfer.twin_id))
+            twin = await reads.twin(transfer.twin_id, None)
+            warnings += kept_content(twin.id, twin.contents, transfer.new_owner)
     if unseen:
         text = f"The policy of {some(unseen)} stays with a transfer, and could not be read in full."
         text += " Others may keep rights, so have an admin read it first."
         warnings.append(Finding("POLICY_STAYS", text, Weight.NOTE, twin=" ".join(sorted(unseen))))
-    return warnings + await kept_content_warnings(session, operations)
-
-
-async def kept_content_warnings(session: Session, operations: Sequence[Operation]) -> list[Finding]:
-    """Names the private values and files that buyers do not hold, as far as the caller sees."""
-    transfers = [each.transfer_twin for each in operations if each.HasField("transfer_twin")]
-    warnings: list[Finding] = []
-    async with best_effort(session, None):
-        for transfer in transfers[:_TWINS_MAX]:
-            with suppress_codes(Code.TWIN_NOT_FOUND):
-                twin = await PlainReads(session).twin(transfer.twin_id, None)
-                warnings += kept_content(twin.id, twin.contents, transfer.new_owner)
     return warnings
 
 

@@ -9,6 +9,7 @@ from twinledger.client.node_addresses import NodeAddress, new_addresses, node_fa
 from twinledger.consortium.governance.plan import Quorums
 from twinledger.consortium.members import Consortium
 from twinledger.credentials.diagnosis import probe
+from twinledger.inputs.findings import Finding, findings
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import host_and_port
 
@@ -17,7 +18,7 @@ _CONNECT_SECONDS: Final = 2.0
 
 async def check_move(
     before: Consortium, after: Consortium, *, uses_tls: bool, force: bool
-) -> list[str]:
+) -> list[Finding]:
     """Returns a warning for each new address at which its node does not answer yet.
 
     That is no reason to refuse: a node's record is changed before the node moves.
@@ -36,7 +37,7 @@ async def check_move(
             )
     if faults and not force:
         raise LedgerError(Code.ADDRESS_UNUSABLE, "; ".join(faults))
-    return warnings
+    return findings("NODE_ADDRESS", warnings)
 
 
 def _try(before: Consortium, new: NodeAddress, uses_tls: bool) -> tuple[str, bool]:

@@ -14,6 +14,7 @@ from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import Change, RemoveMember
+from twinledger.inputs.findings import Finding, Weight, findings
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.untrusted import first_few
 
@@ -26,7 +27,7 @@ async def answering_nodes(ledger: Ledger) -> frozenset[NodeId]:
     return answering_in(await ledger.status())
 
 
-async def removal_warnings(ledger: Ledger, change: Change) -> list[str]:
+async def removal_warnings(ledger: Ledger, change: Change) -> list[Finding]:
     """Returns warnings about all that needs a member that is to be removed."""
     if not isinstance(change, RemoveMember):
         return []
@@ -38,10 +39,14 @@ async def removal_warnings(ledger: Ledger, change: Change) -> list[str]:
         await rules.refresh(0.0)
         warnings += await of_removal(rules, member)
     alone, shared, unchecked = await _held_by(ledger, member)
-    return [*warnings, *_held_warnings(member, alone, shared), *unchecked]
+    return [
+        *warnings,
+        *findings("HOLDER_LEAVES", _held_warnings(member, alone, shared)),
+        *unchecked,
+    ]
 
 
-async def replaced_content_warnings(ledger: Ledger, member: str) -> list[str]:
+async def replaced_content_warnings(ledger: Ledger, member: str) -> list[Finding]:
     """Returns a warning if a member's new node could fetch some content from no other holder."""
     alone, _, unchecked = await _held_by(ledger, member)
     text = (
@@ -49,10 +54,10 @@ async def replaced_content_warnings(ledger: Ledger, member: str) -> list[str]:
         " node's folders content and content-keys to the new one before it starts"
         " (docs/operations/content.md)."
     )
-    return [text, *unchecked] if alone else unchecked
+    return [Finding("HOLDER_LEAVES", text), *unchecked] if alone else unchecked
 
 
-async def _held_by(ledger: Ledger, member: str) -> tuple[list[str], list[str], list[str]]:
+async def _held_by(ledger: Ledger, member: str) -> tuple[list[str], list[str], list[Finding]]:
     """Returns what a member holds alone and with others, and a warning if that is not all."""
     alone: list[str] = []
     shared: list[str] = []
@@ -67,7 +72,8 @@ async def _held_by(ledger: Ledger, member: str) -> tuple[list[str], list[str], l
                 (shared if held.other_holders else alone).append(name)
     except (LedgerError, TimeoutError) as error:
         reason = error.code if isinstance(error, LedgerError) else "it took too long"
-        unchecked.append(f"not all that {member} holds could be listed: {reason}.")
+        text = f"not all that {member} holds could be listed: {reason}."
+        unchecked.append(Finding("NOT_CHECKED", text, Weight.NOTE))
     return alone, shared, unchecked
 
 

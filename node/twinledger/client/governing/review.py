@@ -12,6 +12,7 @@ from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.consortium.governance.plan import Plan
 from twinledger.consortium.governance.proposals import HEIGHT_PASSED, Proposal, Status
+from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.proofs.wording.phrases import listing, noun
@@ -35,7 +36,7 @@ class Review:
     is_deciding: bool
     voids: list[int]
     readiness: Readiness | None
-    warnings: list[str]
+    warnings: list[Finding]
 
 
 async def review(
@@ -54,12 +55,13 @@ async def review(
         number = proposal.number if proposal else 0
         others = [each for each in await ledger.proposals() if each.number != number]
     except LedgerError as error:  # others' proposals must not keep a member from making its own
-        warnings.append(f"It may void open proposals, which could not be read: {error.code}.")
+        text = f"It may void open proposals, which could not be read: {error.code}."
+        warnings.append(Finding("NOT_CHECKED", text, Weight.NOTE))
     voids = sorted(each.number for each in now.voided_by(planned, others, ledger.now_us))
     if voids:
         when = "If it passes, it" if further_votes > 0 else "One more approval passes it, which"
         which = f"{noun(len(voids), 'proposal')} {listing(map(str, voids))}"
-        warnings.append(f"{when} voids the open {which}.")
+        warnings.append(Finding("PROPOSAL_VOIDED", f"{when} voids the open {which}."))
     return Review(planned, answering, further_votes <= 0, voids, readiness, warnings)
 
 

@@ -10,13 +10,14 @@ from twinledger.consortium.governance.plan import Plan, Quorums
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.namespaces import holder_of
 from twinledger.consortium.rules import default_quorum
+from twinledger.inputs.findings import Finding, findings
 
 
-def plan_warnings(planned: Plan, answering: Collection[NodeId]) -> list[str]:
+def plan_warnings(planned: Plan, answering: Collection[NodeId]) -> list[Finding]:
     """Returns the risks that a plan shows."""
     return [
-        *namespace_warnings(planned),
-        *node_warnings(planned.before, planned.after),
+        *findings("NAMESPACE_CHANGES", namespace_warnings(planned)),
+        *findings("NODE_ADDRESS", node_warnings(planned.before, planned.after)),
         *limit_warnings(planned),
         *quorum_warnings(planned, answering),
     ]
@@ -57,7 +58,7 @@ def _holder(consortium: Consortium, namespace: str) -> str:
     return holder_of(consortium, namespace)[1] or "nobody"
 
 
-def quorum_warnings(planned: Plan, answering: Collection[NodeId]) -> list[str]:
+def quorum_warnings(planned: Plan, answering: Collection[NodeId]) -> list[Finding]:
     """Returns warnings if too few nodes could certify a change, or order or certify after it."""
     warnings = []
     able, needed = planned.certifying(answering)
@@ -83,10 +84,10 @@ def quorum_warnings(planned: Plan, answering: Collection[NodeId]) -> list[str]:
             "would: the leaving node goes on ordering, and must run, until others are back or "
             "replaced."
         )
-    return warnings
+    return findings("QUORUM_AT_RISK", warnings)
 
 
-def certifying_warnings(consortium: Consortium, answering: Collection[NodeId]) -> list[str]:
+def certifying_warnings(consortium: Consortium, answering: Collection[NodeId]) -> list[Finding]:
     """Returns a warning if too few of the nodes whose keys count are up to certify."""
     quorums = Quorums.of(consortium)
     able = len(set(quorums.cosigning).intersection(answering))
@@ -94,4 +95,4 @@ def certifying_warnings(consortium: Consortium, answering: Collection[NodeId]) -
         f"{quorums.certifying} nodes must certify, and {able} can now. Nothing new is certified"
         " until others are back, or a disqualified key is replaced (docs/operations/evidence.md)."
     )
-    return [text] if able < quorums.certifying else []
+    return [Finding("QUORUM_AT_RISK", text)] if able < quorums.certifying else []

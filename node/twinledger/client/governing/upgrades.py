@@ -12,6 +12,7 @@ from twinledger.consensus import NodeId
 from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.consortium.governance.plan import Quorums
 from twinledger.consortium.members import Consortium
+from twinledger.inputs.findings import Finding, findings
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.frozen import frozen
@@ -119,7 +120,7 @@ async def fill_blocks(ledger: Ledger, height: int, until: int, blocks_max: int) 
 
 async def upgrade_warnings(
     ledger: Ledger, now: ConsortiumState, change: ChangeProtocol, readiness: Readiness, votes: int
-) -> list[str]:
+) -> list[Finding]:
     """Returns warnings about nodes that would stop, and a height that is too near or too far.
 
     `votes` is the number of approvals that are still needed after the caller's.
@@ -138,4 +139,4 @@ async def upgrade_warnings(
     elif ahead > max(FILLER_BLOCKS, 30 * a_day):
         far = f"Block {change.activation_height:,} is far away, and cannot be changed once agreed."
         warnings.append(f"{far} {pace}")
-    return warnings
+    return findings("UPGRADE_AT_RISK", warnings)

@@ -12,7 +12,6 @@ from twinledger.client.plans.labels import label_warning, labels_of
 from twinledger.client.plans.times import SERIES, replaced_times, stated_times, time_warning
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.ledger.untrusted import printable
 from twinledger.mirror.reading import details, rules
 from twinledger.mirror.reading.answers import TwinDetail
 from twinledger.mirror.reading.filtering import model_scope
@@ -31,11 +30,11 @@ def may_have_any(operations: Sequence[Operation]) -> bool:
     return bool(labels_of(operations) or stated_times(operations) or _moved_twins(operations))
 
 
-def of_operations(view: View, operations: Sequence[Operation]) -> tuple[tuple[str, ...], int]:
+def of_operations(view: View, operations: Sequence[Operation]) -> tuple[tuple[Finding, ...], int]:
     """Returns the warnings that the SDK would give before signing, and the height that was read."""
     labels = labels_of(operations)[:_PARTS_MAX]
     model_ids = model_scope.parents(view) if labels else {}
-    texts: list[str | None] = [
+    findings: list[Finding | None] = [
         label_warning(each, meant) for each in labels if (meant := mistaken_for(each, model_ids))
     ]
     twin_of = cache(partial(details.get, view.briefly()))
@@ -43,11 +42,11 @@ def of_operations(view: View, operations: Sequence[Operation]) -> tuple[tuple[st
         earlier_us = []
         with suppress_codes(Code.TWIN_NOT_FOUND, Code.BAD_TWIN_ID):
             earlier_us = _earlier_times(view, twin_of(part[0]), part[1], times_us)
-        texts.append(time_warning(part, times_us, earlier_us))
+        findings.append(time_warning(part, times_us, earlier_us))
     for twin_id in _moved_twins(operations)[:_PARTS_MAX]:
         with suppress_codes(Code.TWIN_NOT_FOUND, Code.BAD_TWIN_ID, Code.BAD_MODEL):
-            texts += _changed_rules(view, twin_id, operations)
-    return tuple(printable(each) for each in texts if each), view.height
+            findings += _changed_rules(view, twin_id, operations)
+    return tuple(filter(None, findings)), view.height
 
 
 def _moved_twins(operations: Sequence[Operation]) -> list[str]:

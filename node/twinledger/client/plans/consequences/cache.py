@@ -37,7 +37,7 @@ else:
     expressions = deferred("twinledger.twins.rules.expressions")
     well_formed = deferred("twinledger.twins.rules.well_formed")
 
-UNCHECKED: Final = "CONSEQUENCES_UNCHECKED"
+UNCHECKED: Final = "NOT_CHECKED"
 """The code of a note that a read failed, or a search was cut."""
 STREAM_AGE_SECONDS: Final = 60.0
 """For so long, the operations of streams are compared with the rules that were read last."""

@@ -12,7 +12,6 @@ from twinledger.client.plans.consequences.cache import STREAM_AGE_SECONDS, UNCHE
 from twinledger.client.plans.consequences.governance import GOVERNING, examine
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.sending.transactions import SignedTransaction, TransactionInput, read_body
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.deferred import deferred
@@ -113,22 +112,6 @@ class Lookout:
                 findings.append(Finding(UNCHECKED, _NO_ANSWER, Weight.NOTE))
             cache.give_up()
         return [*dict.fromkeys(findings)]
-
-    async def before_item(
-        self, item: TransactionInput, timeout_seconds: float | None, *, pipelined: bool = False
-    ) -> None:
-        """Does the same for an item of `submit_many`, or for a transaction that is signed."""
-        author = self._session.identity.name if self._session.identity else ""
-        if isinstance(item, SignedTransaction):
-            body = read_body(item)
-            author, item = body.authors[0].identity if body.authors else "", body.operations
-        operations = [item] if isinstance(item, Operation) else item
-        member = author.partition("/")[0]
-        warn(
-            await self.before(
-                operations, member, timeout_seconds, pipelined=pipelined, refuses=False
-            )
-        )
 
     def _is_idle(self, operations: Sequence[Operation], kinds: set[str]) -> bool:
         """Returns whether no rule is concerned. Each write of a stream pays for this."""

@@ -11,8 +11,10 @@ from twinledger.client.reading.model_records import resolve
 from twinledger.client.reading.twin_lists import model_parents
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.rules import RuleRecord
+from twinledger.inputs.findings import Finding
 from twinledger.rule_text import Checked
 from twinledger.rule_text.parser import SECOND
+from twinledger.rule_text.problems import Problem
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.v1.model_pb2 import Model
 
@@ -71,6 +73,11 @@ async def check(
         default_edition=default_edition,
         is_stored=default_edition is None,
     )
+
+
+def as_findings(version: str, problems: Iterable[Problem]) -> list[Finding]:
+    """Returns a warning for each of a version's problems or pitfalls."""
+    return [Finding("RULE_PITFALL", f"{version}: {it.message}", rule=version) for it in problems]
 
 
 async def _read_models(

@@ -22,11 +22,10 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.rules import RuleFirings
 from twinledger.client.records.twins import sample_changes
 from twinledger.client.wire import from_message
-from twinledger.inputs.fitting import ResolvedModel, enum_values
+from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import HOUR_US
-from twinledger.ledger.names import Section
 from twinledger.ledger.receipt import EventKind
 from twinledger.twins.change import Detail
 from twinledger.twins.operations.exposure import path_of
@@ -177,11 +176,9 @@ def _stored(model: ResolvedModel | None, key: str, values: list[Any], previous: 
         is_double = type(previous.value) is float
         return [float(it) if is_double and type(it) is int else it for it in values]
     with suppress(LedgerError):  # the ledger rejects them
-        compiled, is_series = model.compiled, key.startswith(SERIES)
-        kind = (
-            compiled.series_type(path) if is_series else compiled.property_type(Section(top), path)
-        )
-        with suppress(LedgerError):
-            return [*map(kind.conform, values)]
-        return [kind.conform(enum_values(each, model.parts, path)) for each in values]
+        slot = Slot.SERIES if key.startswith(SERIES) else Slot(top)
+        if kind := model.type_of(slot, path):
+            with suppress(LedgerError):  # most values fit as they are, which is faster to see
+                return [*map(kind.conform, values)]
+        return [model.fit(slot, path, each) for each in values]
     return values
