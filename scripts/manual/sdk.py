@@ -67,7 +67,8 @@ def _kind(member: Any) -> str:
 
 def _names(module: ModuleType) -> Iterator[str]:
     for name, member in vars(module).items():
-        if getattr(member, "__module__", "") == module.__name__ and not name.startswith("_"):
+        source = f"{getattr(member, '__module__', '')}.{name}"
+        if source.startswith(f"{module.__name__}.") and "._" not in source:
             yield name
 
 

@@ -112,7 +112,8 @@ def _class(kind: Any, subject: str, attributes: Iterable[str] = ()) -> Entries:
 
 
 def _module(module: Any, subject: str) -> Entries:
-    own = [k for k, v in vars(module).items() if getattr(v, "__module__", "") == module.__name__]
+    is_own = re.compile(rf"{module.__name__}(\.[a-z]+)?").fullmatch
+    own = [k for k, v in vars(module).items() if is_own(getattr(v, "__module__", None) or "")]
     names = _public(getattr(module, "__all__", own))
     yield subject, names
     for name in names:

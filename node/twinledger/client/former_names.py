@@ -121,7 +121,9 @@ def _changes_of(
     reported: Any = None, desired: Any = None, delete: Any = (), increment: Any = None
 ) -> Any:
     """Returns the changes that `update_twin` makes of these arguments."""
-    return _part("client.operations")._changes(reported, desired, delete, increment)  # noqa: SLF001
+    operations = _part("client.operations")
+    changes = operations.property_changes(reported, desired, (), increment)
+    return [*map(operations.delete_property, delete), *changes]
 
 
 def _codes(code: Any) -> dict[str, Any]:

@@ -120,7 +120,8 @@ def other_calls() -> Iterator[Callable[..., Any]]:
     parts_of_prove = ("answers", "prove_approval", "prove_trace", "verified", "with_opening")
     for module in (operations, proofs):
         for name, function in inspect.getmembers(module, inspect.isfunction):
-            is_own = function.__module__ == module.__name__ and not name.startswith("_")
+            source = f"{function.__module__}.{name}"
+            is_own = source.startswith(f"{module.__name__}.") and "._" not in source
             if is_own and name not in parts_of_prove:
                 yield function
     built = (client.Identity, client.Cursor, client.Profile, client.SignedTransaction)

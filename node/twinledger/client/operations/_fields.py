@@ -1,0 +1,54 @@
+"""Converts the arguments that the builders of several kinds of operations share."""
+
+from collections.abc import Iterable, Mapping
+from decimal import Decimal
+from typing import Final, TypeAlias
+
+from twinledger.arguments.forms import Time
+from twinledger.client.wire import Value, stated_microseconds, to_message
+from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.names import Section
+from twinledger.v1 import operation_pb2, value_pb2
+
+Operation: TypeAlias = operation_pb2.Operation
+Change: TypeAlias = operation_pb2.PropertyChange
+
+SECTIONS: Final = {
+    Section.REPORTED: operation_pb2.SECTION_REPORTED,
+    Section.DESIRED: operation_pb2.SECTION_DESIRED,
+}
+
+
+def property_changes(
+    reported: Mapping[str, Value] | None = None,
+    desired: Mapping[str, Value] | None = None,
+    delete: Iterable[str] = (),
+    increment: Mapping[str, float | Decimal] | None = None,
+) -> list[Change]:
+    """Returns changes in the standard order: deletions, values, increments, desired values."""
+    changes = [
+        Change(path=it, section=operation_pb2.SECTION_REPORTED, delete=True) for it in delete
+    ]
+    for path, value in reported.items() if reported else ():
+        message = value_message(value, "set", path)
+        changes.append(Change(path=path, section=operation_pb2.SECTION_REPORTED, set=message))
+    for path, value in increment.items() if increment else ():
+        message = value_message(value, "increment", path)
+        changes.append(Change(path=path, section=operation_pb2.SECTION_REPORTED, increment=message))
+    for path, value in desired.items() if desired else ():
+        message = value_message(value, "desired", path)
+        changes.append(Change(path=path, section=operation_pb2.SECTION_DESIRED, set=message))
+    return changes
+
+
+def value_message(value: Value, argument: str, key: str | None = None) -> value_pb2.Value:
+    """Converts a value; an error names the argument that it came from."""
+    try:
+        return to_message(value)
+    except LedgerError as error:
+        source = argument if key is None else f"{argument}[{key!r}]"
+        raise LedgerError(error.code, f"{source}: {error.detail}") from None
+
+
+def optional_us(time: Time | None) -> int | None:
+    return None if time is None else stated_microseconds(time)
