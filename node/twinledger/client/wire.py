@@ -17,6 +17,7 @@ from typing import Annotated, Any, Final, TypeAlias, TypeVar
 from google.protobuf.message import Message
 
 from twinledger.arguments.forms import UNCHECKED
+from twinledger.inputs.digits import fits_double
 from twinledger.inputs.times import microseconds
 from twinledger.ledger import values
 from twinledger.ledger.canonical import MAX_DEPTH, CanonicalValue, Timestamp
@@ -130,12 +131,6 @@ def _number(value: Decimal) -> float:
         detail = f"a double cannot hold all digits of {value}; round it, or write it as a text"
         raise LedgerError(Code.BAD_VALUE, detail)
     return float(value)
-
-
-def fits_double(number: Decimal) -> bool:
-    """Returns whether a double, printed shortest or with as many digits, gives a number back."""
-    double, digits = float(number), len(number.as_tuple().digits)
-    return number in (Decimal(repr(double)), Decimal(f"{double:.{digits}g}"))
 
 
 def _finite(value: float) -> float:

@@ -3,7 +3,7 @@
 Each kind of value has one reader. Where released ways of writing differ, the caller passes a named
 dialect. ``docs/values.md`` lists them for users.
 
-Read in this order: ``values`` with ``numbers`` (from a text to a value), ``fitting`` (from a value
-to what its model stores) with ``units`` and ``positions``, ``times`` with ``dates``, ``durations``
-and ``zones``, ``steps`` (the buckets of a calendar), and ``findings`` (what a writer should know).
+Read in this order: ``values`` with ``numbers``, ``numerals`` and ``digits`` (texts), ``fitting``
+with ``units`` and ``positions`` (from a value to what its model stores), ``times`` with ``dates``,
+``durations`` and ``zones``, ``steps`` (a calendar's buckets), and ``findings`` (for the writer).
 """

@@ -10,7 +10,9 @@ from enum import StrEnum
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final
 
+from twinledger.inputs.numbers import LOGGER
 from twinledger.inputs.times import rfc_3339
+from twinledger.inputs.values import BOOLEANS, read_value
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import LedgerError
@@ -26,36 +28,15 @@ from twinledger.twins.models.table import Table, escaped, look_up, table_of
 from twinledger.v1.model_pb2 import ComplexSchema, Quantity, Schema
 
 if TYPE_CHECKING:
-    from twinledger.inputs import numbers, units, values
+    from twinledger.inputs import numerals, units
 else:
-    numbers = deferred("twinledger.inputs.numbers")
+    numerals = deferred("twinledger.inputs.numerals")
     units = deferred("twinledger.inputs.units")
-    values = deferred("twinledger.inputs.values")
 
 NUMERIC: Final = ("double", "float", "integer", "long")
 _EXACT_MAX: Final = 2**53
 """A larger double may be whole only because it was rounded."""
 _PATHS_KEPT: Final = 1024
-
-
-class RelationshipTypes:
-    """Looks up those types as the ledger does, given a model and its parts by path."""
-
-    def __init__(self, model: CompiledModel, parts: Mapping[str, Part]) -> None:
-        self._model = model
-        self._parts = parts
-        self._tables: dict[str, Table] = {}
-
-    def type_of(self, name: str, key: str) -> ValueType:
-        """Returns the type of one property of a relationship, or raises MODEL_VIOLATION."""
-        self._model.relationship_rule(name)
-        part, path = self._parts[name], f"{name}/{escaped(key)}"
-        if part.model.id not in self._tables:
-            self._tables[part.model.id] = table_of(relationship_lines(part.model))
-        text = look_up(self._tables[part.model.id], f"{part.content.name}/{escaped(key)}")
-        if text is None:
-            raise self._model.violation(path, "is not defined as a property of this relationship")
-        return ValueType(self._model, path, text)
 
 
 class Slot(StrEnum):
@@ -76,7 +57,7 @@ class ResolvedModel:
     def __init__(self, parts: Mapping[str, Part], compiled: CompiledModel) -> None:
         self.parts = parts
         self.compiled = compiled
-        self._relationships = RelationshipTypes(compiled, parts)
+        self._relationship_tables: dict[str, Table] = {}
         self.type_of = lru_cache(_PATHS_KEPT)(self._type_of)
         self.unit_of = lru_cache(_PATHS_KEPT)(self._unit_of)
 
@@ -98,8 +79,18 @@ class ResolvedModel:
             case Slot.RESPONSE:
                 return self.compiled.command_types(path).response
             case Slot.RELATIONSHIP:
-                return self._relationships.type_of(*path.split("/", 1))
+                return self._relationship_type(*path.split("/", 1))
         return self.compiled.property_type(Section(slot.value), path)
+
+    def _relationship_type(self, name: str, key: str) -> ValueType:
+        self.compiled.relationship_rule(name)
+        part, path, tables = self.parts[name], f"{name}/{escaped(key)}", self._relationship_tables
+        if part.model.id not in tables:
+            tables[part.model.id] = table_of(relationship_lines(part.model))
+        text = look_up(tables[part.model.id], f"{part.content.name}/{escaped(key)}")
+        if text is None:
+            raise self.compiled.violation(path, "is not defined as a property of this relationship")
+        return ValueType(self.compiled, path, text)
 
     def _unit_of(self, slot: Slot, path: str) -> str:
         """Returns the unit at a path; empty if it has none."""
@@ -142,14 +133,6 @@ class ResolvedModel:
         return value_type.conform(_adapted(value, quantity.schema, schemas, text))
 
 
-def enum_values(
-    value: CanonicalValue, parts: Mapping[str, Part], path: str, *, is_answer: bool = False
-) -> CanonicalValue:
-    """Returns a value in the form that `ResolvedModel.fit` tries, without checking it."""
-    quantity, schemas = _declared(parts, Slot.RESPONSE if is_answer else Slot.REQUEST, path)
-    return _adapted(value, quantity.schema, schemas)
-
-
 def _declared(
     parts: Mapping[str, Part], slot: Slot, path: str
 ) -> tuple[Quantity, Sequence[ComplexSchema]]:
@@ -164,9 +147,9 @@ def _declared(
 
 def _measure(text: str, *, takes_unit: bool) -> tuple[CanonicalValue, str]:
     """Reads a text that must be a number, such as +5 or 212 °F. Any other stays a text."""
-    numeral = numbers.numeral_of(text)
+    numeral = numerals.numeral_of(text)
     if numeral and (not numeral.unit or takes_unit):
-        number = values.read_value(numeral.digits + numeral.exponent, numbers.LOGGER)
+        number = read_value(numeral.digits + numeral.exponent, LOGGER)
         if not isinstance(number, str):
             return number, numeral.unit
     return text, ""
@@ -213,7 +196,7 @@ def _retyped(value: CanonicalValue, kind: str, text: str) -> CanonicalValue:
         case "boolean", 0 | 1:
             return bool(value)
         case "boolean", str():
-            return values.BOOLEANS.get(text.lower(), value)
+            return BOOLEANS.get(text.lower(), value)
         case "dateTime", str(quoted):  # also microseconds in quotes
             return rfc_3339(quoted) or value
         case "date", Timestamp() as time:  # a spreadsheet has no type for dates

@@ -1,22 +1,7 @@
-"""Reads numbers as programs print them, and as people write them, with marks and units."""
+"""Reads numbers as programs print them. ``numerals`` has the spellings of people."""
 
 import re
 from typing import Final, NamedTuple
-
-_NUMBER: Final = re.compile(
-    r"(?P<digits>[+-]?(?:\d+(?:[.,' ]\d+)*[.,]?|[.,]\d+))(?P<exponent>[eE][+-]?\d{1,4})?"
-    r" ?(?P<unit>(?:[^\W\d_]|[%°‰€$£℃])[^\s]{0,11}(?: [A-Z])?)?",
-)
-_WITH_MARK: Final = {
-    ".": re.compile(r"[+-]?(\d*|[1-9]\d{0,2}([,' ])\d{3}(\2\d{3})*)(\.\d*)?", re.ASCII),
-    ",": re.compile(r"[+-]?(\d*|[1-9]\d{0,2}([.' ])\d{3}(\2\d{3})*)(,\d*)?", re.ASCII),
-}
-_PLAIN: Final = str.maketrans(
-    "\u2212\u2019\u00a0\u202f\u2009" + "".join(map(chr, range(0xFF0D, 0xFF1A))),
-    "-'   -./0123456789",
-)
-_WITH_POINT: Final = {".": str.maketrans("", "", ",' "), ",": str.maketrans(",", ".", ".' ")}
-_NUMERAL_CHARACTERS_MAX: Final = 400
 
 
 class Dialect(NamedTuple):
@@ -48,35 +33,3 @@ def read_number(text: str, dialect: Dialect) -> int | float | None:
         return float(text) if dialect.real.fullmatch(text) else None
     except ValueError:
         return None
-
-
-class Numeral(NamedTuple):
-    """A number as people write it. A table's other cells, or a viewer's language, tell its mark.
-
-    Attributes:
-        digits: Its sign, digits and marks.
-        exponent: Such as "e-5", or empty.
-        unit: What follows it, such as "bar", or empty.
-        marks: The decimal marks with which it is a number: ".", "," or both.
-    """
-
-    digits: str
-    exponent: str
-    unit: str
-    marks: str
-
-    def value(self, mark: str) -> int | float:
-        """Returns the number, given one of its `marks`."""
-        text = self.digits.translate(_WITH_POINT[mark]) + self.exponent
-        return float(text) if self.exponent or "." in text else int(text)
-
-
-def numeral_of(text: str) -> Numeral | None:
-    """Returns the number in a text without outer spaces, if it is one."""
-    if len(text) > _NUMERAL_CHARACTERS_MAX:
-        return None
-    if not (match := _NUMBER.fullmatch(text if text.isascii() else text.translate(_PLAIN))):
-        return None
-    digits, exponent, unit = match.groups("")
-    marks = "".join(mark for mark, form in _WITH_MARK.items() if form.fullmatch(digits))
-    return Numeral(digits, exponent, unit, marks) if marks else None

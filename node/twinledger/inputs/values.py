@@ -3,9 +3,10 @@
 import json
 from typing import Final
 
-from twinledger.inputs.numbers import JSON, Dialect, read_number
+from twinledger.inputs.numbers import JSON, LOGGER, Dialect, read_number
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import CanonicalValue
+from twinledger.ledger.errors import Code, LedgerError
 
 BOOLEANS: Final = {
     **dict.fromkeys(("true", "wahr", "vrai", "verdadero"), True),
@@ -24,6 +25,17 @@ def read_value(text: str, numbers: Dialect = JSON) -> CanonicalValue:
     if (number := read_number(text, numbers)) is not None:
         return json_form.value_from_json(number)
     return json_value(text) if is_json(text) else text
+
+
+def read_sample(text: str, *, as_text: bool = False) -> CanonicalValue:
+    """Parses a sample's value as loggers write it, or takes it `as_text`.
+
+    Raises:
+        LedgerError: NOT_FINITE, or BAD_VALUE for an empty text or an int beyond 64 bits.
+    """
+    if not text:
+        raise LedgerError(Code.BAD_VALUE, "the value is missing")
+    return text if as_text else read_value(text, LOGGER)
 
 
 def is_json(text: str) -> bool:

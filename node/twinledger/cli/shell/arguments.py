@@ -1,6 +1,5 @@
 """Parses command-line arguments into values."""
 
-import json
 import re
 from collections.abc import Callable, Collection, Iterable
 from time import time_ns
@@ -11,7 +10,7 @@ import click
 from twinledger.client.wire import PropertyValue
 from twinledger.inputs.durations import WAIT, read_duration
 from twinledger.inputs.times import ARGUMENT, block_time, read_time
-from twinledger.ledger import json_form
+from twinledger.inputs.values import read_value
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path
@@ -59,20 +58,6 @@ def escape_assignment(text: str) -> str:
     return f"{escaped}={value}"
 
 
-def value_of(text: str) -> PropertyValue:
-    """Parses a text as JSON if it is valid JSON, and otherwise returns the text itself.
-
-    Raises:
-        LedgerError: NOT_FINITE for NaN and Infinity, BAD_VALUE for an int beyond 64 bits or a $
-            form that is not ours.
-    """
-    try:
-        json.loads(text, parse_int=str)  # only the syntax matters here
-    except (ValueError, RecursionError):
-        return text
-    return json_form.value_from_json(json_form.parse(text))
-
-
 def assignments(texts: Iterable[str]) -> dict[str, PropertyValue]:
     """Parses arguments of the form `PATH=VALUE`.
 
@@ -86,7 +71,7 @@ def assignments(texts: Iterable[str]) -> dict[str, PropertyValue]:
             raise click.UsageError(f"{text!r} is not PATH=VALUE, such as flow=12.5")
         if path in values:
             raise click.UsageError(f"{path} is given twice")
-        values[path] = value_of(value)
+        values[path] = read_value(value)
     return values
 
 

@@ -17,7 +17,6 @@ from functools import cached_property
 from pathlib import Path
 from typing import Final
 
-from twinledger.cli.shell.numerals import doubtful_numerals
 from twinledger.client.samples import Samples, sample_of
 from twinledger.client.wire import PropertyValue
 from twinledger.exchange.records import Gaps, Loss, Note, Refusal, SampleRun
@@ -37,10 +36,11 @@ from twinledger.exchange.tables.samples import SampleReader
 from twinledger.exchange.tables.table import WRONG_WIDTH, Table, quoted
 from twinledger.files.text import as_utf8
 from twinledger.files.user_files import errors_naming, read_file
-from twinledger.inputs.numbers import LOGGER, numeral_of, read_number
+from twinledger.inputs.numbers import LOGGER, read_number
+from twinledger.inputs.numerals import numeral_of
 from twinledger.inputs.times import parse_time
 from twinledger.inputs.units import unit_in
-from twinledger.inputs.values import read_value
+from twinledger.inputs.values import read_sample
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import shortened
@@ -97,11 +97,6 @@ class SampleFile:
     def numerals(self) -> list[str]:
         """The values that were read as numbers, as they were written."""
         return [text for text, v in zip(self.texts, self.values, strict=True) if _is_number(v)]
-
-    def as_texts(self) -> "SampleFile":
-        """Returns the same samples, with each number as the text that was written."""
-        pairs = zip(self.texts, self.values, strict=True)
-        return replace(self, values=[text if _is_number(v) else v for text, v in pairs])
 
 
 @dataclass(frozen=True)
@@ -222,7 +217,7 @@ def _plain_samples(name: str, raw: bytes, *, as_text: bool) -> SampleFile | None
             return None
         time_us, zoneless = parse_time(time_text)
         try:
-            time_us, value = sample_of(time_us, sample_value(text, as_text=as_text))
+            time_us, value = sample_of(time_us, read_sample(text, as_text=as_text))
         except LedgerError as error:
             raise LedgerError(error.code, f"{name}, line {rows.line_num}: {error.detail}") from None
         samples.times_us.append(time_us)
@@ -334,24 +329,6 @@ def _error_of(refusal: Refusal, table: Table) -> LedgerError:
     elif table.is_encoding_assumed and not refusal.detail.isascii():
         code, detail = Code.BAD_REQUEST, f"not UTF-8, and in CP1252 {detail}"
     return LedgerError(code, f"{refusal.position}: {detail}")
-
-
-def sample_value(text: str, *, as_text: bool = False) -> PropertyValue:
-    """Parses a sample's value as loggers write it, or takes it `as_text`.
-
-    Raises:
-        LedgerError: NOT_FINITE, or BAD_VALUE for an empty text or an int beyond 64 bits.
-    """
-    if not text:
-        raise LedgerError(Code.BAD_VALUE, "the value is missing")
-    return text if as_text else read_value(text, LOGGER)
-
-
-def numerals_in(text: str, value: PropertyValue) -> list[str]:
-    """Returns a text that was read as a number, or the doubtful numbers in its list or map."""
-    if isinstance(value, list | dict):
-        return doubtful_numerals(text)
-    return [text] if _is_number(value) else []
 
 
 def _is_number(value: PropertyValue) -> bool:

@@ -8,11 +8,11 @@ from typing import Final, NamedTuple
 
 import click
 
-from twinledger.cli.shell.numerals import digit_warnings, doubtful_numerals
 from twinledger.client import Code, LedgerError, Operation, operations
 from twinledger.client.connection.warning import warn
 from twinledger.files import platform
 from twinledger.files.text import LineSplitter
+from twinledger.inputs.digits import digit_warnings, doubtful_numerals
 from twinledger.ledger import json_form
 
 _PIECE_BYTES: Final = 65_536

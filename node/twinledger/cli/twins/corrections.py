@@ -1,6 +1,6 @@
 """`twinledger twin correct` and `twin corrections`: changes a sample, and lists such changes."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -24,9 +24,9 @@ from twinledger.cli.shell.output import (
     warnings_json,
 )
 from twinledger.cli.shell.rendering import event_lines, value_text
-from twinledger.cli.shell.sample_files import read_source, sample_value
+from twinledger.cli.shell.sample_files import read_source
 from twinledger.cli.shell.table_options import series_options
-from twinledger.cli.twins.model_values import as_meant, fitted_to_model
+from twinledger.cli.twins.model_values import Fitter
 from twinledger.cli.twins.sample_types import fitted_file
 from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
 from twinledger.client import Corrected, Ledger, SampleChange, Samples, Timestamp
@@ -90,25 +90,21 @@ def correct(
     if file is None and mapping.given():
         raise click.UsageError("the options for tables need --samples FILE")
     source = None if file is None else read_source(file, mapping, path_name(series), as_text=text)
-    typed = {"twin_id": twin_id, "name": series, "sample": value}
 
-    async def send(ledger: Ledger, meant: Mapping[str, Any]) -> Corrected:
-        wrong, samples = None, None
-        if old is not None:
-            as_typed = (
-                old if text else (await fitted_to_model(ledger, {**typed, "sample": old}))["sample"]
-            )
-            wrong = sample_value(as_typed, as_text=text)
+    async def send(ledger: Ledger) -> Corrected:
+        read, samples = partial(Fitter(ledger, twin_id).sample, series, as_text=text), None
+        wrong, new = [None if each is None else await read(each) for each in (old, value)]
         if source is not None:
-            copy = await fitted_file(ledger, typed, replace(source, twin=twin_name(twin_id)))
+            copy = await fitted_file(
+                ledger, twin_id, series, replace(source, twin=twin_name(twin_id))
+            )
             samples = Samples(map(Timestamp, copy.times_us), copy.values)
-        new = None if withdraw else sample_value(meant["sample"], as_text=text and meant == typed)
         wanted = Wanted.of(Timestamp(time_us), wrong, new, withdrawn=withdraw)
         return await correct_series(
             ledger, twin_id, series, [wanted], reason, samples, dry_run=dry_run
         )
 
-    result = connection.run(lambda ledger: as_meant(ledger, typed, partial(send, ledger)))
+    result = connection.run(send)
     if wants_json():
         print_json({"twin": twin_id, "series": series, **to_json(result), **warnings_json([])})
     else:

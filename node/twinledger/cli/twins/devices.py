@@ -1,17 +1,20 @@
 """The `twinledger twin` commands that send requests to devices, list them and answer them."""
 
-from collections.abc import Mapping
 from contextlib import aclosing
 from functools import partial
-from typing import Any
 
 import click
 
-from twinledger.cli.shell.arguments import escaping, seconds_of, unless_assignment, value_of
+from twinledger.cli.shell.arguments import escaping, seconds_of, unless_assignment
 from twinledger.cli.shell.asking.options import ask, asking_terms
 from twinledger.cli.shell.completion import twin_argument
 from twinledger.cli.shell.connection import Connection, connection_options, writing_options
-from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
+from twinledger.cli.shell.dry_runs import (
+    dry_run_option,
+    print_result,
+    print_simulation,
+    submit_or_simulate,
+)
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import full_option
 from twinledger.cli.shell.output import (
@@ -23,18 +26,20 @@ from twinledger.cli.shell.output import (
     wants_json,
 )
 from twinledger.cli.shell.rendering import value_text
-from twinledger.cli.twins.model_values import as_meant
-from twinledger.cli.twins.writing import NEGATIVE_VALUES, submits, value_argument
+from twinledger.cli.twins.model_values import Fitter
+from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
 from twinledger.client import (
     Command,
     CommandOutcome,
     CommandStatus,
     Ledger,
-    Operation,
     Simulation,
+    TransactionReceipt,
     Twin,
     operations,
 )
+from twinledger.inputs.fitting import Slot
+from twinledger.inputs.values import read_value
 from twinledger.ledger.escapes import escape_path, path_name
 from twinledger.ledger.untrusted import printable
 
@@ -82,8 +87,8 @@ def send_command(
 ) -> None:
     """Asks a twin's devices to do something, such as reboot, with a VALUE if it needs one."""
 
-    async def send(ledger: Ledger, meant: Mapping[str, Any]) -> CommandOutcome | Simulation:
-        value = value_of(meant["request"])
+    async def send(ledger: Ledger) -> CommandOutcome | Simulation:
+        value = await Fitter(ledger, twin_id).value(Slot.REQUEST, name, request)
         if dry_run or asking_terms():
             due = ledger.now_us + within * 1_000_000
             operation = operations.send_command(twin_id, name, value, deadline=due, device=device)
@@ -95,8 +100,7 @@ def send_command(
             print_sentence(f"Sent {name} to {twin_id} as request {sent.number}.")
         return await ledger.twins.outcome(twin_id, sent.number) if wait else sent
 
-    typed = {"twin_id": twin_id, "name": name, "request": request}
-    outcome = connection.run(lambda ledger: as_meant(ledger, typed, partial(send, ledger)))
+    outcome = connection.run(send)
     if isinstance(outcome, Simulation):
         print_simulation(outcome, [])
         return
@@ -172,10 +176,26 @@ twinledger twin answer pump-7 motor/start 13 --error jammed --profile device.tom
 @click.argument("number", type=click.IntRange(1))
 @value_argument("result", "null")
 @click.option("--error", metavar="TEXT", help="Answer that it failed, and why.")
-@submits
-def answer(twin_id: str, name: str, number: int, result: str, error: str | None) -> Operation:
+@dry_run_option
+@writing_options
+def answer(
+    twin_id: str,
+    name: str,
+    number: int,
+    result: str,
+    error: str | None,
+    dry_run: bool,
+    connection: Connection,
+) -> None:
     """Answers a request as a device: it is done, with a VALUE if it has a result, or it failed."""
-    return operations.answer_command(twin_id, name, number, value_of(result), error=error)
+    build = partial(operations.answer_command, twin_id, name, number, error=error)
+    build(read_value(result))  # finds mistakes before any node is asked
+
+    async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
+        value = await Fitter(ledger, twin_id).value(Slot.RESPONSE, name, result)
+        return await submit_or_simulate(ledger, [build(value)], dry_run=dry_run)
+
+    print_result(connection.run(send), [])
 
 
 def print_requests(twin: Twin, full: bool) -> None:

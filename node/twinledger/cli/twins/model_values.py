@@ -1,48 +1,26 @@
 """Units and typed values on the command line, by a twin's model."""
 
-import json
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from functools import partial
-from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
+import math
+from collections.abc import Iterable, Mapping
+from typing import Any, Final, TypeAlias
 
-from twinledger.cli.shell.arguments import assignments, value_of
-from twinledger.cli.shell.numerals import digit_warnings, doubtful_numerals
 from twinledger.client import (
     Code,
     Ledger,
-    LedgerError,
     PropertyValue,
-    Rejected,
-    Section,
     Twin,
 )
 from twinledger.client.connection.warning import warn
-from twinledger.inputs.fitting import RelationshipTypes, enum_values
-from twinledger.ledger.deferred import deferred
+from twinledger.client.ledger import planner_of
+from twinledger.inputs.digits import digit_warnings, numerals_in
+from twinledger.inputs.fitting import ResolvedModel, Slot
+from twinledger.inputs.values import read_sample, read_value
 from twinledger.ledger.errors import suppress_codes
-from twinledger.ledger.json_form import value_to_json
-from twinledger.twins.models import CompiledModel, ValueType, compile_model, read_model
-from twinledger.twins.models.describing import Part, parts_by_path, unit_at
+from twinledger.twins.models.describing import parts_by_path, unit_at
 from twinledger.twins.models.records import CHECKED_PREFIX
 
-if TYPE_CHECKING:
-    from twinledger.cli.shell import sample_files
-    from twinledger.inputs import times as typed_times
-else:
-    sample_files = deferred("twinledger.cli.shell.sample_files")
-    typed_times = deferred("twinledger.inputs.times")
-
-_SECTIONS: Final = {"values": Section.REPORTED, "desired": Section.DESIRED}
-"""The arguments that hold texts of the form PATH=VALUE."""
-_TYPES: Final[dict[str, Callable[[CompiledModel, str], ValueType | None]]] = {
-    "sample": CompiledModel.series_type,
-    "request": lambda model, name: model.command_types(name).request,
-    "result": lambda model, name: model.command_types(name).response,
-}
-"""The arguments that hold one VALUE, for the series or command in the argument `name`."""
+Values: TypeAlias = dict[str, PropertyValue]
 _KEEP_DIGITS: Final = """A text keeps its digits, and needs quotes: '"1.10"'."""
-_Parse: TypeAlias = Callable[[str], Any]
-_Result = TypeVar("_Result")
 
 
 async def units_of(ledger: Ledger, twin: Twin) -> dict[str, str]:
@@ -56,143 +34,61 @@ async def units_of(ledger: Ledger, twin: Twin) -> dict[str, str]:
     return {path: f" {unit}" for path in paths if (unit := unit_at(parts, path))}
 
 
-async def as_meant(
-    ledger: Ledger,
-    arguments: Mapping[str, Any],
-    attempt: Callable[[Mapping[str, Any]], Awaitable[_Result]],
-) -> _Result:
-    """Tries a command's arguments as typed, and if the model refuses them, as it needs them.
+class Fitter:
+    """Reads the untyped arguments of a command as its twin's model means them.
 
-    The model is read only after a misfit, so most writes need no read and no right to it.
+    Any node's word shows that most values fit as they are. Only the others need a model that can
+    be trusted. A value that fits in no form stays as it is, and the write's plan refuses it.
     """
-    await warn_of_digits(ledger, arguments)
-    try:
-        return await attempt(arguments)
-    except Rejected as rejected:
-        if rejected.code is not Code.MODEL_VIOLATION:
-            raise
-        meant = await fitted_to_model(ledger, arguments)
-        if meant == arguments:
-            raise
-    return await attempt(meant)
 
+    def __init__(self, ledger: Ledger, twin_id: str, new_model: str | None = None) -> None:
+        """`new_model` is the model or label that the command gives the twin."""
+        self._models = planner_of(ledger).models
+        self._twin_id, self._new_model = twin_id, new_model
 
-async def warn_of_digits(ledger: Ledger, arguments: Mapping[str, Any]) -> None:
-    """Warns of each value that loses digits as a number, unless the model says what it is."""
-    if not _doubtful(arguments):
-        return
-    if is_typed := bool(await registered_model(ledger, arguments)):
-        arguments = await fitted_to_model(ledger, arguments)
-    for numeral in _doubtful(arguments):
-        warn(digit_warnings([numeral], _KEEP_DIGITS, is_quantity=is_typed))
+    async def hinted(self) -> ResolvedModel | None:
+        """Returns the model by any node's word; None if there is none, or it may not be read."""
+        models, model_id = self._models, self._new_model
+        if model_id is None:
+            if self._twin_id not in models.hints:
+                await models.look_up([self._twin_id], None, is_thorough=True)
+            model_id = models.hints.get(self._twin_id, "")
+        return await models.hinted(model_id, None)
 
+    async def _trusted(self) -> ResolvedModel | None:
+        if self._new_model is not None:
+            return await self._models.get(self._new_model)
+        return await self._models.of_twin(self._twin_id, age_seconds=math.inf)
 
-def _doubtful(arguments: Mapping[str, Any]) -> list[str]:
-    texts = [each.partition("=")[2] for name in _SECTIONS for each in arguments.get(name, ())]
-    texts += [arguments.get(name) or "" for name in ("request", "result")]
-    return [numeral for text in texts for numeral in doubtful_numerals(text)]
-
-
-async def registered_model(ledger: Ledger, arguments: Mapping[str, Any]) -> str | None:
-    """Returns the model of a command's twin; None for a label, or if the caller may not know."""
-    model_id: str | None = arguments.get("model")
-    if model_id is None:
-        with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
-            model_id = (await ledger.twins.get(arguments["twin_id"])).model
-    return model_id if model_id and model_id.startswith(CHECKED_PREFIX) else None
-
-
-async def fitted_to_model(
-    ledger: Ledger, arguments: Mapping[str, Any], *, strict: bool = False
-) -> dict[str, Any]:
-    """Returns a command's arguments with each value in the form that the model needs.
-
-    They stay as they are if the twin has no model, or the caller may not read which. With `strict`,
-    a property that fits in no form is refused with MODEL_VIOLATION.
-    """
-    meant = dict(arguments)
-    if not any(arguments.get(name) for name in (*_SECTIONS, *_TYPES)):
-        return meant
-    try:
-        model_id = arguments.get("model") or (await ledger.twins.get(arguments["twin_id"])).model
-    except LedgerError as error:
-        if error.code is not Code.TWIN_NOT_FOUND:
-            raise
-        return meant
-    if not arguments.get("model") and not model_id.startswith(CHECKED_PREFIX):
-        return meant
-    model, parts = await _resolved(ledger, model_id)
-    for name in _SECTIONS.keys() & arguments:
-        meant[name] = tuple(
-            _fitted_assignment(model, parts, _SECTIONS[name], each, strict) for each in meant[name]
-        )
-    for name in _TYPES.keys() & arguments:
-        type_of = partial(_TYPES[name], model, arguments["name"])
-        meant[name] = _fitted(
-            type_of, meant[name], sample_files.sample_value if name == "sample" else value_of
-        )
-    return meant
-
-
-async def relationship_properties(
-    ledger: Ledger, twin_id: str, name: str, texts: Sequence[str]
-) -> dict[str, PropertyValue]:
-    """Returns a relationship's KEY=VALUE in the types that the model of its source gives them.
-
-    The ledger checks them, but stores them as they are signed.
-    """
-    values = assignments(texts)
-    model_id = await registered_model(ledger, {"twin_id": twin_id}) if values else None
-    if model_id is None:
-        await warn_of_digits(ledger, {"model": "", "values": texts})
-        return values
-    model, parts = await _resolved(ledger, model_id)
-    types = RelationshipTypes(model, parts)
-    for key, _, typed in (each.partition("=") for each in texts):
-        named, text = enum_values(values[key], parts, f"{name}/{key}"), typed
-        if named != values[key]:
-            text = json.dumps(value_to_json(named))
-        form = _fitted(partial(types.type_of, name, key), text)
-        warn(digit_warnings(doubtful_numerals(form), _KEEP_DIGITS, is_quantity=True))
-        values[key] = types.type_of(name, key).conform(value_of(form))
-    return values
-
-
-async def _resolved(ledger: Ledger, model_id: str) -> tuple[CompiledModel, dict[str, Part]]:
-    compiled: dict[str, CompiledModel] = {}
-    records = await ledger.models.resolve(model_id)
-    for key, record in records.items():
-        compiled[key] = compile_model(read_model(record.model), compiled.get)
-    return compiled[model_id], parts_by_path(model_id, records)
-
-
-def _fitted_assignment(
-    model: CompiledModel, parts: Mapping[str, Part], section: Section, assignment: str, strict: bool
-) -> str:
-    path, equals, text = assignment.partition("=")
-    if (named := enum_values(value_of(text), parts, path)) != value_of(text):
-        text = json.dumps(value_to_json(named))
-    form = _fitted(partial(model.property_type, section, path), text)
-    if strict:
-        model.property_type(section, path).conform(value_of(form))
-    return path + equals + form
-
-
-def _fitted(type_of: Callable[[], ValueType | None], text: str, parse: _Parse = value_of) -> str:
-    """Returns a value in the first form that its type allows, or else unchanged."""
-    for form in _forms(text, parse):
+    async def fitted(self, slot: Slot, path: str, value: PropertyValue, text: str) -> PropertyValue:
+        """Returns a value that was read from a text in its model's form, or raises as `fit`."""
         with suppress_codes(Code.MODEL_VIOLATION):
-            if value_type := type_of():
-                value_type.conform(parse(form))
-            return form
-    return text
+            if (model := await self.hinted()) and (value_type := model.type_of(slot, path)):
+                value_type.conform(value)
+            return value
+        with suppress_codes(Code.MODEL_VIOLATION, Code.TWIN_NOT_FOUND):
+            if model := await self._trusted():
+                return model.fit(slot, path, value, text=text)
+        return value
 
+    async def value(self, slot: Slot, path: str, text: str) -> PropertyValue:
+        """Returns the value of a VALUE, and warns of the digits that it loses as a number."""
+        value = await self.fitted(slot, path, read_value(text), text)
+        for numeral in numerals_in(text, value):
+            warn(digit_warnings([numeral], _KEEP_DIGITS, is_quantity=bool(await self.hinted())))
+        return value
 
-def _forms(text: str, parse: _Parse) -> Iterator[str]:
-    """Yields a value as it was typed, as a text, and as a time in the form of RFC 3339."""
-    yield text
-    value = parse(text)
-    if isinstance(value, int | float):  # not null, which is an attempt to delete
-        yield json.dumps(text)
-    if isinstance(value, str) and (time := typed_times.rfc_3339(value)):
-        yield time
+    async def sample(self, series: str, text: str, *, as_text: bool) -> PropertyValue:
+        """Returns the value of a sample."""
+        value = read_sample(text, as_text=as_text)
+        return value if as_text else await self.fitted(Slot.SERIES, series, value, text)
+
+    async def assignments(self, slot: Slot, texts: Iterable[str], prefix: str = "") -> Values:
+        """Returns the values of PATH=VALUE arguments, whose syntax was checked."""
+        parts = (each.partition("=") for each in texts)
+        return {path: await self.value(slot, prefix + path, text) for path, _, text in parts}
+
+    async def properties(self, typed: Mapping[str, Any]) -> tuple[Values, Values]:
+        """Returns the reported and the desired values among a command's arguments."""
+        reported = await self.assignments(Slot.REPORTED, typed["values"])
+        return reported, await self.assignments(Slot.DESIRED, typed["desired"])

@@ -1,20 +1,18 @@
 """Chooses how a file of samples is read, by the twin's model or by what its series holds."""
 
-import re
-from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any
 
-from twinledger.cli.shell.arguments import value_of
 from twinledger.cli.shell.sample_files import SampleFile, SampleSource
-from twinledger.cli.twins.model_values import fitted_to_model
 from twinledger.client import Ledger, PropertyValue, Samples
-from twinledger.client.wire import from_message
+from twinledger.client.connection.warning import warn
+from twinledger.client.ledger import planner_of
 from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS
-from twinledger.inputs.fitting import enum_values
+from twinledger.inputs.findings import Finding
+from twinledger.inputs.fitting import ResolvedModel, Slot
+from twinledger.inputs.units import unit_note
+from twinledger.inputs.values import read_value
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.twins.models.describing import Part, part_at, parts_by_path
-from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.ledger.escapes import path_name
 
 
 def check_readable(source: SampleSource) -> None:
@@ -28,49 +26,54 @@ def check_readable(source: SampleSource) -> None:
             raise error from None
 
 
-async def fitted_file(ledger: Ledger, typed: Mapping[str, Any], source: SampleSource) -> SampleFile:
-    """Returns the samples of a file as the series in a command's arguments takes them."""
-    twin = None
+async def fitted_file(
+    ledger: Ledger, twin_id: str, series: str, source: SampleSource
+) -> SampleFile:
+    """Returns the samples of a file as a series takes them.
+
+    This is not left to the plan, or a repeated import would not know its samples again.
+    """
+    models, twin = planner_of(ledger).models, None
     with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):  # the import explains these
-        twin = await ledger.twins.get(typed["twin_id"])
+        twin = await ledger.twins.get(twin_id)
     if twin is None:
-        return source.usual()
-    name = typed["name"]
-    if not twin.model.startswith(CHECKED_PREFIX):
-        return _continuing(source, next((it.value for it in twin.series if it.name == name), None))
-    parts = parts_by_path(twin.model, await ledger.models.resolve(twin.model))
-    if kind := _word_kind(parts, name):
+        if (file := source.usual()).units:
+            text = f"The unit in {file.name} is not converted, because {twin_id} cannot be read."
+            warn([Finding("UNIT_UNCHECKED", text, twin=twin_id, path=series)])
+        return file
+    if model := await models.get(twin.model):
+        file = _modelled(source, model, series)
+    else:
+        file = _continuing(
+            source, next((it.value for it in twin.series if it.name == series), None)
+        )
+    model_unit = model.unit_of(Slot.SERIES, series) if model else ""
+    notes = (unit_note(each, model_unit) for each in dict.fromkeys(file.units.values()))
+    return replace(file, notes=[*file.notes, *(f"{path_name(series)} {it}" for it in notes if it)])
+
+
+def _modelled(source: SampleSource, model: ResolvedModel, series: str) -> SampleFile:
+    if model.word_kind(Slot.SERIES, series):
         file = replace(source, as_text=True).usual()
-        texts = file.texts if source.as_text else map(_unquoted, file.texts)
-        file = replace(file, values=[_int_or_name(it) if kind is int else it for it in texts])
+        texts = file.texts if source.as_text else [*map(_unquoted, file.texts)]
+        values: list[PropertyValue] = [*texts]
     else:
         file = source.usual()
-        first = {**typed, "sample": next(iter(file.numerals), None)}
-        if file.numerals and await fitted_to_model(ledger, first) != first:
-            file = file.as_texts()
-    # Not left to the SDK, or a repeated import would not know its samples again.
-    return replace(file, values=[enum_values(each, parts, name) for each in file.values])
-
-
-def _word_kind(parts: Mapping[str, Part], name: str) -> type | None:
-    """Returns str or int for the values of a series of strings or of an enum; None for others."""
-    part, keys = part_at(parts, name)
-    if part is None or part.kind != "telemetry":
-        return None
-    schema = part.quantity_at(keys).schema
-    if not schema.HasField("complex"):
-        return str if schema.standard == "string" else None
-    values = part.model.schemas[schema.complex].enum.values
-    return type(from_message(values[0].value)) if values else None
-
-
-def _int_or_name(text: str) -> PropertyValue:
-    return int(text) if re.fullmatch(r"[+-]?[0-9]{1,10}", text) else text
+        texts, values = [""] * len(file.texts) if source.as_text else file.texts, file.values[:]
+    for index, (line, text) in enumerate(zip(file.lines, texts, strict=True)):
+        unit = file.units.get(line, "")
+        try:
+            values[index] = model.fit(Slot.SERIES, series, values[index], unit=unit, text=text)
+        except LedgerError as error:
+            # A mere misfit is left to the plan: an earlier model may have taken it already.
+            if unit or error.code is not Code.MODEL_VIOLATION:
+                raise LedgerError(error.code, f"{file.name}, line {line}: {error.detail}") from None
+    return replace(file, values=values)
 
 
 def _unquoted(text: str) -> str:
     """Removes JSON's quotes, in which `twin samples` prints texts."""
-    return str(value_of(text)) if text.startswith('"') else text
+    return str(read_value(text)) if text.startswith('"') else text
 
 
 def _continuing(source: SampleSource, last: PropertyValue) -> SampleFile:

@@ -2,12 +2,11 @@
 
 import time
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import click
 
@@ -18,7 +17,6 @@ from twinledger.cli.shell.connection import Connection, connection_options, writ
 from twinledger.cli.shell.consent import consent_options
 from twinledger.cli.shell.dry_runs import dry_run_option, print_simulation
 from twinledger.cli.shell.examples import exampled_command
-from twinledger.cli.shell.numerals import digit_warnings, loses_digits
 from twinledger.cli.shell.output import (
     print_answer,
     print_json,
@@ -30,15 +28,13 @@ from twinledger.cli.shell.output import (
 from twinledger.cli.shell.sample_files import (
     SampleFile,
     SampleSource,
-    numerals_in,
     read_source,
     sample_lines,
-    sample_value,
 )
 from twinledger.cli.shell.table_options import series_options
 from twinledger.cli.twins.corrections import correct_series, print_corrected
 from twinledger.cli.twins.file_comparison import compared, conflict_error, recorded_before
-from twinledger.cli.twins.model_values import as_meant, registered_model
+from twinledger.cli.twins.model_values import Fitter
 from twinledger.cli.twins.sample_types import check_readable, fitted_file, with_recorded_words
 from twinledger.cli.twins.totals import explain_emptiness
 from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
@@ -63,6 +59,8 @@ from twinledger.client.reading.twin_rules import in_order_for_rules
 from twinledger.client.records.receipts import possible_notices, without_notices
 from twinledger.client.samples import check_not_ahead
 from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.inputs.digits import digit_warnings, loses_digits, numerals_in
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import escape_path, path_name, twin_name
 from twinledger.ledger.json_form import to_json
@@ -168,16 +166,16 @@ def record(
     if source:
         check_readable(source)
     sending = _Sending(force, on_conflict, one_by_one, dry_run, reason if correct else "")
-    typed = {"twin_id": twin_id, "name": series, "sample": value}
     warnings: list[str] = []
 
-    async def send(ledger: Ledger, meant: Mapping[str, Any]) -> _Recorded:
+    async def send(ledger: Ledger) -> _Recorded:
+        fitter = Fitter(ledger, twin_id)
         if source:
-            fitted = await fitted_file(ledger, typed, source)
-            warnings[:] = await _digit_warnings(ledger, typed, fitted.texts, fitted.values)
+            fitted = await fitted_file(ledger, twin_id, series, source)
+            warnings[:] = await _digit_warnings(fitter, fitted.texts, fitted.values)
             return await _import(ledger, twin_id, series, source, fitted, sending)
-        sample = sample_value(meant["sample"], as_text=text and meant == typed)
-        warnings[:] = await _digit_warnings(ledger, typed, [meant["sample"]], [sample])
+        sample = await fitter.sample(series, value or "", as_text=text)
+        warnings[:] = await _digit_warnings(fitter, [value or ""], [sample])
         samples = Samples([time.time_ns() // 1000], [sample])
         operation = operations.record(twin_id, {series: samples})
         if dry_run:
@@ -186,7 +184,7 @@ def record(
 
     try:
         with spinner(f"Recording {source.name}") if source else nullcontext():
-            result = connection.run(lambda ledger: as_meant(ledger, typed, partial(send, ledger)))
+            result = connection.run(send)
     except KeyboardInterrupt:
         if source and not dry_run:
             click.echo(_RESUME, err=True)
@@ -202,10 +200,10 @@ def _check_correct(correct: bool, reason: str, *, compares: bool) -> None:
 
 
 async def _digit_warnings(
-    ledger: Ledger, typed: Mapping[str, Any], texts: Sequence[str], values: Sequence[PropertyValue]
-) -> list[str]:
+    fitter: Fitter, texts: Sequence[str], values: Sequence[PropertyValue]
+) -> list[Finding]:
     numerals = [it for each in map(numerals_in, texts, values) for it in each if loses_digits(it)]
-    is_quantity = bool(numerals and await registered_model(ledger, typed))
+    is_quantity = bool(numerals and await fitter.hinted())
     return digit_warnings(numerals, "Codes stay texts with --text.", is_quantity=is_quantity)
 
 

@@ -31,10 +31,8 @@ from twinledger.cli.shell.output import print_warnings, wants_json
 from twinledger.cli.shell.rendering import fleet_notes, read_warnings
 from twinledger.cli.shell.sending import Sending
 from twinledger.cli.twins.model_values import (
-    as_meant,
-    fitted_to_model,
-    relationship_properties,
-    warn_of_digits,
+    Fitter,
+    Values,
 )
 from twinledger.client import (
     Ledger,
@@ -45,20 +43,19 @@ from twinledger.client import (
     TransactionReceipt,
     operations,
 )
-from twinledger.client.ledger import writer_of
+from twinledger.client.ledger import planner_of, writer_of
 from twinledger.client.sending.consent import consenting
+from twinledger.inputs.fitting import Slot
+from twinledger.inputs.values import read_sample
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.escapes import escape_path, escape_twin_id, twin_name
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.names import Section, member_of
-from twinledger.twins.models.records import CHECKED_PREFIX
 
 if TYPE_CHECKING:
-    from twinledger.cli.shell import sample_files
     from twinledger.cli.twins import public_page
     from twinledger.client import migrating
 else:
-    sample_files = deferred("twinledger.cli.shell.sample_files")
     public_page = deferred("twinledger.cli.twins.public_page")
     migrating = deferred("twinledger.client.migrating")
 
@@ -103,11 +100,8 @@ def submits(build: Callable[..., Operation]) -> Callable[..., Any]:
         warnings = read_warnings([operation])
 
         async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
-            async def attempt(meant: Operation) -> TransactionReceipt | Simulation:
-                return await submit_or_simulate(ledger, [meant], dry_run=dry_run)
-
             warnings.extend(await _unknown_member_warnings(ledger, operation))
-            return await as_meant(ledger, arguments, lambda meant: attempt(build(**meant)))
+            return await submit_or_simulate(ledger, [operation], dry_run=dry_run)
 
         notes = fleet_notes(operation)  # a dry run prints warnings only
         warnings += notes if dry_run else []
@@ -120,11 +114,7 @@ def value_argument(name: str, default: str | None = None) -> Callable[[Command],
     """Adds a last argument VALUE. Its command needs NEGATIVE_VALUES, or -4.5 would be an option."""
 
     def check(ctx: click.Context, _parameter: click.Parameter, text: str | None) -> str | None:
-        if (
-            text is not None
-            and text.startswith("-")
-            and isinstance(sample_files.sample_value(text), str)
-        ):
+        if text is not None and text.startswith("-") and isinstance(read_sample(text), str):
             options = [option for each in ctx.command.params for option in each.opts]
             raise click.NoSuchOption(text, possibilities=get_close_matches(text, options, n=1))
         return text
@@ -185,14 +175,11 @@ def create(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
         raise click.UsageError("--for makes values private, not the twin; name at least one")
     if typed["copies"] and not typed["readers"]:
         raise click.UsageError(_COPIES_ALONE)
-    _creation(typed)  # finds mistakes before any node is asked
+    _creation(typed, *_unfitted(typed))  # finds mistakes before any node is asked
 
     async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
-        return await as_meant(
-            ledger,
-            typed,
-            lambda meant: submit_or_simulate(ledger, [_creation(meant)], dry_run=dry_run),
-        )
+        values = await Fitter(ledger, typed["twin_id"], typed["model"]).properties(typed)
+        return await submit_or_simulate(ledger, [_creation(typed, *values)], dry_run=dry_run)
 
     if typed["readers"]:
         connection.run(lambda ledger: _create_private(ledger, typed, dry_run))
@@ -202,12 +189,16 @@ def create(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
         print_result(connection.run(send), [], notes=notes)
 
 
-def _creation(typed: Mapping[str, Any]) -> Operation:
+def _unfitted(typed: Mapping[str, Any]) -> tuple[Values, Values]:
+    return assignments(typed["values"]), assignments(typed["desired"])
+
+
+def _creation(typed: Mapping[str, Any], reported: Values, desired: Values) -> Operation:
     return operations.create_twin(
         typed["twin_id"],
         model=typed["model"],
-        set=assignments(typed["values"]),
-        desired=assignments(typed["desired"]),
+        set=reported,
+        desired=desired,
         observed_at=typed["observed_at"],
     )
 
@@ -215,20 +206,22 @@ def _creation(typed: Mapping[str, Any]) -> Operation:
 async def _create_private(ledger: Ledger, typed: Mapping[str, Any], dry_run: bool) -> None:
     """Creates an empty twin and then puts its values, since content is staged for a twin."""
     refuse_to_ask("it would hold a private value")
-    twin_id, empty = typed["twin_id"], _creation({**typed, **dict.fromkeys(_VALUED, ())})
-    await warn_of_digits(ledger, typed)
-    if typed["model"].startswith(CHECKED_PREFIX):
-        typed = await fitted_to_model(ledger, typed, strict=True)
+    twin_id, empty = typed["twin_id"], _creation(typed, {}, {})
+    values = await Fitter(ledger, twin_id, typed["model"]).properties(typed)
     # A mistake should leave no empty twin behind.
+    if model := await planner_of(ledger).models.get(typed["model"]):
+        for slot, by_path in zip((Slot.REPORTED, Slot.DESIRED), values, strict=True):
+            for path, value in by_path.items():
+                model.fit(slot, path, value)
     alone = Sending.alone(ledger)  # a new twin has no sign-off
     await alone.simulate(empty)
-    puts = await _stage(alone, typed, dry_run=True)
+    puts = await _stage(alone, typed, *values, dry_run=True)
     result: TransactionReceipt | Simulation = await alone.simulate(empty, *puts)
     warnings = []
     if not dry_run:
         await ledger.submit(empty)
         try:
-            puts = await _stage(ledger, typed, dry_run=False)
+            puts = await _stage(ledger, typed, *values, dry_run=False)
             result = await ledger.submit(*puts)
         except LedgerError:
             if not wants_json():
@@ -290,7 +283,7 @@ def set_properties(*, dry_run: bool, connection: Connection, **typed: Any) -> No
         raise click.UsageError("pass either --for or --public")
     if typed["unless_late"] and typed["observed_at"] is None:
         raise click.UsageError("--unless-late needs --observed-at")
-    _update(typed)  # finds mistakes before any node is asked
+    _update(typed, *_unfitted(typed))  # finds mistakes before any node is asked
     twin_id = typed["twin_id"]
 
     async def send(ledger: Ledger) -> None:
@@ -304,11 +297,8 @@ def set_properties(*, dry_run: bool, connection: Connection, **typed: Any) -> No
         elif typed["copies"]:
             raise click.UsageError(_COPIES_ALONE)
         else:
-            result = await as_meant(
-                ledger,
-                typed,
-                lambda meant: submit_or_simulate(ledger, [_update(meant)], dry_run=dry_run),
-            )
+            update = _update(typed, *await Fitter(ledger, twin_id).properties(typed))
+            result = await submit_or_simulate(ledger, [update], dry_run=dry_run)
         warnings = await put_warnings(ledger, twin_id, puts, typed["readers"])
         print_result(result, warnings, notes=reader_lines(puts))
 
@@ -316,13 +306,13 @@ def set_properties(*, dry_run: bool, connection: Connection, **typed: Any) -> No
         connection.run(send)
 
 
-def _update(typed: Mapping[str, Any]) -> Operation:
+def _update(typed: Mapping[str, Any], reported: Values, desired: Values) -> Operation:
     return operations.update_twin(
         typed["twin_id"],
-        set=assignments(typed["values"]),
+        set=reported,
         delete=typed["delete"],
         increment=amounts(typed["increment"]),
-        desired=assignments(typed["desired"]),
+        desired=desired,
         expected_version=typed["expected_version"],
         observed_at=typed["observed_at"],
         unless_late=typed["unless_late"],
@@ -341,22 +331,27 @@ async def _staged(
     }
     public = {name: [text for text in typed[name] if text not in private[name]] for name in _VALUED}
     is_mixed = any([*public.values(), typed["delete"], typed["increment"]])
-    await warn_of_digits(ledger, typed)
-    # The ledger cannot check a private value, so a mistake must be caught here.
-    hidden = await fitted_to_model(ledger, {**typed, **private}, strict=True)
-    plain = [_update(await fitted_to_model(ledger, {**typed, **public}))] if is_mixed else []
+    fitter = Fitter(ledger, typed["twin_id"])
+    hidden = await fitter.properties(private)
+    plain = [_update(typed, *await fitter.properties(public))] if is_mixed else []
     version = None if is_mixed else typed["expected_version"]
-    return plain, await _stage(ledger, hidden, version, dry_run=dry_run)
+    return plain, await _stage(ledger, typed, *hidden, version, dry_run=dry_run)
 
 
 async def _stage(
-    ledger: Ledger, typed: Mapping[str, Any], expected_version: int | None = None, *, dry_run: bool
+    ledger: Ledger,
+    typed: Mapping[str, Any],
+    reported: Values,
+    desired: Values,
+    expected_version: int | None = None,
+    *,
+    dry_run: bool,
 ) -> list[Operation]:
     refuse_to_ask("it would hold a private value or a file")
     return await ledger.content.stage(
         typed["twin_id"],
-        assignments(typed["values"]),
-        desired=assignments(typed["desired"]),
+        reported,
+        desired=desired,
         readers=typed["readers"],
         copies=typed["copies"] or 0,
         expected_version=expected_version,
@@ -390,7 +385,8 @@ def relate(*, replace: bool, dry_run: bool, connection: Connection, **typed: Any
     plain = operations.relate(*ends, properties=assignments(typed["values"])).relate
 
     async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
-        values = await relationship_properties(ledger, plain.source_id, plain.name, typed["values"])
+        fitter = Fitter(ledger, plain.source_id)
+        values = await fitter.assignments(Slot.RELATIONSHIP, typed["values"], f"{plain.name}/")
         added = operations.relate(
             *ends, expected_version=None if replace else version, properties=values
         )
@@ -446,17 +442,17 @@ def migrate(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
     async def send(ledger: Ledger) -> TransactionReceipt | Simulation:
         if any(typed[name] for name in _VALUED) and not typed["public"]:
             require_public(typed, await ledger.content.private_paths(typed["twin_id"]), *_VALUED)
-        await warn_of_digits(ledger, typed)
-        meant = await fitted_to_model(ledger, typed)
+        _unfitted(typed)  # checks their syntax
+        reported, desired = await Fitter(ledger, typed["twin_id"], typed["model"]).properties(typed)
         await public_page.warn_if_page_ends(
             ledger, connection.target, typed["twin_id"], model=typed["model"]
         )
         update = operations.update_twin(
             typed["twin_id"],
             [operations.delete_property(path, Section.DESIRED) for path in typed["delete_desired"]],
-            set=assignments(meant["values"]),
+            set=reported,
             delete=typed["delete"],
-            desired=assignments(meant["desired"]),
+            desired=desired,
         )
         writer = writer_of(ledger)
         migration = migrating.Migration.of(writer, update, typed["model"], typed["unrelate"], None)

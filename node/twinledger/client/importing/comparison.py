@@ -13,6 +13,7 @@ from twinledger.client.operations import Operation
 from twinledger.client.records.twins import TwinSummary
 from twinledger.client.sending.packing import Cost
 from twinledger.exchange.records import Position, Refusal, RelationshipEntry, TwinEntry, Units
+from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.positions import check_positions
 from twinledger.inputs.units import converted, unit_note
@@ -102,7 +103,7 @@ class Comparison:
         self.denial = ""
         self.losses: Counter[str] = staging.losses.copy()
         self.notes: list[str] = []
-        self.warnings: list[str] = []
+        self.warnings: list[Finding] = []
         self.refusals: Problems = Problems(staging.refusals.grouped())
         self.conflicts: Problems = Problems()
         self._listed_conflicts = 0

@@ -19,6 +19,7 @@ from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.consortium.operations.kind import read_reason
+from twinledger.inputs.findings import findings
 from twinledger.ledger.errors import Code, LedgerError
 
 
@@ -129,11 +130,13 @@ class Imports:
         """Calls `plan` and `run`. Whatever the plan leaves out or warns of is a `LedgerWarning`."""
         plan = await self.plan(*sources, timeout_seconds=timeout_seconds, **options)
         plan.check()
-        warn(f"Not imported: {what} ({count:,})." for what, count in plan.losses.items())
-        warn(f"Refused: {each}" for each in plan.refusals)
-        warn(f"Conflict: {each}" for each in plan.conflicts)
+        losses = (f"Not imported: {what} ({count:,})." for what, count in plan.losses.items())
+        warn(findings("NOT_IMPORTED", losses))
+        warn(findings(Code.IMPORT_REFUSED, (f"Refused: {each}" for each in plan.refusals)))
+        warn(findings(Code.IMPORT_CONFLICT, (f"Conflict: {each}" for each in plan.conflicts)))
         warn(plan.warnings)
         progress = options.get("progress")
         result = await self.run(plan, progress=progress, timeout_seconds=timeout_seconds)
-        warn((f"Rejected: {each}" for each in result.rejections), may_raise=False)
+        rejections = (f"Rejected: {each}" for each in result.rejections)
+        warn(findings(Code.IMPORT_REFUSED, rejections), may_raise=False)
         return result

@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.client.plans.rehearsing.tally import refusal
 from twinledger.client.records.rules import RuleFirings
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
@@ -132,7 +133,7 @@ class ImportPlan:
     conflicts: tuple[ImportProblem, ...]
     refusals: tuple[ImportProblem, ...]
     losses: Mapping[str, int]
-    warnings: tuple[str, ...]
+    warnings: tuple[Finding, ...]
     on_conflict: OnConflict
     skip_refused: bool
     _work: Any = field(default=None, repr=False, compare=False)

@@ -44,6 +44,7 @@ from twinledger.client.sending.packing import Cost
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.namespaces import require_namespaces
 from twinledger.exchange.records import Position, TwinEntry
+from twinledger.inputs.findings import Finding
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import escape_twin_id, twin_name
@@ -139,7 +140,7 @@ class Planner:
 
     async def plan(self, mark: str, progress: ProgressCallback | None) -> ImportPlan:
         """Returns the plan. What the SDK would warn of becomes a part of it."""
-        warnings: list[str] = []
+        warnings: list[Finding] = []
         with redirected(warnings.append):
             # The comparison must see the writes that other nodes have acknowledged.
             height = await self._session.linearize(self._seconds)

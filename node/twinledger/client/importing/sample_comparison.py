@@ -133,7 +133,7 @@ class SampleComparison:
                 return Finding(error.code, f"{error.detail}; {advice}", Weight.STOP)
         twin = whole(comparison.existing.get(twin_id))
         if twin and not comparison.is_public and has_private_name(twin, series.path):
-            return _PRIVATE
+            return Finding(Code.PROPERTY_IS_PRIVATE, _PRIVATE, Weight.STOP)
         known = [each.name for each in twin.series] if twin else []
         if series.path not in known:
             self._new_series[twin_id] += 1

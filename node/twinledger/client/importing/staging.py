@@ -172,7 +172,7 @@ class Staging:
             self.twins.setdefault(twin_id, []).append(entry)
 
     def _by_path(self, values: Mapping[str, Any]) -> dict[str, Any]:
-        by_path = {self._path(name): value for name, value in values.items()}
+        by_path: dict[str, Any] = {self._path(name): value for name, value in values.items()}
         if len(by_path) < len(values):
             raise LedgerError(Code.BAD_PATH, "two properties have the same name")
         return by_path

@@ -13,8 +13,9 @@ from twinledger.client.records.twins import Twin
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.wire import to_message
 from twinledger.exchange.records import Position, TwinEntry
+from twinledger.inputs.findings import Finding, Weight
 from twinledger.inputs.fitting import Slot
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import path_name, segment_name, twin_name
 from twinledger.ledger.names import Section
 from twinledger.twins.models.records import CHECKED_PREFIX
@@ -269,7 +270,10 @@ def _refuse_private(twin: Twin, key: _Key, *, is_public: bool) -> None:
             cause = "the property is private in the ledger, and an import would make it public"
             if each.erased:
                 cause = "the property was private; --public shows it to every member for ever"
-            raise _RefusedError(f"{cause}; --ignore leaves out a column", path_name(key[1]))
+            cause += "; --ignore leaves out a column"
+            raise _RefusedError(
+                Finding(Code.PROPERTY_IS_PRIVATE, cause, Weight.STOP), path_name(key[1])
+            )
 
 
 def _value_at(stored: _Values, key: _Key) -> Any:

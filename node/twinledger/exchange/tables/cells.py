@@ -7,7 +7,7 @@ from contextlib import suppress
 from enum import Enum, auto
 from typing import Any, Final
 
-from twinledger.inputs.numbers import numeral_of
+from twinledger.inputs.numerals import numeral_of
 from twinledger.inputs.times import parse_time
 from twinledger.inputs.values import BOOLEANS, is_json, json_value
 from twinledger.ledger import json_form

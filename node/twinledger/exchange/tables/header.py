@@ -10,7 +10,7 @@ from twinledger.exchange.tables.cells import name_in, written
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Block, Row, Table, folded, listed
 from twinledger.inputs.dates import looks_like_time
-from twinledger.inputs.numbers import numeral_of
+from twinledger.inputs.numerals import numeral_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 

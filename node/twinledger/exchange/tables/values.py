@@ -23,7 +23,7 @@ from twinledger.exchange.tables.cells import (
 )
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Doubts, Table, listed, quoted
-from twinledger.inputs.numbers import Numeral, numeral_of
+from twinledger.inputs.numerals import Numeral, numeral_of
 from twinledger.inputs.units import SAME, conversion, read_unit
 from twinledger.inputs.values import BOOLEANS, json_value
 from twinledger.ledger.canonical import INT_MAX, INT_MIN

@@ -14,6 +14,7 @@ from twinledger.client.wire import stated_microseconds
 from twinledger.inputs.times import REST_WRITE, read_time
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import INT_MAX, CanonicalValue, Timestamp
+from twinledger.ledger.errors import Code
 from twinledger.ledger.json_form import join, refuse, value_from_json
 from twinledger.ledger.untrusted import excerpt
 from twinledger.portal.api.schemas import DEFINITIONS, Schema, schema_of
@@ -209,6 +210,8 @@ def time_us_of(name: str, text: str | None, time_us: int | None = None) -> int |
         if (time_us := read_time(text, REST_WRITE, time_ns() // 1000)) is None:
             example = "2027-03-01T08:00Z, with its zone; in a URL write + as %2B"
             refuse(name, f"{excerpt(text)} is not a time like {example}")
+    if name == "time" and time_us is not None and time_us < 0:
+        refuse(name, "a sample cannot be older than 1970", Code.BAD_SAMPLE_TIME)
     return None if time_us is None else stated_microseconds(_read(int, time_us, name))
 
 

@@ -10,7 +10,8 @@ from enum import Enum
 from typing import Final, NamedTuple, TypeAlias
 
 from twinledger.inputs.fitting import NUMERIC, standard_form
-from twinledger.inputs.numbers import DOUBLES, numeral_of, read_number
+from twinledger.inputs.numbers import DOUBLES, read_number
+from twinledger.inputs.numerals import numeral_of
 from twinledger.inputs.times import iso_time
 from twinledger.inputs.units import converted
 from twinledger.inputs.values import json_value

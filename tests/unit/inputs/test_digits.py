@@ -1,6 +1,6 @@
 """Which typed numbers lose digits."""
 
-from twinledger.cli.shell.numerals import doubtful_numerals, loses_digits
+from twinledger.inputs.digits import doubtful_numerals, loses_digits
 
 
 def test_codes_padding_and_excess_precision_are_lost():

@@ -6,7 +6,8 @@ from collections.abc import Iterable
 from decimal import Decimal
 from typing import Final
 
-from twinledger.client.wire import fits_double
+from twinledger.inputs.findings import Finding
+from twinledger.inputs.numbers import LOGGER, read_number
 from twinledger.ledger.untrusted import shortened
 
 _CODE: Final = re.compile(r"0\d+(\.\d+)?|\d+[Ee]\d+", re.ASCII)
@@ -27,6 +28,13 @@ def doubtful_numerals(text: str) -> list[str]:
     return [each for each in numerals if loses_digits(each)]
 
 
+def numerals_in(text: str, value: object) -> list[str]:
+    """Returns a text that was read as a number, or the doubtful numbers in its list or map."""
+    if isinstance(value, list | dict):
+        return doubtful_numerals(text)
+    return [text] if type(value) in (int, float) else []
+
+
 def loses_digits(numeral: str, *, is_quantity: bool = False) -> bool:
     """Returns whether a number differs from what was written. Zeros that pad a quantity do not."""
     if _CODE.fullmatch(numeral) or (not is_quantity and _PADDED.fullmatch(numeral)):
@@ -34,10 +42,19 @@ def loses_digits(numeral: str, *, is_quantity: bool = False) -> bool:
     return bool(_LONG.fullmatch(numeral)) and not fits_double(Decimal(numeral))
 
 
-def digit_warnings(numerals: Iterable[str], advice: str, *, is_quantity: bool = False) -> list[str]:
+def digit_warnings(
+    numerals: Iterable[str], advice: str, *, is_quantity: bool = False
+) -> list[Finding]:
     """Returns a warning for the first numeral that loses digits, if there is one."""
     for each in numerals:
         if loses_digits(each, is_quantity=is_quantity):
-            number = int(each) if each.isdecimal() else float(each)
-            return [f"{shortened(each, 60, '...')!r} was read as the number {number!r}. {advice}"]
+            number = read_number(each, LOGGER)
+            text = f"{shortened(each, 60, '...')!r} was read as the number {number!r}. {advice}"
+            return [Finding("DIGITS_LOST", text)]
     return []
+
+
+def fits_double(number: Decimal) -> bool:
+    """Returns whether a double, printed shortest or with as many digits, gives a number back."""
+    double, digits = float(number), len(number.as_tuple().digits)
+    return number in (Decimal(repr(double)), Decimal(f"{double:.{digits}g}"))
