@@ -12,21 +12,29 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import lru_cache, partial
-from itertools import islice
-from typing import Any, Final, NamedTuple, Protocol, TypeVar
+from typing import Any, Final, Protocol, TypeVar
 
-from twinledger.client import Expired, Ledger, Rejected, Samples
-from twinledger.client.connection.warning import redirected, warn
-from twinledger.client.delivery import recording
-from twinledger.client.delivery.dividing import Divider, Part, Series, is_violation
-from twinledger.client.delivery.recording import PER_BLOCK
-from twinledger.client.ledger import session_of, writer_of
-from twinledger.client.operations import Operation
+from twinledger.client import Expired, Ledger, Rejected, SignedTransaction
+from twinledger.client.connection.warning import redirected
+from twinledger.client.delivery.courier import Courier
+from twinledger.client.delivery.dividing import is_violation
+from twinledger.client.delivery.journal import Ending, commit, conclude
+from twinledger.client.delivery.loads import (
+    PER_BLOCK,
+    Batch,
+    Change,
+    Load,
+    Run,
+    packed,
+    stretches,
+    times_of,
+)
+from twinledger.client.ledger import writer_of
+from twinledger.client.plans.plan import Plan
 from twinledger.client.plans.times import SERIES
-from twinledger.client.samples import check_not_ahead
+from twinledger.client.samples import check_not_ahead, checked_samples
 from twinledger.client.sending.packing import Cost, Room
-from twinledger.connectors.lateness import in_order_of_time, keeps_newer, late_rows
-from twinledger.connectors.outcomes import settle
+from twinledger.connectors.history import settled_height
 from twinledger.connectors.problems import Problems
 from twinledger.connectors.readings import Kind, Row
 from twinledger.connectors.screening import Screening
@@ -59,28 +67,27 @@ class OnDisk(Protocol):
         """Returns the method's result."""
 
 
-class _Load(NamedTuple):
-    """The content of one transaction."""
-
-    rows: list[Row]
-    operations: list[Operation]
-
-
-class Delivery:
+class Delivery(Courier):
     """Sends the rows of one store. It keeps nothing in memory that a crash may not lose."""
 
+    _ledger: Ledger
+    """The connection of this round."""
+
     def __init__(self, store: Store, on_disk: OnDisk, problems: Problems, one_by_one: bool) -> None:
+        super().__init__(None)
         self._store = store
         self._on_disk = on_disk
         self._problems = problems
         self._one_by_one = one_by_one
-        self._turns, self._divider = Turns(one_by_one), Divider()
+        self._turns = Turns(one_by_one)
         self._units, self._screening = ModelUnits(), Screening()
         self._log_once = lru_cache(_LOGGED_MAX)(partial(_logger.warning, "%s"))
-        self._unless_late = False
-        """Whether this round asks the ledger to keep newer values."""
+        self._is_searching = False
+        """Whether the rest of this group is simulated before it is sent."""
+        self._rows: Sequence[Row] = ()
+        """Those of the latest transaction."""
         self._height = 0
-        """A certified height. Whatever is signed now can only be in a later block."""
+        """A certified height. The stored transaction, and any after it, can only be above it."""
 
     def end_pauses(self) -> None:
         """Has the next round try the paused series too."""
@@ -92,13 +99,17 @@ class Delivery:
         Raises:
             LedgerError: the ledger or the disk takes nothing now. It is safe to call again.
         """
+        self._ledger, self._writer = ledger, writer_of(ledger)
         with redirected(self._log_once):  # as an error, a warning would stop the readings
             return await self._send_round(ledger)
 
     async def _send_round(self, ledger: Ledger) -> bool:
-        self._height = self._height or (await ledger.head()).header.height
         if pending := await self._on_disk(self._store.pending):
-            await self._settle(ledger, pending)
+            transaction, self._height, self._rows = pending
+            with suppress(Rejected, Expired):  # its rows are still queued
+                await self._settle(conclude(self, transaction, self._submit(transaction)))
+            self._height = 0  # the stored one may be so old that its blocks are pruned
+        self._height = self._height or (await ledger.head()).header.height
         if await self._on_disk(self._store.requeue):
             self._units.forget()
             self._problems.resolve(_REJECTED)
@@ -107,7 +118,8 @@ class Delivery:
         if rows:
             # Else a twin or a right from just before the reading would count as missing.
             await ledger.linearize()
-        self._unless_late = await keeps_newer(ledger, rows)
+        has_properties = any(row.kind == Kind.PROPERTY for row in rows)
+        unless_late = has_properties and (await ledger.consortium()).protocol_in_force > 1
         if absent := await self._screening.unlisted(ledger, self._turns.strays(rows)):
             await self._reject_unlisted(absent)
             ids = {row.id for row in absent}
@@ -115,7 +127,7 @@ class Delivery:
         self._divider.begin_flush()
         groups = self._turns.begin_round(rows)
         for group in groups:
-            await self._send(ledger, group)
+            await self._send_group(ledger, group, unless_late=unless_late)
             for subject in by_subject(group.rows).keys() - self._turns.rejected:
                 self._problems.resolve(subject, quiet_seconds=_QUIET_SECONDS)
         return is_backlog or sum(len(group.rows) for group in groups) < len(rows)
@@ -135,120 +147,101 @@ class Delivery:
         }
         return in_step(rows, await self._on_disk(self._store.following, last)), True
 
-    async def _send(self, ledger: Ledger, group: Group) -> None:
-        """Sends rows, and halves each rejected transaction until the cause is left alone."""
-        limits = session_of(ledger).limits
+    async def _send_group(self, ledger: Ledger, group: Group, *, unless_late: bool) -> None:
+        limits = self._writer.session.limits
         rows = await self._in_model_units(ledger, group.rows)
         rows = await self._without_invalid(rows, limits, ledger.now_us)
-        loads_of = partial(_loads, limits=limits, unless_late=self._unless_late)
-        loads = deque(loads_of(rows, one_by_one=self._one_by_one))
-        is_searching = group.is_doubtful
-        while loads:
-            load = loads.popleft()
-            if len(public := await self._screened(ledger, load.rows)) < len(load.rows):
-                loads.extendleft(reversed([*loads_of(public)]))
-                continue
-            if not (parts := _sliced(load.rows, self._divider.before(_times(load.rows)))):
-                is_searching |= any(row.kind == Kind.ANSWER for row in load.rows)
-                parts, is_rejected = await self._send_load(ledger, load, simulates=is_searching)
-                is_searching |= is_rejected
-            loads.extendleft(reversed([each for part in parts for each in loads_of(part)]))
+        self._is_searching = group.is_doubtful
+        await self._deliver(deque(_loads(rows, limits, self._one_by_one, unless_late=unless_late)))
 
-    async def _send_load(
-        self, ledger: Ledger, load: _Load, *, simulates: bool
-    ) -> tuple[list[list[Row]], bool]:
-        """Returns the parts that are still to be sent, and whether a search has begun."""
-        doubt = await self._simulate(ledger, load) if simulates else None
-        if doubt and doubt.code is Code.VALUE_IS_LATE:
-            doubt = None  # a late reading is discarded, so one node's word is not enough
-        # A twin that the identity may write but not read is absent in every simulation.
-        if doubt and doubt.code is not Code.TWIN_NOT_FOUND and (parts := self._parts(load, doubt)):
-            return parts, False
-        is_believed = doubt and self._screening.is_spent
-        rejection = doubt if is_believed else await self._commit(ledger, load, doubt)
-        if rejection is None:
-            self._divider.note_recorded({row.twin for row in load.rows})
-            return [], False
-        if rejection.code is Code.VALUE_IS_LATE:  # the next screening finds any others
-            await self._discard([load.rows.pop(rejection.receipt.failed_operation or 0)])
-            return [load.rows], False
-        if not (parts := self._parts(load, rejection)):
-            await self._reject(load.rows, rejection)
-        return parts, True
+    async def _screen(self, load: Load) -> Load:
+        """Sets aside values that may be private, and discards late ones.
 
-    def _parts(self, load: _Load, rejection: Rejected) -> list[list[Row]]:
-        """Divides a rejected load if a part of it may be sound. Each answer stands on its own."""
-        rows = load.rows
-        if times := _times(rows):
-            return _sliced(rows, self._divider.after(times, rejection))
-        is_apart = rows[0].kind == Kind.ANSWER or len(by_subject(rows)) > 1
-        is_apart |= rejection.code is Code.RULE_TOO_COSTLY
-        if len(rows) > 1 and (is_apart or self._divider.goes_on(rows[0].subject, rejection.code)):
-            return _halves(rows)
-        return []
+        The ledger would reject them too, but in a block, for every member to read.
+        """
+        if not load or isinstance(load[0], Batch):
+            return load
+        reasons, twins = await self._screening.perhaps_private(self._ledger, _rows(load))
+        rows = _rows(load := await self._without_late(load, twins))
+        for subject, own in by_subject(row for row in rows if row.subject in reasons).items():
+            await self._reject(own, reasons[subject])
+        self._is_searching |= any(row.kind == Kind.ANSWER for row in rows)
+        return [each for each, row in zip(load, rows, strict=True) if row.subject not in reasons]
 
-    async def _simulate(self, ledger: Ledger, load: _Load) -> Rejected | None:
+    async def _doubt(self, load: Load, plan: Plan) -> Rejected | None:
         """Returns the rejection that one node's simulation shows, unless it is known to be none."""
-        with suppress(LedgerError):  # this identity may not simulate it, so the ledger decides
-            try:
-                writer = writer_of(ledger)
-                await writer.simulate(await writer.planner.fit(load.operations, None), None)
-            except Rejected as error:
-                do_exist = all(row.subject in self._turns.recorded for row in load.rows)
-                return None if do_exist and error.code is Code.TWIN_NOT_FOUND else error
+        try:
+            if self._is_searching:
+                await self._writer.simulate(plan, None)
+        except Rejected as error:
+            do_exist = all(row.subject in self._turns.recorded for row in _rows(load))
+            is_wrong = do_exist and error.code is Code.TWIN_NOT_FOUND
+            # The screening has just found no value late, so only the ledger can say otherwise.
+            return None if is_wrong or error.code is Code.VALUE_IS_LATE else error
+        except LedgerError:  # this identity may not simulate it, so the ledger decides
+            pass
         return None
 
-    async def _commit(self, ledger: Ledger, load: _Load, doubt: Rejected | None) -> Rejected | None:
-        """Signs, stores and sends a transaction, and returns its rejection, if any."""
-
-        async def attempt(operations: Sequence[Operation]) -> None:
-            pending = Pending(ledger.sign(*operations), self._height, load.rows)
-            await self._on_disk(self._store.begin, pending)
-            if failure := await self._settle(ledger, pending):
-                raise failure  # if it has expired, the next round signs anew, before any later row
-
-        writer, rejection = writer_of(ledger), None
-        warn(await writer.planner.consequences(load.operations, None))
-        warnings = await writer.planner.time_checks.warnings(load.operations, None)
+    async def _send(self, load: Load, plan: Plan, doubt: Rejected | None) -> None:
+        """If the transaction expires, the next round signs anew, before any later row."""
+        plan.check()
+        if doubt and self._screening.is_spent:
+            raise doubt
+        self._rows = _rows(load)
+        warnings = await self._writer.planner.time_checks.warnings(plan.meant, None)
         try:
-            await writer.send(await writer.planner.fit(load.operations, None), attempt, None)
-        except Rejected as error:
-            rejection = error
-        else:
-            for subject, (row, *_) in by_subject(load.rows if warnings else ()).items():
-                section = SERIES if row.kind == Kind.SAMPLE else "reported/"
-                if text := warnings.get((row.twin, section + row.name)):
-                    self._problems.report(subject, LedgerError(Code.TIME_DOUBTFUL, text))
-        self._screening.note_outcome(is_rejected=rejection is not None, was_doubted=bool(doubt))
-        return rejection
+            await self._settle(commit(self._writer, plan, self, self._submit))
+        except Rejected as rejection:
+            self._is_searching |= rejection.code is not Code.VALUE_IS_LATE
+            self._screening.note_outcome(is_rejected=True, was_doubted=bool(doubt))
+            raise
+        self._screening.note_outcome(is_rejected=False, was_doubted=bool(doubt))
+        for subject, (row, *_) in by_subject(self._rows if warnings else ()).items():
+            section = SERIES if row.kind == Kind.SAMPLE else "reported/"
+            if text := warnings.get((row.twin, section + row.name)):
+                self._problems.report(subject, LedgerError(Code.TIME_DOUBTFUL, text))
 
-    async def _settle(self, ledger: Ledger, pending: Pending) -> Rejected | Expired | None:
-        """Stores the outcome of the pending transaction, and returns why it had no effect."""
-        failure = None
-        try:
-            self._height = await settle(ledger, pending)
-        except (Rejected, Expired) as error:
-            failure = error
+    async def begin(self, transaction: SignedTransaction) -> None:
+        """See `Journal`."""
+        await self._on_disk(self._store.begin, Pending(transaction, self._height, self._rows))
+
+    async def _submit(self, transaction: SignedTransaction) -> None:
+        pending = Pending(transaction, self._height, self._rows)
+        self._height = await settled_height(self._ledger, pending)
+
+    async def end(self, _transaction: SignedTransaction, ending: Ending) -> None:
+        """See `Journal`. After a mere refusal it stays, and the next round sends the same bytes."""
+        if ending is Ending.EFFECT:
+            await self._on_disk(self._store.finish, self._rows)
+            self._turns.note_recorded(self._rows)
+        elif ending is Ending.NO_EFFECT:
             await self._on_disk(self._store.abandon)
+        else:
+            return
+        self._problems.resolve(LEDGER)
+
+    async def _settle(self, sending: Awaitable[None]) -> None:
+        """Awaits a transaction, and sets its rows aside if its outcome can never be known."""
+        try:
+            await sending
         except LedgerError as error:
             if error.code is not Code.READING_UNCERTAIN:
                 raise
-            await self._reject(pending.rows, error)
-        else:
-            await self._on_disk(self._store.finish, pending.rows)
-            self._turns.note_recorded(pending.rows)
-        self._problems.resolve(LEDGER)
-        return failure
+            await self._reject(self._rows, error)
+            self._problems.resolve(LEDGER)
 
-    async def _reject(self, rows: Sequence[Row], error: LedgerError) -> None:
+    async def _give_up(self, load: Load, rejection: Rejected) -> None:
+        await self._reject(_rows(load), rejection, is_violation(times_of(load), rejection))
+
+    async def _reject(self, rows: Sequence[Row], error: LedgerError, by_rule: bool = False) -> None:
         await self._set_aside(rows, error)
-        is_by_rule = is_violation(_times(rows), error)
         for own in by_subject(rows).values():
-            self._turns.note_rejected(own[0], is_by_rule=is_by_rule)
+            self._turns.note_rejected(own[0], is_by_rule=by_rule)
 
-    async def _discard(self, late: Sequence[Row]) -> None:
-        await self._on_disk(self._store.discard, late)
-        for subject, own in by_subject(late).items():
+    async def _note_late(self, late: Sequence[tuple[Change, str]]) -> None:
+        rows = [change.source for change, _ in late]
+        await self._on_disk(self._store.discard, rows)
+        for subject, own in by_subject(rows).items():
             detail = f"the latest is of {Timestamp(own[-1].time_us).isoformat()}"
             self._problems.report(subject, LedgerError(Code.READING_LATE, detail), len(own))
 
@@ -308,23 +301,6 @@ class Delivery:
             await self._reject(of_subject, reason)
         return others
 
-    async def _screened(self, ledger: Ledger, rows: list[Row]) -> list[Row]:
-        """Sets aside values that may be private, discards late ones, and returns the other rows.
-
-        The ledger would reject them too, but in a block, for every member to read.
-        """
-        reasons, twins = await self._screening.perhaps_private(ledger, rows)
-        if self._unless_late and (late := late_rows(rows, twins)):
-            await self._discard(late)
-            ids = {row.id for row in late}
-            rows = [row for row in rows if row.id not in ids]
-        if not reasons:
-            return rows
-        for subject, of_subject in by_subject(rows).items():
-            if subject in reasons:
-                await self._reject(of_subject, reasons[subject])
-        return [row for row in rows if row.subject not in reasons]
-
 
 def _check(row: Row, limits: Limits, now_us: int, *, is_first: bool) -> None:
     """Raises what the ledger or the SDK's guards would, as far as that needs no state."""
@@ -336,55 +312,43 @@ def _check(row: Row, limits: Limits, now_us: int, *, is_first: bool) -> None:
         if Room.of(limits).share(Cost.of(row.operation(), limits)) > 1:
             raise LedgerError(Code.TOO_LARGE, f"a value of {len(row.value):,} bytes")
     elif is_first or isinstance(decode(row.value), list | dict):
-        recording.pack({row.twin: {row.name: _samples([row])}}, limits)
+        next(stretches([_run([row])], limits))
 
 
-def _by_series(rows: Iterable[Row]) -> dict[Series, list[Row]]:
-    groups = by_subject(row for row in rows if row.kind == Kind.SAMPLE).values()
-    return {(own[0].twin, own[0].name): own for own in groups}
+def _rows(load: Load) -> list[Row]:
+    return [row for it in load for row in (it.sources if isinstance(it, Batch) else [it.source])]
 
 
-def _times(rows: Iterable[Row]) -> dict[Series, list[int]]:
-    return {series: [row.time_us for row in own] for series, own in _by_series(rows).items()}
-
-
-def _sliced(rows: Sequence[Row], parts: Sequence[Part]) -> list[list[Row]]:
-    own = _by_series(rows) if parts else {}
-    return [[row for it, chosen in part.items() for row in own[it][chosen]] for part in parts]
-
-
-def _halves(rows: Sequence[Row]) -> list[list[Row]]:
-    """Divides the subjects, or else the rows of the only one."""
-    groups = [*by_subject(rows).values()]
-    if len(groups) == 1:
-        groups = [[row] for row in rows]
-    halves = groups[: len(groups) // 2], groups[len(groups) // 2 :]
-    return [in_order(row for each in half for row in each) for half in halves]
-
-
-def _samples(rows: Sequence[Row]) -> Samples:
-    samples = Samples()  # they were checked before they were stored
-    samples.times_us += [row.time_us for row in rows]
-    samples.values += [decode(row.value) for row in rows]
-    return samples
+def _run(rows: list[Row]) -> Run:
+    samples = checked_samples([row.time_us for row in rows], [decode(row.value) for row in rows])
+    return Run(rows[0].twin, rows[0].name, samples, rows)
 
 
 def _loads(
-    rows: Sequence[Row], limits: Limits, one_by_one: bool = False, *, unless_late: bool = False
-) -> Iterator[_Load]:
+    rows: Sequence[Row], limits: Limits, one_by_one: bool, *, unless_late: bool
+) -> Iterator[Load]:
     """Packs rows into transactions: first the samples, then properties and answers in order."""
     samples = [row for row in rows if row.kind == Kind.SAMPLE]
-    for run in _runs_without_repetition(samples) if one_by_one else [samples]:
-        yield from _sample_loads(run, limits)
-    rest = [row for row in rows if row.kind != Kind.SAMPLE]
-    rest = in_order_of_time(rest) if unless_late else rest
-    others = [(row, row.operation(unless_late=unless_late)) for row in rest]
-    items = ((str(row.id), Cost.of(each, limits), (row, each)) for row, each in others)
-    for packed in Room.of(limits, per_block=PER_BLOCK).pack(items):
-        yield _Load([row for row, _ in packed], [each for _, each in packed])
+    for each in _without_repetition(samples) if one_by_one else [samples]:
+        yield from packed(stretches(map(_run, by_subject(each).values()), limits), limits)
+    rest, items = [row for row in rows if row.kind != Kind.SAMPLE], []
+    for row in _in_order_of_time(rest) if unless_late else rest:
+        operation = row.operation(unless_late=unless_late)
+        subject = "" if row.kind == Kind.ANSWER else row.subject  # each answer stands on its own
+        items.append((str(row.id), Cost.of(operation, limits), Change([operation], row, subject)))
+    yield from Room.of(limits, per_block=PER_BLOCK).pack(items)
 
 
-def _runs_without_repetition(rows: Iterable[Row]) -> Iterator[list[Row]]:
+def _in_order_of_time(rows: Sequence[Row]) -> list[Row]:
+    """Sorts each twin's properties, so that none makes the next late. Answers keep their places."""
+    by_twin: dict[str, deque[Row]] = {}
+    for row in sorted(rows, key=lambda row: row.time_us):
+        if row.kind == Kind.PROPERTY:
+            by_twin.setdefault(row.twin, deque()).append(row)
+    return [by_twin[row.twin].popleft() if row.kind == Kind.PROPERTY else row for row in rows]
+
+
+def _without_repetition(rows: Iterable[Row]) -> Iterator[list[Row]]:
     """Cuts rows wherever a series would occur for the second time."""
     run: dict[str, Row] = {}
     for row in rows:
@@ -393,19 +357,3 @@ def _runs_without_repetition(rows: Iterable[Row]) -> Iterator[list[Row]]:
             run = {}
         run[row.subject] = row
     yield [*run.values()]
-
-
-def _sample_loads(rows: Sequence[Row], limits: Limits) -> Iterator[_Load]:
-    samples: dict[str, dict[str, Samples]] = {}
-    unpacked = {}
-    for of_series in by_subject(rows).values():
-        twin, name = of_series[0].twin, of_series[0].name
-        samples.setdefault(twin, {})[name] = _samples(of_series)
-        unpacked[twin, name] = iter(of_series)
-    for batches in recording.pack(samples, limits):
-        packed = [
-            row
-            for batch in batches
-            for row in islice(unpacked[batch.twin_id, batch.message.series], len(batch.samples))
-        ]
-        yield _Load(packed, recording.operations_of(batches))

@@ -23,7 +23,7 @@ from scripts.benchmark.parts import disk
 from scripts.benchmark.systems import ledger
 from twinledger.cli.shell.sample_files import read_samples
 from twinledger.client import Ledger, Operation, Samples, operations
-from twinledger.client.delivery.recording import operations_of, pack
+from twinledger.client.delivery.loads import operations_of, pack
 from twinledger.devnet.control import Devnet
 from twinledger.ledger.limits import DEFAULT_LIMITS
 

@@ -8,6 +8,7 @@ import pytest
 from tests.support.nodes.device_plant import START_US, rejected_since
 from tests.support.nodes.previewing import Site
 from twinledger.client import Code, SyncLedger
+from twinledger.client.delivery.courier import Courier
 from twinledger.client.importing.importer import Importer
 from twinledger.connectors import Kind, Reading, delivery
 from twinledger.devnet.upgrading import vote_for_newest
@@ -59,7 +60,8 @@ def test_an_outbox_begins_to_discard_late_readings_when_protocol_2_begins(
 def test_a_reading_that_only_the_ledger_finds_late_takes_no_other_with_it(
     site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):
-    monkeypatch.setattr(delivery, "late_rows", lambda *_: [])  # as if it were overtaken meanwhile
+    # As if it were overtaken after the screening.
+    monkeypatch.setattr(delivery.Delivery, "_screen", Courier._screen)
 
     async def run() -> None:
         async with site.connect() as ledger, site.outbox(tmp_path) as outbox:

@@ -49,7 +49,7 @@ def test_a_run_waits_for_a_transaction_that_a_crashed_one_left_in_flight(file, l
     async def crash_and_repeat():
         journal = Journal(layout.chain_id)
         async with journal.locked(print):
-            journal.add(late)
+            await journal.begin(late)
         async with connect(profile=layout.profile, identity=layout.identity()) as client:
             plan, is_waiting = await client.imports.plan(name, twin="haunted"), asyncio.Event()
             assert plan.new.samples == 2

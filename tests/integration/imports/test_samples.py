@@ -154,17 +154,17 @@ def test_a_model_gives_cells_their_types_and_refuses_what_it_lacks(file, ledger)
 
 def test_a_dense_hour_keeps_its_order_over_many_transactions(file, ledger, monkeypatch):
     # One node happens to keep the order of arrival, so look at what is in flight together.
-    commit, flying, together = Delivery._commit, [], []
+    commit, flying, together = Delivery._submit, [], []
 
-    async def counted(self, operations):
-        flying.append(operations)
+    async def counted(self, transaction):
+        flying.append(transaction)
         together.append(len(flying))
         try:
-            return await commit(self, operations)
+            return await commit(self, transaction)
         finally:
-            flying.remove(operations)
+            flying.remove(transaction)
 
-    monkeypatch.setattr(Delivery, "_commit", counted)
+    monkeypatch.setattr(Delivery, "_submit", counted)
     values = [number + 0.5 for number in range(60_000)]
     reports = []
     result = ledger.imports.load(

@@ -15,7 +15,7 @@ from tests.support.execution.protocol_2 import upgraded
 from tests.support.execution.ruling import MODEL, adopt
 from tests.support.readings import READINGS
 from twinledger.client import Samples, connect_sync, operations
-from twinledger.client.delivery.recording import operations_of, pack
+from twinledger.client.delivery.loads import operations_of, pack
 from twinledger.devnet.layout import Layout
 from twinledger.ledger.limits import DEFAULT_LIMITS
 from twinledger.twins.effects import EffectRecord

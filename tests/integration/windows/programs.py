@@ -47,8 +47,8 @@ def wait_for_ever() -> None:
 
 async def import_until_killed(file: str, twin: str) -> None:
     """Dies when the second transaction is in a block, before the journal knows that."""
-    remove, numbers = Journal.remove, count()
-    Journal.remove = lambda *arguments: (
+    remove, numbers = Journal.end, count()
+    Journal.end = lambda *arguments: (
         os.kill(os.getpid(), signal.SIGTERM) if next(numbers) else remove(*arguments)
     )
     async with connect(**access()) as ledger:

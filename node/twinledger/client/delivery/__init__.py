@@ -1,1 +1,9 @@
-"""Sends many operations: packs them, sends them, and divides what is rejected."""
+"""Sends many operations: packs them, sends them, and divides what is rejected.
+
+Read in this order: ``loads`` (what one transaction carries), ``courier`` (the loop), ``dividing``
+(where it cuts samples), ``lateness`` (values that were overtaken), ``journal`` (what is noted
+before it is sent) and ``outcomes`` (what became of that after a crash).
+
+The loop has three users: ``recording`` with its ``batcher``, the import, and the outbox.
+``pipeline`` and ``window`` stream transactions that the caller has formed, and divide nothing.
+"""

@@ -25,6 +25,7 @@ ABOUT_SAMPLES: Final = frozenset(
     {Code.MODEL_VIOLATION, Code.BAD_SAMPLE_TIME, Code.RULE_VIOLATED, Code.RULE_TOO_COSTLY}
 )
 """The rejections that a single sample can cause. All others concern a series or a twin."""
+_ALWAYS_HALVED: Final = (Code.RULE_TOO_COSTLY, Code.VALUE_IS_LATE)
 SEARCH_STEPS_MAX: Final = 48
 """How often a series is halved in one flush. Every rejected half stays in a block, and if the model
 lacks the series, the search would otherwise go on to each of its samples."""
@@ -123,7 +124,18 @@ class Divider:
             self._samples_max = math.ceil(_size(times) / 2) if parts else math.inf
         return parts
 
-    def goes_on(self, subject: Hashable, code: Code, steps_max: int = SEARCH_STEPS_MAX) -> bool:
+    def halves(self, subjects: Sequence[Hashable], code: Code) -> list[list[int]]:
+        """Does the same for changes, given each one's subject. A half has their positions."""
+        if len(distinct := [*dict.fromkeys(subjects)]) > 1:
+            first = set(distinct[: len(distinct) // 2])
+            sides = [each not in first for each in subjects]
+        elif len(subjects) > 1 and (code in _ALWAYS_HALVED or self._goes_on(subjects[0], code)):
+            sides = [n >= len(subjects) // 2 for n in range(len(subjects))]
+        else:
+            return []
+        return [[n for n, it in enumerate(sides) if it is side] for side in (False, True)]
+
+    def _goes_on(self, subject: Hashable, code: Code, steps_max: int = SEARCH_STEPS_MAX) -> bool:
         """Counts a step of a search among the values of a subject; returns whether to take it."""
         self._steps[subject, code] += 1
         return code in ABOUT_SAMPLES and self._steps[subject, code] <= steps_max
@@ -135,7 +147,7 @@ class Divider:
         is_own = len(times) == 1 and code not in (Code.RULE_VIOLATED, Code.RULE_TOO_COSTLY)
         steps_max = RULE_STEPS_MAX if is_ruled else SEARCH_STEPS_MAX
         halves = by_time(times, 2, (refused_row(rejection) or ("", None))[1])
-        if self.goes_on(first if is_own else first[0], code, steps_max) and halves:
+        if self._goes_on(first if is_own else first[0], code, steps_max) and halves:
             return halves
         if is_ruled:  # a rule judges the values that it reads together
             return by_series(times, named)

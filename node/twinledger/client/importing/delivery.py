@@ -8,40 +8,41 @@ the samples that it overtook as late.
 
 import asyncio
 import time
-from collections import Counter, defaultdict
+from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from itertools import chain, groupby
 from operator import add
 from typing import Final
 
 from twinledger.client.connection.attempts import LATE_SECONDS
-from twinledger.client.connection.failures import Expired, NoEffect, Rejected, cancel_and_wait
-from twinledger.client.connection.session import Session
-from twinledger.client.connection.warning import warn
-from twinledger.client.delivery.dividing import ABOUT_SAMPLES, Divider, is_violation, refused_row
+from twinledger.client.connection.failures import Expired, Rejected, cancel_and_wait
+from twinledger.client.delivery import loads
+from twinledger.client.delivery.courier import Courier
+from twinledger.client.delivery.dividing import ABOUT_SAMPLES, is_violation, refused_row
+from twinledger.client.delivery.journal import commit
+from twinledger.client.delivery.loads import (
+    Batch,
+    Change,
+    Load,
+    hour_of,
+    times_of,
+)
 from twinledger.client.importing.comparison import Comparison, Write
 from twinledger.client.importing.findings import TWIN_REFUSED, Problems, cause_of
 from twinledger.client.importing.journal import Journal
-from twinledger.client.importing.lateness import LATE, without_late
-from twinledger.client.importing.lookups import for_each
 from twinledger.client.importing.plan import ImportCounts, ImportResult
 from twinledger.client.importing.route_steps import completed
 from twinledger.client.importing.routes import PRESENT
-from twinledger.client.importing.sample_writes import (
-    PER_BLOCK,
-    SamplePacker,
-    SampleWrite,
-    samples_of,
-)
-from twinledger.client.importing.staging import Staging
+from twinledger.client.importing.sample_writes import PER_BLOCK, SamplePacker, position_of
 from twinledger.client.operations import Operation, correct_samples
+from twinledger.client.plans.plan import Plan
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.client.records.receipts import TransactionReceipt, without_notices
+from twinledger.client.records.receipts import TransactionReceipt, Wait, without_notices
 from twinledger.client.records.rules import RuleFirings
-from twinledger.client.records.twins import Twin
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.sending.sender import receipt_of
+from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.exchange.records import Position, Refusal
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import path_name, twin_name
@@ -56,27 +57,25 @@ _LIFETIMES_SECONDS: Final = (20, 60, 240)
 """A run after a crash may have to wait for an expiry, so the first attempt lives briefly."""
 _REJECTIONS_MAX: Final = 500
 """Every rejected transaction stays in a block."""
+_TICK_SECONDS: Final = 0.05
+"""More than a timer can be early."""
+_LATE: Final = "the property got a newer value during the import, which stays"
 
 
-_Transaction = Sequence[Write | SampleWrite]
+_Transaction = Sequence[Write | Batch]
 
 
 def operations_of(writes: _Transaction) -> list[Operation]:
-    """Returns the operations of a transaction. Neighbouring batches of one twin share one."""
-    operations = []
-    for twins, group in groupby(writes, lambda each: each.twins):
-        batches = []
-        for each in group:
-            if isinstance(each, SampleWrite):
-                batches.append(each.batch)
-            else:
-                operations += [Operation.FromString(each.removal)] if each.removal else []
-                operations.append(each.message())
-        if batches:
-            operations.append(Operation())
-            operations[-1].record.twin_id = twins[0]
-            operations[-1].record.batches.extend(batches)
-    return operations
+    """Returns the operations of a transaction."""
+    return loads.operations_of(map(_piece, writes))
+
+
+def _piece(write: Write | Batch) -> Batch | Change:
+    if isinstance(write, Batch):
+        return write
+    return Change(
+        [Operation.FromString(it) for it in (write.removal, write.operation) if it], write
+    )
 
 
 def transactions_of(writes: Iterable[Write], limits: Limits) -> Iterator[Sequence[Write]]:
@@ -99,12 +98,13 @@ def planned_transactions(comparison: Comparison) -> Iterator[list[Operation]]:
             yield [correct_samples(twin_id, series, [*of_hour], comparison.corrections.reason)]
 
 
-class Delivery:
+class Delivery(Courier):
     """The transactions of one run."""
+
+    _per_block = PER_BLOCK
 
     def __init__(
         self,
-        session: Session,
         writer: Writer,
         journal: Journal,
         packer: SamplePacker,
@@ -113,13 +113,11 @@ class Delivery:
         *,
         skips_rejections: bool,
     ) -> None:
-        self._session = session
+        super().__init__(timeout_seconds)
         self._writer = writer
         self._journal = journal
         self._packer = packer
-        self._divider = Divider()
         self._note = note
-        self._timeout_seconds = timeout_seconds
         self._skips_rejections = skips_rejections
         self._recorded = Counter[str]()
         self._firings = Counter[str]()
@@ -153,9 +151,10 @@ class Delivery:
 
     async def send_stages(self, comparison: Comparison) -> None:
         """Leads twins to their present models, with the samples of each earlier one."""
+        reads = PlainReads(self._writer.session)
         for stage, writes in comparison.stages:
             migrated = {each.message().migrate_twin.twin_id for each in writes}
-            twins = await self._read(it for it in migrated if it and it not in self._causes)
+            twins = await self._read(reads, migrated.difference([""], self._causes))
             steps = (completed(it, twins.get(it.twins[0]), comparison) for it in writes)
             await self.send(transactions_of(steps, comparison.limits))
             if stage != PRESENT:
@@ -184,8 +183,8 @@ class Delivery:
                     group, cost = [*group, changes.pop()], more
                 yield creation.twins[0], cost, group
 
-        packed = room._replace(operations=room.operations // size).pack(groups())
-        await self.send([*chain.from_iterable(each)] for each in packed)
+        grouped = room._replace(operations=room.operations // size).pack(groups())
+        await self.send([*chain.from_iterable(each)] for each in grouped)
         await self.send(transactions_of(chain.from_iterable(waiting.values()), limits))
         pairs = room._replace(operations=max(room.operations // 2, 1))
         items = enumerate(comparison.replacements)
@@ -202,12 +201,15 @@ class Delivery:
         flying: dict[asyncio.Task[None], set[Hashable]] = {}
         try:
             for writes in transactions:
-                hours: set[Hashable] = {it.twins for it in writes} if by_twin else _hours_of(writes)
+                parts, queue = (
+                    _ordered_parts(writes, by_twin),
+                    deque[Load]([[*map(_piece, writes)]]),
+                )
                 while len(flying) >= (1 if in_order else self._window) or any(
-                    hours & each for each in flying.values()
+                    parts & each for each in flying.values()
                 ):
                     await _next_outcome(flying)
-                flying[asyncio.create_task(self._deliver(writes))] = hours
+                flying[asyncio.create_task(self._deliver(queue))] = parts
                 await asyncio.sleep(0)  # it is sent while the next one is built
             while flying:
                 await _next_outcome(flying)
@@ -218,158 +220,91 @@ class Delivery:
         finally:
             await cancel_and_wait(*flying)
 
-    async def _deliver(self, writes: _Transaction) -> None:
-        """Sends writes, and divides them if they are rejected, until the cause is alone."""
-        if self._causes:
-            writes = [each for each in writes if not self._is_dropped(each)]
-        if not writes or await self._deliver_samples_in_parts(writes, None):
-            return
-        try:
-            receipt = await self._commit(operations_of(writes))
-        except Rejected as rejection:
-            await self._deliver_rejected(writes, rejection)
-            return
-        self._divider.note_recorded({each.twins[0] for each in writes if each.kind == "samples"})
+    async def _screen(self, load: Load) -> Load:
+        return [each for each in load if not self._is_dropped(each)] if self._causes else load
+
+    async def _plan(self, load: Load) -> Plan:
+        return Plan(tuple(loads.operations_of(load)))  # the comparison has fitted each value
+
+    async def _send(self, load: Load, plan: Plan, _doubt: Rejected | None) -> TransactionReceipt:
+        terms = self._timeout_seconds, _LIFETIMES_SECONDS
+        receipt = await commit(self._writer, plan, self._journal, self._submit, *terms)
         self._note_receipt(receipt)
-        for each in writes:
-            self._recorded[each.kind] += each.number
-            if each.kind == "twins":
-                self._existing.add(each.twins[0])
-        self._note(sum(each.number for each in writes))
-        await self._writer.warn_after(receipt)
-
-    async def _deliver_rejected(self, writes: _Transaction, rejection: Rejected) -> None:
-        if rejection.code is Code.VALUE_IS_LATE and (rest := await self._timely(writes)) != writes:
-            await self._deliver(rest)
-            return
-        is_costly = rejection.code is Code.RULE_TOO_COSTLY  # no fault of the data, if it is divided
-        if not is_costly:
-            self._count_rejection(writes, rejection)
-        if await self._deliver_samples_in_parts(writes, rejection):
-            return
-        if len(writes) > 1 and not isinstance(writes[0], SampleWrite):
-            await self._deliver(writes[: len(writes) // 2])
-            await self._deliver(writes[len(writes) // 2 :])
-            return
-        if is_costly:
-            self._count_rejection(writes, rejection)
-        for each in writes:
-            self._drop(each, rejection)
-
-    def _count_rejection(self, writes: _Transaction, rejection: Rejected) -> None:
-        """Raises a rejection, with the line of the sample that it names, unless it is skipped."""
-        self._rejection_count += 1
-        if not self._skips_rejections or self._rejection_count > _REJECTIONS_MAX:
-            if position := refused_position(self._packer.staging, writes, rejection):
-                rejection.detail += f" ({position})"
-            raise rejection
-
-    async def _deliver_samples_in_parts(
-        self, writes: _Transaction, rejection: Rejected | None
-    ) -> bool:
-        """Returns False, and sends nothing, unless these are samples that are to be divided."""
-        samples = samples_of([each for each in writes if isinstance(each, SampleWrite)])
-        times = {series: each.times_us for series, each in samples.items()}
-        if not times:
-            return False
-        parts = self._divider.after(times, rejection) if rejection else self._divider.before(times)
-        for part in parts:
-            for transaction in self._packer.divided(samples, part):
-                await self._deliver(transaction)
-        return bool(parts)
-
-    async def _read(self, twin_ids: Iterable[str]) -> dict[str, Twin]:
-        reads, twins = PlainReads(self._session), dict[str, Twin]()
-
-        async def read(twin_id: str) -> None:
-            twins[twin_id] = await reads.twin(twin_id, self._timeout_seconds)
-
-        await for_each(twin_ids, read)
-        return twins
-
-    async def _timely(self, writes: _Transaction) -> _Transaction:
-        """Leaves out all values that have become late, after one read of each updated twin."""
-        twins = await self._read({each.twins[0] for each in writes if each.kind == "properties"})
-        rest: list[Write | SampleWrite] = []
-        for write in writes:
-            if isinstance(write, SampleWrite) or not write.message().update_twin.unless_late:
-                rest.append(write)
-                continue
-            kept, late = without_late(write, twins[write.twins[0]])
-            rest += [kept if late else write] if kept else []
-            for path in late:
-                subject = f"{path_name(path)} of {twin_name(write.twins[0])}"
-                self._leave_out(write._replace(number=1), LATE, subject)
-        return rest
-
-    def _drop(self, write: Write | SampleWrite, rejection: Rejected) -> None:
-        cause = cause_of(rejection)
-        self._leave_out(write, cause, rejection.detail)
-        if write.kind == "twins":
-            self._causes[write.twins[0]] = TWIN_REFUSED
-        elif isinstance(write, SampleWrite) and rejection.code not in ABOUT_SAMPLES:
-            self._causes[write.twins[0], write.batch.series] = cause
-
-    def _is_dropped(self, write: Write | SampleWrite) -> bool:
-        keys: list[Hashable] = [*write.twins]
-        if isinstance(write, SampleWrite):
-            keys.append((write.twins[0], write.batch.series))
-        cause = next(filter(None, map(self._causes.get, keys)), "")
-        if cause:
-            self._leave_out(write, cause, "")
-        return bool(cause)
-
-    def _leave_out(self, write: Write | SampleWrite, cause: str, detail: str) -> None:
-        if isinstance(write, SampleWrite) and write.number > 1:
-            detail += f" ({write.number:,} samples of one hour, from this line on)"
-        self._rejections.add(write.position, cause, detail.strip(), max(write.number, 1))
-        refusal = Refusal(write.position, cause, detail.strip())
-        self._packer.staging.spool.add_refusal(refusal, is_of_file=False)
-        self._note(write.number)
-
-    async def _commit(self, operations: Sequence[Operation]) -> TransactionReceipt:
-        warn(await self._writer.planner.consequences(operations, self._timeout_seconds))
-        *shorter, longest = _LIFETIMES_SECONDS
-        for lifetime_seconds in shorter:
-            try:
-                return await self._attempt(operations, lifetime_seconds)
-            except Expired:
-                continue
-        return await self._attempt(operations, longest)
-
-    async def _attempt(self, operations: Sequence[Operation], lifetime: int) -> TransactionReceipt:
-        transaction = await self._writer.sender.sign(operations, (), lifetime)
-        self._journal.add(transaction)
-        is_settled, sent_at = False, time.monotonic()
-        try:
-            status = await self._writer.sender.submit(
-                transaction, timeout_seconds=self._timeout_seconds
+        for each in load:
+            self._recorded["samples" if isinstance(each, Batch) else each.source.kind] += _count(
+                each
             )
-            is_settled = True
-        except NoEffect as error:
-            # One node's word is not enough to sign the same samples again.
-            if isinstance(error, Expired):
-                await asyncio.sleep((transaction.expires_at_us - self._session.time.now_us) / 1e6)
-            is_settled = True
+            if isinstance(each, Change) and each.source.kind == "twins":
+                self._existing.add(each.source.twins[0])
+        self._note(sum(map(_count, load)))
+        return receipt
+
+    async def _submit(self, transaction: SignedTransaction) -> TransactionReceipt:
+        sent_at, clock = time.monotonic(), self._writer.session.time
+        try:
+            status = await self._writer.relay(transaction, Wait.COMMITTED, self._timeout_seconds)
+        except Expired:  # it stays in the journal until this client's own clock agrees
+            await asyncio.sleep((transaction.expires_at_us - clock.now_us) / 1e6 + _TICK_SECONDS)
             raise
-        finally:
-            if is_settled or not transaction.deliveries.open:
-                self._journal.remove(transaction)
         step = 1 if time.monotonic() - sent_at < LATE_SECONDS / 3 else -1
         if self._window + step in _IN_FLIGHT:
             self._window += step
         return receipt_of(status)
 
+    def _tolerate(self, load: Load, rejection: Rejected) -> None:
+        """Raises a rejection, with the line of the sample that it names, unless it is skipped."""
+        self._rejection_count += 1
+        if not self._skips_rejections or self._rejection_count > _REJECTIONS_MAX:
+            if position := refused_position(load, rejection):
+                rejection.detail += f" ({position})"
+            raise rejection
 
-def refused_position(staging: Staging, writes: _Transaction, error: Rejected) -> Position | None:
+    async def _give_up(self, load: Load, rejection: Rejected) -> None:
+        cause = cause_of(rejection)
+        for each in load:
+            self._leave_out(each, cause, rejection.detail, _count(each))
+            if isinstance(each, Change) and each.source.kind == "twins":
+                self._causes[each.source.twins[0]] = TWIN_REFUSED
+            elif isinstance(each, Batch) and rejection.code not in ABOUT_SAMPLES:
+                self._causes[each.twin_id, each.series] = cause
+
+    async def _note_late(self, late: Sequence[tuple[Change, str]]) -> None:
+        for change, path in late:
+            subject = f"{path_name(path)} of {twin_name(change.source.twins[0])}"
+            self._leave_out(change, _LATE, subject, 1)
+
+    def _is_dropped(self, piece: Batch | Change) -> bool:
+        keys = piece.source.twins if isinstance(piece, Change) else (piece.twin_id, piece[:2])
+        cause = next(filter(None, map(self._causes.get, keys)), "")
+        if cause:
+            self._leave_out(piece, cause, "", _count(piece))
+        return bool(cause)
+
+    def _leave_out(self, piece: Batch | Change, cause: str, detail: str, count: int) -> None:
+        if isinstance(piece, Batch) and count > 1:
+            detail += f" ({count:,} samples of one hour, from this line on)"
+        position = position_of(piece if isinstance(piece, Batch) else piece.source)
+        self._rejections.add(position, cause, detail.strip(), max(count, 1))
+        refusal = Refusal(position, cause, detail.strip())
+        self._packer.staging.spool.add_refusal(refusal, is_of_file=False)
+        self._note(count)
+
+
+def _count(piece: Batch | Change) -> int:
+    """Returns how much it adds to `ImportCounts`."""
+    if isinstance(piece, Batch):
+        return len(piece.samples)
+    return max(int(piece.source.number) - piece.late_count, 0)
+
+
+def refused_position(writes: _Transaction | Load, error: Rejected) -> Position | None:
     """Returns the line of the sample that a rule has rejected, if the error names its time."""
     twin_id, time_us = refused_row(error) or ("", 0)
     for each in writes:
-        if isinstance(each, SampleWrite) and each.twins[0] == twin_id:
-            own = each.samples
-            if time_us in own.times_us and is_violation({(twin_id, each.batch.series): ()}, error):
-                index = own.times_us.index(time_us)
-                return Position(staging.files[own.files[index]], own.lines[index])
+        if isinstance(each, Batch) and each.twin_id == twin_id:
+            times_us = each.samples.times_us
+            if time_us in times_us and is_violation(times_of([each]), error):
+                return Position(*each.sources[times_us.index(time_us)])
     return None
 
 
@@ -392,10 +327,8 @@ async def _next_outcome(flying: dict[asyncio.Task[None], set[Hashable]]) -> None
     task.result()
 
 
-def _hours_of(writes: _Transaction) -> set[Hashable]:
-    """Returns the hours at both ends of a transaction. Only those can be shared with another."""
-    return {
-        (each.twins, each.batch.times_us[0] // HOUR_US)
-        for each in (writes[0], writes[-1])
-        if isinstance(each, SampleWrite)
-    }
+def _ordered_parts(writes: _Transaction, by_twin: bool) -> set[Hashable]:
+    """Returns its samples' twins, or else the hours at both ends, which alone another can share."""
+    if by_twin:
+        return {each.twin_id for each in writes if isinstance(each, Batch)}
+    return {(it.twin_id, hour_of(it)) for it in (writes[0], writes[-1]) if isinstance(it, Batch)}

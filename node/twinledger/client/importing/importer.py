@@ -160,7 +160,6 @@ class Importer:
         work = _work_of(plan)
         comparison, limits = work.comparison, work.comparison.limits
         delivery = Delivery(
-            self.session,
             self.writer,
             journal,
             SamplePacker(comparison.staging, limits),

@@ -17,7 +17,8 @@ from pathlib import Path
 from typing import Final
 
 from twinledger.client.connection.session import Session
-from twinledger.client.reading.plain_reads import PlainReads, get_transaction
+from twinledger.client.delivery.journal import Ending
+from twinledger.client.delivery.outcomes import wait_out
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.files import platform
 from twinledger.files.user_files import errors_naming
@@ -73,12 +74,12 @@ class Journal:
                 if not self._entries():
                     write(secrets.token_hex(32))
 
-    def add(self, transaction: SignedTransaction) -> None:
+    async def begin(self, transaction: SignedTransaction) -> None:
         """Notes a transaction before it is sent."""
         with errors_naming(self._folder):
             self._file(transaction).touch()
 
-    def remove(self, transaction: SignedTransaction) -> None:
+    async def end(self, transaction: SignedTransaction, _ending: Ending) -> None:
         """Forgets a transaction that has its outcome, or that no node has."""
         with errors_naming(self._folder):
             platform.when_free(lambda: self._file(transaction).unlink(missing_ok=True))
@@ -86,16 +87,7 @@ class Journal:
     async def settle(self, session: Session, waiting: Callable[[], object]) -> None:
         """Waits until each transaction that an earlier run left is in a block or has expired."""
         for entry in self._entries():
-            # Clocks differ, and the leader's decides.
-            expiry_us = int(entry[2]) + session.limits.max_clock_lead_us
-            while session.time.now_us <= expiry_us:
-                status = await get_transaction(
-                    session, bytes.fromhex(entry[1]), None, PlainReads(session).prove_receipt
-                )
-                if status.receipt is not None:
-                    break
-                waiting()
-                await asyncio.sleep(_POLL_SECONDS)
+            await wait_out(session, bytes.fromhex(entry[1]), int(entry[2]), waiting)
             with errors_naming(self._folder):
                 (self._folder / entry[0]).unlink()
 

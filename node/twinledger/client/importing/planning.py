@@ -13,6 +13,7 @@ from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import redirected
 from twinledger.client.correcting.recounting import RECOUNT_NEEDED
+from twinledger.client.delivery.loads import Batch
 from twinledger.client.importing.comparison import Comparison, Write
 from twinledger.client.importing.delivery import operations_of, refused_position, transactions_of
 from twinledger.client.importing.findings import cause_of
@@ -29,7 +30,7 @@ from twinledger.client.importing.relationship_comparison import RelationshipComp
 from twinledger.client.importing.route_steps import trials
 from twinledger.client.importing.routing import Router
 from twinledger.client.importing.sample_comparison import SampleComparison
-from twinledger.client.importing.sample_writes import SamplePacker, SampleWrite
+from twinledger.client.importing.sample_writes import SamplePacker, position_of
 from twinledger.client.importing.staging import Staging
 from twinledger.client.importing.twin_comparison import TwinComparison, bare_entry
 from twinledger.client.models import packed, parse_documents
@@ -318,18 +319,18 @@ class Planner:
         limits, is_new = comparison.limits, comparison.models.keys() - comparison.existing.keys()
         is_new.update(it.twins[0] for _, writes in comparison.stages for it in writes)
         packer = SamplePacker(self._staging, limits)
-        firsts: dict[object, list[SampleWrite]] = {}
+        firsts: dict[object, list[Batch]] = {}
         for stretch in islice(packer.stretches(), _EXAMINED_MAX):
-            firsts.setdefault(stretch[0].twins, stretch)
+            firsts.setdefault(stretch[0].twin_id, stretch)
             size = sum(each.cost.size for each in stretch)
             if len(firsts) == _TRIED_MAX or size > limits.max_transaction_bytes // 100:
                 break
         creations = () if comparison.new["models"] else comparison.creations
         changes = (each for each in comparison.changes if is_new.isdisjoint(each.twins))
-        phases: list[Iterator[Sequence[Write | SampleWrite]]] = [
+        phases: list[Iterator[Sequence[Write | Batch]]] = [
             transactions_of(islice(creations, _TRIED_MAX), limits),
             transactions_of(islice(changes, _TRIED_MAX), limits),
-            packer.packed(each for each in firsts.values() if is_new.isdisjoint(each[0].twins)),
+            packer.packed(each for each in firsts.values() if each[0].twin_id not in is_new),
         ]
         for phase in phases:
             if writes := next(phase, None):
@@ -350,7 +351,7 @@ class Planner:
             if rejection and rejection.code in (Code.RULE_VIOLATED, Code.ACCESS_DENIED):
                 is_rule = rejection.code is Code.RULE_VIOLATED
                 cause = _RULE_ON_ROUTE if is_rule else cause_of(rejection)
-                comparison.refuse(Position(trial[0].position.file), cause, rejection.detail)
+                comparison.refuse(Position(position_of(trial[0]).file), cause, rejection.detail)
                 return
 
     async def _try_corrections(self, comparison: Comparison) -> None:
@@ -368,21 +369,19 @@ class Planner:
                 if error.code is not Code.ACCESS_DENIED:  # not every writer may simulate
                     raise
 
-    async def _simulate(
-        self, comparison: Comparison, writes: Sequence[Write | SampleWrite]
-    ) -> None:
+    async def _simulate(self, comparison: Comparison, writes: Sequence[Write | Batch]) -> None:
         async with best_effort(self._session, self._seconds):  # not every writer may simulate
             try:
                 await self._writer.simulate_as_is(operations_of(writes), self._seconds)
             except Rejected as rejection:
                 if rejection.code is Code.RULE_TOO_COSTLY:  # they will be sent in parts
                     return
-                if position := refused_position(self._staging, writes, rejection):
+                if position := refused_position(writes, rejection):
                     comparison.refuse(position, cause_of(rejection), rejection.detail)
                     return
-                is_known = not isinstance(writes[0], SampleWrite)
+                is_known = not isinstance(writes[0], Batch)
                 index = (rejection.receipt.failed_operation or 0) if is_known else 0
-                position = writes[min(index, len(writes) - 1)].position
+                position = position_of(writes[min(index, len(writes) - 1)])
                 where = "" if is_known else " (a sample from this line on)"
                 comparison.refuse(position, cause_of(rejection), rejection.detail + where)
 

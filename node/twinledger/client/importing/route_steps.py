@@ -10,10 +10,11 @@ from contextlib import suppress
 from dataclasses import replace
 from itertools import chain
 
+from twinledger.client.delivery.loads import Batch
 from twinledger.client.importing.comparison import Comparison, Write
 from twinledger.client.importing.lookups import ModelLibrary, whole
 from twinledger.client.importing.routes import PRESENT
-from twinledger.client.importing.sample_writes import PER_BLOCK, SamplePacker, SampleWrite
+from twinledger.client.importing.sample_writes import PER_BLOCK, SamplePacker, position_of
 from twinledger.client.operations import Operation, delete_property
 from twinledger.client.records.twins import Twin
 from twinledger.client.samples import batch_message, checked_samples
@@ -58,7 +59,7 @@ def completed(step: Write, twin: Twin | None, comparison: Comparison) -> Write:
     return step._replace(operation=operation.SerializeToString(), cost=cost)
 
 
-def trials(comparison: Comparison) -> Iterator[list[Write | SampleWrite]]:
+def trials(comparison: Comparison) -> Iterator[list[Write | Batch]]:
     """Yields transactions to simulate: every step of the routes, and each stage's first samples.
 
     A step comes with its twin's earlier steps and latest samples, since rules may read those.
@@ -79,10 +80,10 @@ def trials(comparison: Comparison) -> Iterator[list[Write | SampleWrite]]:
             return
         packer = SamplePacker(comparison.staging, limits, stage)
         if samples := next(packer.transactions(in_turns=False), None):
-            twin_ids = sorted({each.twins[0] for each in samples})
+            twin_ids = sorted({each.twin_id for each in samples})
             yield [*(it for each in twin_ids for it in paths[each]), *samples]
         last = {
-            (it.twins[0], it.batch.series): _last_sample(it, comparison)
+            (it.twin_id, it.series): _last_sample(it, comparison)
             for it in chain.from_iterable(packer.stretches())
         }
         for key, (time_us, write) in last.items():
@@ -100,14 +101,16 @@ def _left_by(path: list[Write], twin: Twin) -> Twin:
     return replace(twin, properties=tuple(left))
 
 
-def _last_sample(batch: SampleWrite, comparison: Comparison) -> tuple[int, Write]:
+def _last_sample(batch: Batch, comparison: Comparison) -> tuple[int, Write]:
     """Returns its time, and a write of it. All get one time, so that a rule sees them together."""
     sample = checked_samples([comparison.compared_at_us], batch.samples.values[-1:])
     operation = Operation()
-    operation.record.twin_id = batch.twins[0]
-    operation.record.batches.append(batch_message(batch.batch.series, sample))
+    operation.record.twin_id = batch.twin_id
+    operation.record.batches.append(batch_message(batch.series, sample))
     cost = Cost.of(operation, comparison.limits)
-    write = Write(operation.SerializeToString(), cost, "samples", 1, batch.twins, batch.position)
+    write = Write(
+        operation.SerializeToString(), cost, "samples", 1, (batch.twin_id,), position_of(batch)
+    )
     return batch.samples.times_us[-1], write
 
 

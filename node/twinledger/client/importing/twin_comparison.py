@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, TypeAlias
 
+from twinledger.client.delivery.lateness import date_update
 from twinledger.client.importing.comparison import Comparison, Write, identity
 from twinledger.client.importing.findings import cause_and_detail, value_text
-from twinledger.client.importing.lateness import date_update
 from twinledger.client.importing.lookups import whole
 from twinledger.client.operations import Change, Operation
 from twinledger.client.plans.objects import reshaped

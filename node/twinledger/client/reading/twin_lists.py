@@ -7,7 +7,7 @@ so small twins arrive in pages, and a large one by itself.
 
 import asyncio
 from collections import deque
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
 from contextlib import aclosing
 from typing import Final
 
@@ -127,3 +127,18 @@ def _left_out(name: str, parents: dict[str, list[str]]) -> list[str]:
     else:
         text = f"This list leaves out subtypes and later versions of {name}: {some(others)}"
     return [f"{text}. Add --subtypes (subtypes=True) to include them."]
+
+
+async def for_each(twin_ids: Iterable[str], work: Callable[[str], Awaitable[None]]) -> None:
+    """Does some reading for each twin, for several at a time."""
+    waiting = iter(twin_ids)
+
+    async def worker() -> None:
+        for twin_id in waiting:
+            await work(twin_id)
+
+    tasks = [asyncio.create_task(worker()) for _ in range(READ_AHEAD)]
+    try:
+        await asyncio.gather(*tasks)
+    finally:
+        await cancel_and_wait(*tasks)

@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, NamedTuple, TypeAlias
 
+from twinledger.client.delivery.journal import Ending
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.files import durable
 from twinledger.files.user_files import errors_naming
@@ -172,6 +173,24 @@ class Store:
         except sqlite3.Error as error:
             return error
         return None
+
+
+class RequestJournal(NamedTuple):
+    """The `Journal` of one request. Its transactions can be only in blocks above `height`."""
+
+    store: Store
+    name: bytes
+    fingerprint: bytes
+    height: int
+
+    async def begin(self, transaction: SignedTransaction) -> None:
+        """Stores its transaction."""
+        await self.store.put(self.name, Stored(self.fingerprint, self.height, transaction))
+
+    async def end(self, _transaction: SignedTransaction, ending: Ending) -> None:
+        """Frees the key, unless a repetition is to get this transaction's receipt."""
+        if ending is not Ending.EFFECT:
+            await self.store.remove(self.name)
 
 
 def _open(path: Path) -> sqlite3.Connection:

@@ -13,7 +13,8 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from unittest.mock import patch
 
-from twinledger.client import Identity, Ledger
+from twinledger.client import Identity
+from twinledger.client.plans.writer import Writer
 from twinledger.connectors import Kind, Outbox, Reading, store
 
 START_US = 1_700_000_000_000_000
@@ -21,7 +22,7 @@ START_US = 1_700_000_000_000_000
 
 @contextmanager
 def dying_at(number: int, die: Callable[[], object]) -> Iterator[None]:
-    numbers, send, status = itertools.count(), Ledger.send, store._status
+    numbers, send, status = itertools.count(), Writer.relay, store._status
 
     def point() -> None:
         if next(numbers) == number:
@@ -49,7 +50,7 @@ def dying_at(number: int, die: Callable[[], object]) -> Iterator[None]:
             method = getattr(store.Store, name)
             stack.enter_context(patch.object(store.Store, name, then_a_point(method)))
         stack.enter_context(patch.object(store, "_status", before_commit))
-        stack.enter_context(patch.object(Ledger, "send", sending))
+        stack.enter_context(patch.object(Writer, "relay", sending))
         yield
 
 

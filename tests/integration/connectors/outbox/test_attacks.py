@@ -7,7 +7,8 @@ import pytest
 
 from tests.integration.connectors.outbox.crashing import AFTER_SENDING, crashes
 from tests.support.nodes.device_plant import START_US, flow, rejected_since, values
-from twinledger.client import Code, Identity, Ledger, Permission, Rejected, Role
+from twinledger.client import Code, Identity, Permission, Rejected, Role
+from twinledger.client.plans.writer import Writer
 from twinledger.connectors import Answer, Kind, Reading, delivery, screening, turns
 
 
@@ -81,7 +82,7 @@ def test_a_node_that_lies_in_simulations_sets_no_reading_aside(plant, tmp_path, 
     async def lie(*_):
         raise Rejected(Code.MODEL_VIOLATION, "", Mock())
 
-    monkeypatch.setattr(Ledger, "simulate", lie)
+    monkeypatch.setattr(Writer, "simulate", lie)
 
     async def run() -> None:
         async with plant.connect() as ledger, plant.outbox(tmp_path) as outbox:

@@ -17,6 +17,7 @@ from tests.integration.connectors.outbox.dying_connector import relay
 from tests.support.nodes.device_plant import START_US, Plant, values
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Code, Identity, Ledger, LedgerError, OutcomeUnknown, Role
+from twinledger.client.plans.writer import Writer
 from twinledger.client.twins import Twins
 from twinledger.connectors import Reading, read_rejections, read_status
 
@@ -150,16 +151,16 @@ def forgotten(plant: Plant, tmp_path, monkeypatch) -> str:
             await ledger.twins.update(twin, set={"later": 1})
         return twin
 
-    async def forget(_ledger, transaction, **_):
+    async def forget(_writer, transaction, *_):
         raise OutcomeUnknown(transaction)
 
     async def far_ahead(ledger, _pending):
         return (await ledger.head()).header.height
 
     twin = asyncio.run(run())
-    monkeypatch.setattr(Ledger, "send", forget)
+    monkeypatch.setattr(Writer, "relay", forget)
     monkeypatch.setattr(Ledger, "now_us", 2 * START_US)
-    monkeypatch.setattr("twinledger.connectors.outcomes._height_after_expiry", far_ahead)
+    monkeypatch.setattr("twinledger.connectors.history._height_after_expiry", far_ahead)
     return twin
 
 

@@ -5,7 +5,8 @@ import time
 from unittest.mock import Mock
 
 from tests.support.nodes.device_plant import START_US, flow, rejected_since, values
-from twinledger.client import Code, Ledger, Permission
+from twinledger.client import Code, Permission
+from twinledger.client.plans.writer import Writer
 from twinledger.connectors import Answer, Kind, Reading, read_rejections, request_retry
 
 PUMP = {
@@ -47,15 +48,16 @@ def test_a_twin_that_was_created_a_moment_ago_is_not_taken_for_missing(plant, tm
 
 
 def test_a_node_that_invents_a_receipt_cannot_have_readings_deleted(plant, tmp_path, monkeypatch):
-    send = Ledger.send
+    send = Writer.relay
 
-    async def lying(ledger, transaction, *, certified=False):
-        return await send(ledger, transaction, certified=True) if certified else Mock(height=1)
+    async def lying(writer, transaction, wait, seconds):
+        invented = Mock(receipt=Mock(height=1, firings=()))
+        return await send(writer, transaction, wait, seconds) if wait == "certified" else invented
 
     async def run() -> list[object]:
         async with plant.connect() as ledger, plant.outbox(tmp_path) as outbox:
             twin = await plant.new_twin(ledger)
-            monkeypatch.setattr(Ledger, "send", lying)
+            monkeypatch.setattr(Writer, "relay", lying)
             await outbox.put(flow(twin, [1]))
             await outbox.flush()
             return await values(ledger, twin)

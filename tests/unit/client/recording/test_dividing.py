@@ -8,7 +8,7 @@ import pytest
 from tests.unit.client.recording.recorded import EIGHT_US
 from twinledger.client import Code, LedgerError, Samples
 from twinledger.client.delivery.dividing import RULE_STEPS_MAX, Divider, by_time, refused_row
-from twinledger.client.delivery.recording import pack
+from twinledger.client.delivery.loads import pack
 from twinledger.connectors.readings import Kind, Row
 from twinledger.connectors.turns import Turns, in_step
 from twinledger.ledger.canonical import Timestamp

@@ -26,7 +26,7 @@ from twinledger.client import (
     operations,
 )
 from twinledger.client.connection import ledger_time
-from twinledger.client.delivery.recording import operations_of, pack
+from twinledger.client.delivery.loads import operations_of, pack
 from twinledger.client.sending.signing import sign_transaction
 from twinledger.execution.prepare import prepare
 from twinledger.ledger.limits import DEFAULT_LIMITS, HOUR_US, RANGES

@@ -1,14 +1,12 @@
-"""Finds out what became of a stored transaction, however long ago it was signed.
+"""Settles an outbox's transaction. If the nodes have forgotten it, a twin's history decides.
 
-Nearly always, sending the same bytes again tells. But a node confirms an expiry only by a later
-block, and only if it has been running since: after a restart it may have forgotten the id. In that
-case the history of one of the transaction's twins decides, since it is proven to be complete.
+That history is proven to be complete.
 """
 
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 
-from twinledger.client import Expired, Ledger, Rejected, TwinUpdate, Wait, operations
-from twinledger.client.connection.failures import RETRYABLE, NoEffect
+from twinledger.client import Expired, Ledger, SignedTransaction, TwinUpdate, Wait
+from twinledger.client.delivery.outcomes import settle
 from twinledger.client.ledger import writer_of
 from twinledger.client.sending.sender import receipt_of
 from twinledger.connectors.store import Pending
@@ -17,7 +15,7 @@ from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 _UNREADABLE = frozenset({Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED, Code.PRUNED})
 
 
-async def settle(ledger: Ledger, pending: Pending) -> int:
+async def settled_height(ledger: Ledger, pending: Pending) -> int:
     """Returns a certified height once it is proven that the transaction took effect.
 
     Raises:
@@ -25,25 +23,25 @@ async def settle(ledger: Ledger, pending: Pending) -> int:
         LedgerError: READING_UNCERTAIN if this identity can never find out; any other if it may
             find out later.
     """
-    transaction = pending.transaction
-    try:
+    writer = writer_of(ledger)
+
+    async def submit(transaction: SignedTransaction) -> int:
         # Certified, or one node could have readings deleted from the file, or recorded twice.
-        writer = writer_of(ledger)
-        return (
-            await writer.warn_after(
-                receipt_of(await writer.relay(transaction, Wait.CERTIFIED, None))
-            )
-        ).height
-    except LedgerError as error:
-        # After a restart a refusal proves nothing, and one of a revoked key would last for ever.
-        if isinstance(error, NoEffect) or error.code in RETRYABLE - {Code.OUTCOME_UNKNOWN}:
-            raise
-        if ledger.now_us <= transaction.expires_at_us:
-            raise
-        height = await _height_after_expiry(ledger, pending)
-        if height is None:
-            raise
-    label = f"transaction {transaction.id.hex()}"
+        status = await writer.relay(transaction, Wait.CERTIFIED, None)
+        return (await writer.warn_after(receipt_of(status))).height
+
+    return await settle(
+        submit(pending.transaction),
+        look_up=lambda: _look_up(ledger, pending),
+        has_aged=lambda: ledger.now_us > pending.transaction.expires_at_us,
+        make_block=lambda operation: submit(ledger.sign(operation)),
+    )
+
+
+async def _look_up(ledger: Ledger, pending: Pending) -> int | None:
+    if (height := await _height_after_expiry(ledger, pending)) is None:
+        return None
+    label = f"transaction {pending.transaction.id.hex()}"
     for twin_id in dict.fromkeys(row.twin for row in pending.rows):
         with suppress_codes(*_UNREADABLE):
             if await _is_in_history(ledger, twin_id, pending, height):
@@ -55,13 +53,9 @@ async def settle(ledger: Ledger, pending: Pending) -> int:
 async def _height_after_expiry(ledger: Ledger, pending: Pending) -> int | None:
     """Returns a certified height from which the transaction cannot take effect, if there is one."""
     expires_at_us = pending.transaction.expires_at_us
+    if ledger.now_us <= expires_at_us:
+        return None
     header = (await ledger.head()).header
-    if header.time_us <= expires_at_us:
-        # On an idle ledger, block time stands still. Request 0 never exists: nothing changes.
-        with suppress(Rejected):
-            answer = operations.answer_command(pending.rows[0].twin, "none", 0)
-            await ledger.submit(answer, certified=True)
-        header = (await ledger.head()).header
     return header.height if header.time_us > expires_at_us else None
 
 

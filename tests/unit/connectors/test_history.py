@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.ledger.refusals import refused
 from twinledger.client import Code, Expired, LedgerError
-from twinledger.connectors.outcomes import settle
+from twinledger.connectors.history import settled_height
 from twinledger.connectors.store import Pending
 
 EXPIRY_US, HEAD = 1_000, 9
@@ -27,8 +27,8 @@ def forgetful_ledger(
 
     return Mock(
         now_us=2 * EXPIRY_US,
-        send=AsyncMock(side_effect=LedgerError(Code.OUTCOME_UNKNOWN)),
-        submit=AsyncMock(),
+        # The second transaction is to make a block. Its expiry says nothing about the first.
+        _writer=Mock(relay=AsyncMock(side_effect=[LedgerError(Code.OUTCOME_UNKNOWN), Expired("")])),
         head=AsyncMock(return_value=Mock(header=Mock(height=HEAD, time_us=block_time_us))),
         twins=Mock(
             get=AsyncMock(return_value=Mock(height=twin_height, version=1)), history=history
@@ -38,19 +38,19 @@ def forgetful_ledger(
 
 def test_it_has_expired_if_the_whole_history_lacks_it():
     with pytest.raises(Expired):
-        asyncio.run(settle(forgetful_ledger(), PENDING))
+        asyncio.run(settled_height(forgetful_ledger(), PENDING))
 
 
 def test_it_may_still_take_effect_until_a_block_is_later_than_its_expiry():
     with refused(Code.OUTCOME_UNKNOWN):
-        asyncio.run(settle(forgetful_ledger(block_time_us=EXPIRY_US), PENDING))
+        asyncio.run(settled_height(forgetful_ledger(block_time_us=EXPIRY_US), PENDING))
 
 
 def test_the_history_of_a_node_that_is_behind_decides_nothing():
     with refused(Code.HEIGHT_NOT_REACHED):
-        asyncio.run(settle(forgetful_ledger(twin_height=HEAD - 1), PENDING))
+        asyncio.run(settled_height(forgetful_ledger(twin_height=HEAD - 1), PENDING))
 
 
 def test_a_withheld_update_may_be_its_own():
     with refused(Code.READING_UNCERTAIN):
-        asyncio.run(settle(forgetful_ledger(withheld=True), PENDING))
+        asyncio.run(settled_height(forgetful_ledger(withheld=True), PENDING))

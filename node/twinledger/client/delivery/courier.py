@@ -1,0 +1,159 @@
+"""The one loop that sends loads, and divides a rejected one until the cause is left alone.
+
+    first load --screen--> plan --send--> recorded
+        ^                         |
+        `--- its parts, or <-- rejected --> given up, if it has no parts
+             what is not late
+
+Transactions are independent of each other, so order needs one in flight at a time. A load stays
+first in its queue until it is recorded, given up or replaced by its parts. So after any error the
+queue holds all that is left, in order. Each part is smaller than its load, so the loop ends.
+"""
+
+from abc import ABC, abstractmethod
+from collections import deque
+from collections.abc import Iterable, Mapping, Sequence
+from typing import ClassVar
+
+from twinledger.client.connection.failures import Rejected
+from twinledger.client.delivery.dividing import Divider, Part
+from twinledger.client.delivery.lateness import StoredTimes, dated_twin
+from twinledger.client.delivery.loads import (
+    PER_BLOCK,
+    Batch,
+    Change,
+    Load,
+    cut,
+    operations_of,
+    packed,
+    stretches,
+    times_of,
+)
+from twinledger.client.plans.plan import Plan
+from twinledger.client.plans.writer import Writer
+from twinledger.client.reading.twin_lists import for_each
+from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.twins import Twin
+from twinledger.ledger.errors import Code, suppress_codes
+
+
+class Courier(ABC):
+    """Delivers the loads of one sender, which says how to send one and what to do with the rest."""
+
+    _per_block: ClassVar[int] = PER_BLOCK
+    _writer: Writer
+
+    def __init__(self, timeout_seconds: float | None) -> None:
+        """The timeout applies to each transaction."""
+        self._timeout_seconds = timeout_seconds
+        self._divider = Divider()
+
+    async def _screen(self, load: Load) -> Load:
+        """Returns what may still be sent of a load."""
+        return load
+
+    async def _plan(self, load: Load) -> Plan:
+        return await self._writer.planner.fit(operations_of(load), self._timeout_seconds)
+
+    async def _doubt(self, _load: Load, _plan: Plan, /) -> Rejected | None:
+        """Returns a rejection that is to be expected. It only has the load divided sooner."""
+        return None
+
+    @abstractmethod
+    async def _send(
+        self, load: Load, plan: Plan, doubt: Rejected | None, /
+    ) -> TransactionReceipt | None:
+        """Commits a load, and returns the receipt to warn of, if any. Raises `Rejected`."""
+
+    def _tolerate(self, load: Load, rejection: Rejected, /) -> None:  # noqa: B027 - it goes on
+        """Hears that something in a load is at fault, and raises if that ends the delivery."""
+
+    @abstractmethod
+    async def _give_up(self, load: Load, rejection: Rejected, /) -> None:
+        """Accounts for a rejected load that is divided no further."""
+
+    async def _note_late(self, late: Sequence[tuple[Change, str]], /) -> None:
+        """Accounts for the paths that were left out of changes. Samples are never late."""
+        raise NotImplementedError
+
+    async def _deliver(self, queue: deque[Load]) -> None:
+        """Sends loads until none is left."""
+        while queue:
+            load = await self._screen(queue[0])
+            parts, receipt = await self._attempt(load) if load else ([], None)
+            queue.popleft()
+            queue.extendleft(reversed(parts))
+            if receipt:
+                await self._writer.warn_after(receipt)
+
+    async def _attempt(self, load: Load) -> tuple[list[Load], TransactionReceipt | None]:
+        """Returns the loads that take the place of one, or else its receipt."""
+        times = times_of(load)
+        if parts := self._repacked(load, self._divider.before(times)):
+            return parts, None
+        plan = await self._plan(load)
+        doubt = None if plan.refusal else await self._doubt(load, plan)
+        # A twin that the identity may write but not read is absent in every simulation.
+        if doubt and doubt.code is not Code.TWIN_NOT_FOUND and (parts := self._parts(load, doubt)):
+            return parts, None
+        try:
+            receipt = await self._send(load, plan, doubt)
+        except Rejected as rejection:
+            return await self._after_rejection(load, rejection), None
+        self._divider.note_recorded({twin_id for twin_id, _ in times})
+        return [], receipt
+
+    async def _after_rejection(self, load: Load, rejection: Rejected) -> list[Load]:
+        if rejection.code is Code.VALUE_IS_LATE:
+            dated = {dated_twin(each) for each in load if isinstance(each, Change)} - {""}
+            rest = await self._without_late(load, await self._read(self._writer.reads, dated))
+            if rest is not load:
+                return [rest]
+        parts = self._parts(load, rejection)
+        if not (parts and rejection.code is Code.RULE_TOO_COSTLY):  # else only its size is at fault
+            self._tolerate(load, rejection)
+        if not parts:
+            await self._give_up(load, rejection)
+        return parts
+
+    def _parts(self, load: Load, rejection: Rejected) -> list[Load]:
+        """Divides a rejected load if a part of it may be sound."""
+        if times := times_of(load):
+            return self._repacked(load, self._divider.after(times, rejection))
+        subjects = [it.subject or n for n, it in enumerate(load) if isinstance(it, Change)]
+        return [[load[n] for n in half] for half in self._divider.halves(subjects, rejection.code)]
+
+    def _repacked(self, load: Load, parts: Sequence[Part]) -> list[Load]:
+        limits = self._writer.session.limits
+        return [
+            each
+            for runs in cut(load, parts)
+            for each in packed(stretches(runs, limits), limits, self._per_block)
+        ]
+
+    async def _read(self, reads: Reads, twin_ids: Iterable[str]) -> dict[str, Twin]:
+        """Returns those of some twins that may be read."""
+        twins = {}
+
+        async def read(twin_id: str) -> None:
+            with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
+                twins[twin_id] = await reads.twin(twin_id, self._timeout_seconds)
+
+        await for_each(twin_ids, read)
+        return twins
+
+    async def _without_late(self, load: Load, twins: Mapping[str, Twin]) -> Load:
+        """Leaves out the values that are late for these twins; returns `load` itself if none is."""
+        stored = {twin_id: StoredTimes(twin) for twin_id, twin in twins.items()}
+        rest, late = list[Batch | Change](), list[tuple[Change, str]]()
+        for each in load:
+            if isinstance(each, Change) and (times := stored.get(dated_twin(each))):
+                kept, paths = times.without_late(each)
+                rest += [kept] if kept else []
+                late += [(each, path) for path in paths]
+            else:
+                rest.append(each)
+        if late:
+            await self._note_late(late)
+        return rest if late else load

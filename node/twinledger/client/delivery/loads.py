@@ -1,0 +1,184 @@
+"""Packs samples into *loads*. A load is the content of one transaction: batches, or else changes.
+
+A twin's series go forward in time together, so that a rule over several of them sees whole rows.
+Each sample or change may have a *source*, such as a row of an outbox or a line of a file. It stays
+with its sample through every cut, and tells the caller what was recorded or rejected.
+"""
+
+import heapq
+import math
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import chain, groupby
+from typing import Any, Final, NamedTuple, TypeAlias
+
+from twinledger.client.delivery.dividing import Part, Series, Times, by_series, by_time
+from twinledger.client.operations import Operation
+from twinledger.client.samples import Samples, batch_message, checked_samples, cut_into_batches
+from twinledger.client.sending.packing import PACKED_BYTES_MAX, Cost, Room, total
+from twinledger.ledger.limits import HOUR_US, Limits
+from twinledger.v1 import telemetry_pb2
+
+PER_BLOCK: Final = 4
+"""A transaction takes at most a quarter of a block's work, so that others' are not held up."""
+_SAMPLE_BYTES: Final = 18
+"""The most that a time and a number take in a batch, until the year 4000."""
+_SERIES_WORK: Final = 550
+"""About the work of a batch without its samples."""
+_FIXED_SHARE_MAX: Final = 0.85
+"""If a twin's series take more of a transaction before any sample, its rows are cut."""
+
+
+class Run(NamedTuple):
+    """Samples of one series, with a source for each or for none."""
+
+    twin_id: str
+    series: str
+    samples: Samples
+    sources: list[Any]
+
+
+class Batch(NamedTuple):
+    """A run within one hour, with its message and its cost as an operation of its own."""
+
+    twin_id: str
+    series: str
+    samples: Samples
+    sources: list[Any]
+    message: telemetry_pb2.Batch
+    cost: Cost
+
+
+class Change(NamedTuple):
+    """Operations without samples, which are never separated.
+
+    Attributes:
+        subject: Is the same for changes that are probably rejected alike; empty if none are.
+        late_count: How many of its values have been left out as late.
+    """
+
+    operations: list[Operation]
+    source: Any
+    subject: str = ""
+    late_count: int = 0
+
+
+Load: TypeAlias = Sequence[Batch | Change]
+
+
+def pack(samples: Mapping[str, Mapping[str, Samples]], limits: Limits) -> list[list[Batch]]:
+    """Returns the loads for samples without sources, given by twin and series."""
+    runs = (Run(twin_id, *each, []) for twin_id, own in samples.items() for each in own.items())
+    return [*packed(stretches(runs, limits), limits)]
+
+
+def packed(
+    whole: Iterable[list[Batch]], limits: Limits, per_block: int = PER_BLOCK
+) -> Iterator[list[Batch]]:
+    """Packs whole stretches into loads."""
+    items = ((each[0].twin_id, total(it.cost for it in each), each) for each in whole)
+    return ([*chain(*each)] for each in Room.of(limits, per_block=per_block).pack(items))
+
+
+def stretches(runs: Iterable[Run], limits: Limits) -> Iterator[list[Batch]]:
+    """Yields each twin's batches for one stretch of time after another. Each fits a transaction.
+
+    A series may have only one of the runs.
+    """
+    by_twin: dict[str, list[Iterator[Run]]] = {}
+    for run in runs:
+        by_twin.setdefault(run.twin_id, []).append(_by_hour(run))
+    for columns in by_twin.values():
+        for of_hour in in_hours(columns):
+            yield from _fitted(of_hour, limits)
+
+
+def in_hours(columns: Iterable[Iterable[Run]]) -> Iterator[list[Run]]:
+    """Merges the hourly runs of several series, and yields those of one hour after another."""
+    return ([*runs] for _, runs in groupby(heapq.merge(*columns, key=hour_of), hour_of))
+
+
+def hour_of(run: Run | Batch) -> int:
+    """Returns the hour of the first sample, counted from 1970."""
+    return run.samples.times_us[0] // HOUR_US
+
+
+def _by_hour(run: Run) -> Iterator[Run]:
+    end = 0
+    for samples in cut_into_batches(run.samples):
+        start, end = end, end + len(samples)
+        yield Run(run.twin_id, run.series, samples, run.sources[start:end])
+
+
+def _fitted(runs: list[Run], limits: Limits) -> Iterator[list[Batch]]:
+    """Cuts a twin's runs of one hour by time, until each stretch fits a transaction."""
+    room, width = Room.of(limits, per_block=PER_BLOCK), len({each.series for each in runs})
+    if width * _SERIES_WORK > room.work // 2:  # else very few rows would fit
+        room = Room.of(limits, per_block=PER_BLOCK // 2)
+    room = room._replace(size=min(room.size, PACKED_BYTES_MAX))
+    size, work = sum(len(each.samples) for each in runs) * _SAMPLE_BYTES, 0
+    built: list[Batch] = []
+    if size <= room.size:  # else the messages are not worth building
+        built = [_batch(each, limits) for each in runs]
+        size, work = total(each.cost for each in built)
+        if size <= room.size and work <= room.work:
+            yield built
+            return
+    times, parts, fixed = times_of(runs), [], width * _SERIES_WORK
+    if fixed <= _FIXED_SHARE_MAX * room.work:  # each part repeats the fixed costs
+        share = max(size / room.size, (work - fixed) / (room.work - fixed), 1)
+        parts = by_time(times, math.ceil(1.05 * share))
+    if not (parts := parts or by_series(times)):
+        yield built  # one sample
+    for part in cut(runs, parts):
+        yield from stretches(part, limits)
+
+
+def _batch(run: Run, limits: Limits) -> Batch:
+    message = batch_message(run.series, run.samples)
+    return Batch(*run, message, Cost.of(_record(run.twin_id, [message]), limits))
+
+
+def _record(twin_id: str, batches: list[telemetry_pb2.Batch]) -> Operation:
+    operation = Operation()
+    operation.record.twin_id = twin_id
+    operation.record.batches.extend(batches)
+    return operation
+
+
+def operations_of(load: Iterable[Batch | Change]) -> list[Operation]:
+    """Returns the operations of a load. Neighbouring batches of one twin share one."""
+    operations, previous = list[Operation](), None
+    for each in load:
+        if isinstance(each, Change):
+            operations += each.operations
+        elif isinstance(previous, Batch) and previous.twin_id == each.twin_id:
+            operations[-1].record.batches.append(each.message)
+        else:
+            operations.append(_record(each.twin_id, [each.message]))
+        previous = each
+    return operations
+
+
+def joined(pieces: Iterable[Run | Batch | Change]) -> dict[Series, Run]:
+    """Returns one run for each series."""
+    runs: dict[Series, Run] = {}
+    for each in pieces:
+        if not isinstance(each, Change):
+            if (key := each[:2]) not in runs:
+                runs[key] = Run(*key, checked_samples([], []), [])
+            runs[key].samples.times_us += each.samples.times_us
+            runs[key].samples.values += each.samples.values
+            runs[key].sources.extend(each.sources)
+    return runs
+
+
+def times_of(pieces: Iterable[Run | Batch | Change]) -> Times:
+    """Returns the times of each series."""
+    return {series: run.samples.times_us for series, run in joined(pieces).items()}
+
+
+def cut(pieces: Iterable[Run | Batch | Change], parts: Sequence[Part]) -> Iterator[list[Run]]:
+    """Yields the runs of each part."""
+    runs = joined(pieces) if parts else {}
+    for part in parts:
+        yield [Run(*it, runs[it].samples[at], runs[it].sources[at]) for it, at in part.items()]
