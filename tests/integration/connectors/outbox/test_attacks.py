@@ -80,7 +80,7 @@ def test_a_false_answer_neither_costs_a_true_one_nor_answers_a_later_request(pla
 
 def test_a_node_that_lies_in_simulations_sets_no_reading_aside(plant, tmp_path, monkeypatch):
     async def lie(*_):
-        raise Rejected(Code.MODEL_VIOLATION, "", Mock())
+        raise Rejected(Code.MODEL_VIOLATION, "", Mock(fields={}))
 
     monkeypatch.setattr(Writer, "simulate", lie)
 

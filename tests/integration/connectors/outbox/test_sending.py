@@ -132,9 +132,7 @@ def test_a_series_that_was_rejected_is_paused_while_others_go_on(plant, tmp_path
     asyncio.run(run())
 
 
-def test_a_bad_value_is_found_with_one_rejected_transaction_and_a_future_one_with_none(
-    plant, tmp_path
-):
+def test_a_bad_value_and_a_future_one_are_found_without_a_rejected_transaction(plant, tmp_path):
     async def run() -> None:
         async with plant.connect() as ledger, plant.outbox(tmp_path) as outbox:
             await ledger.models.add([PUMP])
@@ -145,7 +143,7 @@ def test_a_bad_value_is_found_with_one_rejected_transaction_and_a_future_one_wit
             await outbox.put(readings)
             await outbox.flush()
             assert await values(ledger, twin) == [0, 1, 3, 4, 6, 7]
-            assert await rejected_since(ledger, height) == 1
+            assert await rejected_since(ledger, height) == 0
 
     asyncio.run(run())
     rejections = {(each.value, each.error.code) for each in read_rejections(tmp_path / "outbox.db")}
