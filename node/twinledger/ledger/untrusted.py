@@ -11,9 +11,11 @@ ASCII first. What a proof shows is never shortened here.
 
 import json
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from itertools import islice
 from typing import Final
 
+from twinledger.ledger.catalogue.fields import FIELDS, FIELDS_MAX, VALUE_LENGTH_MAX
 from twinledger.ledger.catalogue.steps import without_forged_commands
 
 _EXCERPT_LENGTH: Final = 40
@@ -61,6 +63,17 @@ def from_node(text: str, length_max: int) -> str:
     """Returns a node's words so that they cannot pass for a line or a command of this program."""
     # A run of spaces could wrap what follows onto a line of its own.
     return without_forged_commands(re.sub(" +", " ", printable(text, length_max)))
+
+
+def received_fields(fields: Mapping[str, str]) -> dict[str, str]:
+    """Returns those of a node's fields that have their form. A newer node may know more names."""
+    return {
+        name: from_node(value, VALUE_LENGTH_MAX)
+        for name, value in sorted(islice(fields.items(), FIELDS_MAX))
+        if len(value) <= VALUE_LENGTH_MAX
+        and re.fullmatch(r"[a-z][a-z0-9_]{0,31}", name)
+        and (name not in FIELDS or re.fullmatch(FIELDS[name][0], value, re.ASCII))
+    }
 
 
 def excerpt(text: str) -> str:

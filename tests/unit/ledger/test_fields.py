@@ -15,9 +15,10 @@ from twinledger.cli.shell.failures import error_json
 from twinledger.client.connection.failures import RuleLacksRight, from_message, from_rpc, rejected
 from twinledger.client.operations import create_twin, record, transfer_twin, update_twin
 from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.ledger.catalogue.fields import FIELDS_MAX, derived_fields, received_fields
+from twinledger.ledger.catalogue.fields import FIELDS_MAX, derived_fields
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.roles import Role
+from twinledger.ledger.untrusted import received_fields
 from twinledger.node.calls.handlers import abort
 from twinledger.node.calls.methods import error_message
 from twinledger.node.ordering.submission import Settled

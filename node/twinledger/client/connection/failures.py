@@ -27,11 +27,11 @@ from google.rpc import error_details_pb2, status_pb2
 
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.ledger.catalogue import CATALOGUE
-from twinledger.ledger.catalogue.fields import METADATA_PREFIX, received_fields
+from twinledger.ledger.catalogue.fields import METADATA_PREFIX
 from twinledger.ledger.catalogue.steps import Step, fill_in
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import Outcome
-from twinledger.ledger.untrusted import from_node
+from twinledger.ledger.untrusted import from_node, received_fields
 from twinledger.twins.operations.exposure import kept_out_operation
 from twinledger.v1 import ledger_service_pb2
 

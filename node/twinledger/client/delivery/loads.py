@@ -174,7 +174,11 @@ def joined(pieces: Iterable[Run | Batch | Change]) -> dict[Series, Run]:
 
 def times_of(pieces: Iterable[Run | Batch | Change]) -> Times:
     """Returns the times of each series."""
-    return {series: run.samples.times_us for series, run in joined(pieces).items()}
+    times: dict[Series, list[int]] = {}
+    for each in pieces:
+        if not isinstance(each, Change):
+            times.setdefault(each[:2], []).extend(each.samples.times_us)
+    return times
 
 
 def cut(pieces: Iterable[Run | Batch | Change], parts: Sequence[Part]) -> Iterator[list[Run]]:

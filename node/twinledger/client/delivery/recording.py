@@ -18,6 +18,7 @@ from twinledger.client.delivery.loads import (
     joined,
     operations_of,
     pack,
+    times_of,
 )
 from twinledger.client.plans.plan import Plan
 from twinledger.client.plans.writer import Writer
@@ -131,7 +132,7 @@ class Recorder(Courier):
         self._receipts = []
         for part in readings(samples) if one_by_one else [samples]:
             self.enqueue({twin_id: part})
-        first = {series for _, series in joined(self._queue[0])} if self._queue else set()
+        first = {series for _, series in times_of(self._queue[0])} if self._queue else set()
         later = [(twin_id, SERIES + it) for it in samples if samples[it] and it not in first]
         try:
             await self._writer.sender.disclosure.check_series(later, self._timeout_seconds)

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from twinledger.arguments.checking import checked_fields, checked_methods
 from twinledger.arguments.forms import Count
-from twinledger.ledger.catalogue.fields import derived_fields, received_fields
+from twinledger.ledger.catalogue.fields import derived_fields
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.ledger.json_form import record_to_json
@@ -26,7 +26,7 @@ from twinledger.ledger.receipt import (
     Refusal,
     firings,
 )
-from twinledger.ledger.untrusted import from_node
+from twinledger.ledger.untrusted import from_node, received_fields
 from twinledger.v1 import block_pb2, ledger_service_pb2, twin_service_pb2
 
 _RULE_KINDS: Final = frozenset(RULE_KINDS)

@@ -10,12 +10,10 @@ Released clients match these sentences themselves. Never reword one.
 import re
 from collections.abc import Mapping
 from functools import cache
-from itertools import islice
 from typing import Final
 
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.catalogue.codes import Code
-from twinledger.ledger.untrusted import from_node
 
 METADATA_PREFIX: Final = "field_"
 """Precedes a field's name in the metadata of a gRPC error."""
@@ -100,17 +98,6 @@ def derived_fields(code: str, detail: str) -> dict[str, str]:
     if special and special.words in detail:
         fields["case"] = special.name
     return fields
-
-
-def received_fields(fields: Mapping[str, str]) -> dict[str, str]:
-    """Returns those of a node's fields that have their form. A newer node may know more names."""
-    return {
-        name: from_node(value, VALUE_LENGTH_MAX)
-        for name, value in sorted(islice(fields.items(), FIELDS_MAX))
-        if len(value) <= VALUE_LENGTH_MAX
-        and re.fullmatch(r"[a-z][a-z0-9_]{0,31}", name)
-        and (name not in FIELDS or re.fullmatch(FIELDS[name][0], value, re.ASCII))
-    }
 
 
 @cache
