@@ -35,7 +35,6 @@ from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.credentials.identity import Identity
 from twinledger.files.user_files import errors_naming
-from twinledger.inputs.findings import Finding
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
@@ -161,7 +160,7 @@ class RuleRegistry:
         rule_id = version_name(name, version)
         # The other pitfalls are found in the stored form.
         pitfalls = checked.guesses if changes or was_accepted else checked.pitfalls
-        warn(Finding("RULE_PITFALL", f"{rule_id}: {it.message}", rule=rule_id) for it in pitfalls)
+        warn(rule_checking.as_findings(rule_id, pitfalls))
         if was_accepted and not changes:
             warn(await self.pitfalls(rule_id))
         accepted, offered_to = accept or was_accepted, offer if tree.creates else None

@@ -81,6 +81,7 @@ class RuleCache:
         on_properties: Each rule with each property that it reads, by section and path.
         following: The relationships along which they read or act.
         related_names: The first segment of each property and series that a `require` reads there.
+        unseen_kinds: The kinds of operations whose data one of them may not see.
         scopes: The twins, models and labels that they name.
         stream_reads_left: How many more twins the streams may have read in this minute.
         unreached: Those of them to which no such relationship leads.
@@ -100,6 +101,7 @@ class RuleCache:
         self.on_properties: Sequence[tuple[rule_records.RuleRecord, str]] = ()
         self.following: set[str] = set()
         self.related_names: set[str] = set()
+        self.unseen_kinds: set[str] = set()
         self.scopes: set[str] = set()
         self.stream_reads_left: int = 0
         self.unreached: set[str] = set()
@@ -118,8 +120,8 @@ class RuleCache:
 
     def is_fresh(self, age_seconds: float) -> bool:
         """Returns whether the rules were read, or given up on, at most so long ago."""
-        oldest = max(time.monotonic() - age_seconds, self._expired_at)
-        return max(self._read_at, self._failed_at) > oldest
+        tried_at = max(self._read_at, self._failed_at)
+        return tried_at > self._expired_at and tried_at > time.monotonic() - age_seconds
 
     async def refresh(self, age_seconds: float) -> None:
         """Reads the rules unless they are fresh. Concurrent calls share one read."""
@@ -172,6 +174,8 @@ class RuleCache:
             for path in definition.paths
             if each.kind == "require" and path.startswith(expressions.RELATED)
         }
+        readers = {"record": self.on_series or self.on_durations, "put_content": self.on_properties}
+        self.unseen_kinds = {kind for kind, each in readers.items() if each}
         self.scopes = {each.definition.twin_id or each.definition.model for each in rules}
 
     def give_up(self) -> None:

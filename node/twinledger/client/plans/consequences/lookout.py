@@ -37,7 +37,6 @@ _CHANGE_SECONDS_MAX: Final = 20.0
 
 _IN_STREAMS: Final = frozenset(
     {"create_twin", "update_twin", "record", "put_content", "relate", "unrelate", "retire_twin"}
-    | {"put_access_rule"}
 )
 _ENDING_RULES: Final = frozenset({"migrate_twin", "transfer_twin", "accept_rule"})
 _WITHOUT_RULES: Final = _ENDING_RULES.union(
@@ -86,24 +85,24 @@ class Lookout:
         Raises:
             LedgerError: if it `refuses`, as `governance.examine` does.
         """
+        if self._is_idle(operations):
+            return []
         cache, kinds = self._cache, {*map(_kind_of, operations)}
         findings: list[Finding] = []
         if not kinds.isdisjoint(GOVERNING) or "remove_member" in kinds:
             findings = await examine(self._session, operations, timeout_seconds, refuses=refuses)
         age, seconds = _PIPELINE_AGE_SECONDS if pipelined else 0.0, _CHANGE_SECONDS_MAX
-        is_fresh = False
         if in_stream := kinds.isdisjoint(_CHANGES):
             age, seconds = STREAM_AGE_SECONDS, _STREAM_SECONDS_MAX
-            is_fresh = cache.is_fresh(age)
-            if self._is_idle(operations, kinds) if is_fresh else kinds.isdisjoint(_IN_STREAMS):
+            if kinds.isdisjoint(_IN_STREAMS) and "put_access_rule" not in kinds:
                 return findings
         try:
             async with asyncio.timeout(min(seconds, self._session.seconds(timeout_seconds))):
-                if not is_fresh:
+                if not (in_stream and cache.is_fresh(age)):
                     await cache.refresh(age)
                 if cache.has_rules or kinds & _WITHOUT_RULES:
                     findings += await self._compare(operations, member, in_stream=in_stream)
-                if self._may_miss_data(kinds):
+                if kinds & cache.unseen_kinds:
                     findings += await new_data.unseen(cache, operations, self._session.time.now_us)
         except (LedgerError, TimeoutError) as error:
             # Any other error is about the transaction or its sender, and the ledger will report it.
@@ -113,30 +112,22 @@ class Lookout:
             cache.give_up()
         return [*dict.fromkeys(findings)]
 
-    def _is_idle(self, operations: Sequence[Operation], kinds: set[str]) -> bool:
-        """Returns whether no rule is concerned. Each write of a stream pays for this."""
-        if not self._cache.rules:
-            return True
-        return not (self._may_miss_data(kinds) or any(map(self._concerns, operations)))
-
-    def _may_miss_data(self, kinds: set[str]) -> bool:
+    def _is_idle(self, operations: Sequence[Operation]) -> bool:
+        """Returns whether a write of a stream concerns no rule. Each of them pays for this."""
         cache = self._cache
-        has_samples = "record" in kinds and (cache.on_series or cache.on_durations)
-        return bool(has_samples or ("put_content" in kinds and cache.on_properties))
+        for each in operations:
+            if (kind := each.WhichOneof("kind")) not in _IN_STREAMS:
+                return False
+            if cache.rules and (kind in cache.unseen_kinds or self._concerns(each, kind)):
+                return False
+        return cache.is_fresh(STREAM_AGE_SECONDS)
 
-    def _concerns(self, operation: Operation) -> bool:
+    def _concerns(self, operation: Operation, kind: str) -> bool:
         """Returns whether an operation may change what works, without reading anything."""
         cache = self._cache
-        match kind := _kind_of(operation):
-            case "update_twin" | "record" if cache.related_names:
-                body = getattr(operation, kind)
-                paths = (
-                    [it.series for it in body.batches]
-                    if kind == "record"
-                    else [it.path for it in body.changes]
-                )
-                is_read = any(it.partition("/")[0] in cache.related_names for it in paths)
-                return is_read and body.twin_id not in cache.unreached
+        match kind:
+            case "update_twin" | "record":
+                return bool(cache.related_names) and self._may_be_read(operation, kind)
             case "create_twin":
                 twin_id, model = operation.create_twin.twin_id, operation.create_twin.model
                 return model.startswith(CHECKED_PREFIX) or bool(cache.scopes & {twin_id, model})
@@ -148,6 +139,15 @@ class Lookout:
                 return not operation.put_access_rule.rule.subject.endswith(":device")
         return kind in _CHANGES
 
+    def _may_be_read(self, operation: Operation, kind: str) -> bool:
+        """Returns whether another twin's `require` may read one of the values that it writes."""
+        body, is_record = getattr(operation, kind), kind == "record"
+        for each in body.batches[:] if is_record else body.changes[:]:
+            path = each.series if is_record else each.path
+            if path.partition("/")[0] in self._cache.related_names:
+                return body.twin_id not in self._cache.unreached
+        return False
+
     async def _compare(
         self, operations: Sequence[Operation], member: str, *, in_stream: bool
     ) -> list[Finding]:
@@ -155,7 +155,7 @@ class Lookout:
         cache, concerned, findings = self._cache, [], list[Finding]()
         if not in_stream:
             cache.creating.clear()
-        for each in filter(self._concerns, operations):
+        for each in (it for it in operations if self._concerns(it, _kind_of(it))):
             cache.unreached.discard(each.relate.target_id)
             known = cache.creating.get((member, each.create_twin.model))
             if known is None or each.create_twin.twin_id in cache.scopes:

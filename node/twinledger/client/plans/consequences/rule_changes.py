@@ -108,9 +108,7 @@ async def _pitfalls(
             problems = checked.problems or checked.pitfalls
         except InvalidRule as invalid:
             problems = invalid.problems
-        return [
-            Finding("RULE_PITFALL", f"{rule.id}: {it.message}", rule=rule.id) for it in problems
-        ]
+        return rule_checking.as_findings(rule.id, problems)
     return []
 
 
