@@ -80,7 +80,9 @@ class Module:
 
     def __init__(self, root: Path, name: str) -> None:
         self.name = name
-        self.body = ast.parse((root / f"{name.replace('.', '/')}.py").read_text()).body
+        path = root / name.replace(".", "/")
+        file = path / "__init__.py" if path.is_dir() else path.with_suffix(".py")
+        self.body = ast.parse(file.read_text()).body
         self.imported = {
             alias.asname or alias.name: (statement.module or "", alias)
             for statement in self.body

@@ -1,6 +1,7 @@
 """The SDK writes what is meant, and warns of what is probably not, by every way of writing."""
 
 import asyncio
+import pickle
 import warnings
 from collections.abc import Callable, Iterator
 from contextlib import AsyncExitStack
@@ -27,6 +28,7 @@ from twinledger.client.connection.failures import rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.ledger import writer_of
 from twinledger.client.plans import time_checks
+from twinledger.client.plans.forms import Forms
 from twinledger.client.plans.twin_models import TwinModels
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.sending.sender import Sender
@@ -56,7 +58,7 @@ SWAPPED: dict[str, Any] = {"type": "Point", "coordinates": [-33.87, 151.21]}
 Way = Callable[[SyncLedger, ops.Operation], object]
 WAYS: dict[str, Way] = {
     "submit": lambda ledger, each: ledger.submit(each),
-    "many": lambda ledger, each: [result.receipt for result in ledger.submit_many([each])],
+    "many": lambda ledger, each: [result.receipt for result in [*ledger.submit_many([each])]],
     "simulate": lambda ledger, each: ledger.simulate(each),
     "send": lambda ledger, each: ledger.send(ledger.sign(each)),
 }
@@ -224,6 +226,99 @@ def test_a_private_value_takes_enum_names_and_warns_if_it_does_not_fit(ledger, t
     with pytest.raises(LedgerWarning, match=r"status must be one of.*readers will not get"):
         ledger.twins.update(twin, set={"status": "Broken"}, readers=[])
     assert ledger.twins.get(twin).reported == {"status": 2, "cells": {"a": 1}, "co2": 41}
+
+
+def rejections(ledger: SyncLedger, after: int) -> int:
+    blocks = ledger.blocks(after + 1, ledger.linearize())
+    return sum(not each.committed for block in blocks for each in block.receipts)
+
+
+@pytest.mark.parametrize("way", ["submit", "many"])
+@pytest.mark.parametrize("is_stream", [False, True])
+def test_no_block_gets_a_rejection_that_reading_can_avoid(
+    plant, ledger, twin, way, is_stream, monkeypatch
+):
+    if is_stream:
+        monkeypatch.setattr(Forms, "_may_be_thorough", lambda _: False)
+    height = ledger.twins.create(twin, model=PACK, set={"cells": {"a": 1}}).height
+    with connect_sync(profile=plant.profile, identity=plant.admin) as new:
+        WAYS[way](new, ops.update_twin(twin, set={"status": "Reused"}))
+        WAYS[way](new, ops.update_twin(twin, set={"cells/b": 2}))
+        WAYS[way](new, ops.record(twin, {"mode": [(START_US, "Reused")]}))
+        for mistake, code in [
+            (ops.update_twin(twin, set={"co2": "much"}), Code.MODEL_VIOLATION),
+            (ops.update_twin(twin, increment={"co3": 1}), Code.MODEL_VIOLATION),
+            (ops.record(twin, {"mode": [(START_US + 1, 7)]}), Code.MODEL_VIOLATION),
+            (ops.record(twin, {"mode": [(new.now_us + HOUR_US, 1)]}), Code.BAD_SAMPLE_TIME),
+        ]:
+            with pytest.raises(Rejected) as raised:
+                WAYS[way](new, mistake)
+            assert (raised.value.code, raised.value.receipt.height) == (code, 0)
+    assert rejections(ledger, height) == 0
+    assert ledger.twins.get(twin).reported == {"status": 2, "cells": {"a": 1, "b": 2}}
+
+
+def test_an_item_is_fitted_to_the_model_that_an_earlier_item_gives_its_twin(ledger, twin):
+    height = ledger.linearize()
+    items = [ops.create_twin(twin, model=PACK), ops.update_twin(twin, set={"status": "Reused"})]
+    assert [each.error for each in ledger.submit_many(items)] == [None, None]
+    assert (ledger.twins.get(twin).reported, rejections(ledger, height)) == ({"status": 2}, 0)
+
+
+def test_a_stream_follows_another_client_s_migration(plant, ledger, twin, monkeypatch):
+    monkeypatch.setattr(Forms, "_may_be_thorough", lambda _: False)
+    ledger.twins.create(twin)
+    with connect_sync(profile=plant.profile, identity=plant.admin) as other:
+        other.twins.migrate(twin, PACK)
+    ledger.twins.update(twin, set={"status": "Reused"})
+    assert ledger.twins.get(twin).reported == {"status": 2}
+
+
+def test_a_plan_is_simulated_and_submitted_exactly_as_it_was_shown(ledger, twin):
+    ledger.twins.create(twin, model=PACK, set={"cells": {"a": 1}})
+    plan = ledger.plan(ops.update_twin(twin, set={"cells/b": "Reused"}))
+    cells = {"cells": {"a": 1, "b": 2}}
+    assert plan.operations == (ops.update_twin(twin, set=cells, expected_version=1),)
+    assert ledger.simulate(plan).twins[twin].reported == cells
+    assert ledger.submit(plan).events[0].version == 2
+    with pytest.raises(Rejected, match="VERSION_MISMATCH"):
+        ledger.submit(plan)
+    with pytest.raises(LedgerError, match="pass it alone"):
+        ledger.submit(plan, plan)
+
+
+def test_a_plan_has_its_findings_as_values_and_one_can_stop_it(ledger, twin):
+    ledger.twins.create(twin, model=PACK, set={"co2": 1}, observed_at=START_US)
+    late = ledger.plan(ops.update_twin(twin, set={"co2": 2}, observed_at=START_US - 1))
+    about = {"twin": twin, "path": "reported/co2"}
+    assert [(it.code, it.weight, it.fields) for it in late.findings] == [
+        ("VALUE_IS_LATE", "warn", about)
+    ]
+    with pytest.raises(LedgerWarning) as raised:
+        ledger.submit(late)
+    assert pickle.loads(pickle.dumps(raised.value)).finding.fields == about
+    wrong = ledger.plan(ops.update_twin(twin, set={"co2": "much"}))
+    assert [(it.code, it.weight) for it in wrong.findings] == [("MODEL_VIOLATION", "stop")]
+    for act in (ledger.simulate, ledger.submit):
+        with pytest.raises(Rejected, match="MODEL_VIOLATION"):
+            act(wrong)
+    assert ledger.twins.get(twin).version == 1
+
+
+@pytest.mark.parametrize("way", ["submit", "many", "simulate"])
+def test_a_position_is_checked_however_its_object_is_stored(ledger, twin, way):
+    far, near = SWAPPED["coordinates"], {"type": "Point", "coordinates": [1, 2]}
+    stored = {"whole": near, "parts/type": "Point", "hall/type": "Point", "hall/unit": "mm"}
+    height = ledger.twins.create(twin, set=stored).height
+    for values in (
+        {"whole/coordinates": far},
+        {"parts/coordinates": far},
+        {"new/type": "Point", "new/coordinates": far},
+    ):
+        with pytest.raises(LedgerError, match="BAD_VALUE"):
+            WAYS[way](ledger, ops.update_twin(twin, set=values))
+    WAYS[way](ledger, ops.update_twin(twin, set={"hall/coordinates": far}))
+    assert rejections(ledger, height) == 0
 
 
 def test_a_decimal_is_an_amount_too(ledger, twin):

@@ -44,6 +44,7 @@ from twinledger.files.user_files import (
     replace_file,
     write_new_file,
 )
+from twinledger.inputs.findings import findings
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
@@ -87,12 +88,12 @@ def check(paths: tuple[Path, ...]) -> None:
     1 if there are problems.
     """
     texts, skipped = read_documents(paths)
-    warn(skipped)
+    warn(findings("FILES_SKIPPED", skipped))
     parsed = parse(texts)
     ids = [each.id for each in parsed.models]
     if parsed.problems:
         _exit_with_problems(parsed.problems)
-    warn([*parsed.omissions, *parsed.protocol_1_omissions])
+    warn(findings("MODEL_INCOMPLETE", [*parsed.omissions, *parsed.protocol_1_omissions]))
     print_answer(
         {"models": ids, "problems": [], **warnings_json([])},
         "\n".join([*ids, f"{plural(len(ids), 'model')}, no problems."]),
@@ -355,7 +356,7 @@ def _models_of(sources: Sequence[str], ledger_choice: Mapping[str, Any]) -> list
     if ids:
         Connection(find_target(**ledger_choice), _READ_SECONDS).run(resolve)
     texts, skipped = read_documents([Path(each) for each in sources if each not in ids])
-    warn(skipped)
+    warn(findings("FILES_SKIPPED", skipped))
     parsed = parse(texts, registered.values())
     if parsed.problems:
         _exit_with_problems(parsed.problems)

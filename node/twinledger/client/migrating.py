@@ -7,7 +7,7 @@ same checks. Execution knows no units: that none changes under a stored value is
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, cast
 
 from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
@@ -25,6 +25,7 @@ from twinledger.ledger.frozen import frozen
 from twinledger.ledger.names import Section
 from twinledger.ledger.untrusted import printable
 from twinledger.twins.access_rules import RELATIONSHIPS
+from twinledger.twins.models import ValueType
 from twinledger.twins.models.describing import unit_at
 from twinledger.twins.records import Action
 from twinledger.v1 import operation_pb2
@@ -163,8 +164,9 @@ class Migration:
             try:
                 rule = model.compiled.relationship_rule(name)
                 for key, value in described.get((name, target_id), {}).items():
-                    if value_type := model.type_of(Slot.RELATIONSHIP, f"{name}/{key}"):
-                        value_type.conform(value)
+                    cast("ValueType", model.type_of(Slot.RELATIONSHIP, f"{name}/{key}")).conform(
+                        value
+                    )
                 if rule.target is not None:
                     target = await self._model_after(target_id)
                     rule.check_target(target_id, target.compiled if target else None)

@@ -21,6 +21,7 @@ from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.consortium.namespaces import require_namespaces
 from twinledger.files.user_files import hidden_model_files, read_model_files
+from twinledger.inputs.findings import Finding, findings
 from twinledger.ledger import names
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
@@ -168,9 +169,10 @@ class Models:
             raise LedgerError(Code.MODEL_NOT_FOUND, _first_of(absent, ". "))
         records = await completed(self._reads, listed | named, timeout_seconds)
         documents, inexact = await asyncio.to_thread(_documents, records.values())
-        warn(inexact)
+        warn(findings("MODEL_INCOMPLETE", inexact))
         if len(documents) > parser.MODELS_MAX:
-            warn([f"At most {parser.MODELS_MAX:,} of these models can be registered in one call."])
+            text = f"At most {parser.MODELS_MAX:,} of these models can be registered in one call."
+            warn([Finding("MODEL_INCOMPLETE", text)])
         return documents
 
     def list(self, *, prefix: str = "") -> AsyncGenerator[ModelRecord, None]:
@@ -202,7 +204,7 @@ async def read_models(
 ) -> tuple[Model, ...]:
     """Does what `parse_documents` does, for the arguments of `Models.add`."""
     texts, skipped = await asyncio.to_thread(_texts, documents)
-    warn(skipped)
+    warn(findings("FILES_SKIPPED", skipped))
     return await parse_documents(reads, texts, timeout_seconds)
 
 
@@ -224,10 +226,15 @@ async def parse_documents(
         )
     if parsed.problems:
         raise InvalidDocuments(parsed.problems)
-    warn(parsed.omissions)
+    warn(findings("MODEL_INCOMPLETE", parsed.omissions))
     if parsed.protocol_1_omissions:
         state = await reads.consortium(timeout_seconds, allow_uncertified=True)
-        warn(parsed.protocol_1_omissions if state.protocol_in_force == 1 else ())
+        warn(
+            findings(
+                "MODEL_INCOMPLETE",
+                parsed.protocol_1_omissions if state.protocol_in_force == 1 else (),
+            )
+        )
     return parsed.models
 
 

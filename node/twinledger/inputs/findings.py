@@ -1,9 +1,10 @@
 """A finding: something that a writer should know about a value or a change."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from enum import StrEnum
 from typing import Any, Self
 
+from twinledger.ledger.frozen import frozen
 from twinledger.ledger.untrusted import printable
 
 
@@ -42,10 +43,22 @@ class Finding(str):  # noqa: SLOT000 - its attributes are copied and pickled as 
     def __getnewargs__(self) -> tuple[str, str]:  # type: ignore[override]
         return self.code, str(self)
 
-    def as_json(self) -> dict[str, Any]:
-        """Returns its entry in the list `findings` of REST and the command line."""
-        weight, fields = self.weight.value, {**self.fields}
-        return {"code": self.code, "weight": weight, "message": str(self), "fields": fields}
+
+@frozen
+class FindingRecord:
+    """A warning with its code, its weight, and the things that it is about."""
+
+    code: str
+    weight: Weight
+    message: str
+    fields: Mapping[str, str]
+
+
+def reported(warnings: Sequence[str]) -> dict[str, Any]:
+    """Returns the entries `warnings` and `findings` of an answer."""
+    coded = (each for each in warnings if isinstance(each, Finding))
+    records = tuple(FindingRecord(it.code, it.weight, it, it.fields) for it in coded)
+    return {"warnings": warnings, "findings": records}
 
 
 def findings(code: str, texts: Iterable[str], /, **fields: str) -> list[Finding]:

@@ -26,6 +26,7 @@ from twinledger.client import (
 )
 from twinledger.client.content.contents import erasing, sharing, unsharing
 from twinledger.client.content.private_paths import is_within
+from twinledger.inputs.findings import findings
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.escapes import escape_path
 
@@ -94,7 +95,7 @@ def unshare(
 
     result = connection.run(work)
     notes = [f"To see who has confirmed: {_await_step(name)}"]
-    print_result(result, [_NOT_TAKEN_BACK], notes=notes)
+    print_result(result, findings("STILL_STORED", [_NOT_TAKEN_BACK], twin=twin_id), notes=notes)
 
 
 @exampled_command(
@@ -146,7 +147,7 @@ def erase(
     result = connection.run(work)
     erased = f"Erased {', '.join(content_name(each.path) for each in present)}."
     notes = [erased, f"To see who has confirmed: {_await_step(name)}"]
-    print_result(result, warnings, notes=notes)
+    print_result(result, findings("STILL_STORED", warnings, twin=twin_id), notes=notes)
 
 
 def _unerasable_warnings(twin: Twin, name: str) -> list[str]:

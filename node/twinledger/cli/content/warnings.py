@@ -18,6 +18,7 @@ from twinledger.client import (
     TwinPolicy,
 )
 from twinledger.consortium.identities import IdentityRecord
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.names import IdentityName
@@ -47,8 +48,12 @@ async def put_warnings(
     except (LedgerError, TimeoutError):
         return []
     return [
-        f"{member} has left the consortium, so it does not get this and keeps no second copy."
-        " Unshare it, and share with another member if you need one (docs/privacy.md)."
+        Finding(
+            "READER_LEFT_OUT",
+            f"{member} has left the consortium, so it does not get this and keeps no second copy."
+            " Unshare it, and share with another member if you need one (docs/privacy.md).",
+            twin=twin_id,
+        )
         for member in sorted(holders)
         if state.consortium.member(member) is None
     ]
@@ -67,7 +72,12 @@ async def policy_warnings(
         async with asyncio.timeout(_SEARCH_SECONDS):
             policy = await ledger.access.policy(twin_id)
             return [
-                _grant_advice(twin_id, policy, path, reader)
+                Finding(
+                    "READER_LEFT_OUT",
+                    _grant_advice(twin_id, policy, path, reader),
+                    twin=twin_id,
+                    path=path,
+                )
                 for path in (() if policy.partial else paths)
                 for reader in map(Subject.parse, readers)
                 if not await _admits(ledger, twin_id, policy, path, reader)

@@ -12,6 +12,7 @@ from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.output import print_warnings, wants_json
 from twinledger.client.connection.warning import warn
+from twinledger.inputs.findings import findings
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.connecting import Database
@@ -45,7 +46,7 @@ class MirrorReader:
             view = View.open(snapshot, self.identity, time.time_ns() // 1_000)
             answer = query(view, *args, **kwargs)
         if not wants_json():  # there they are a part of the answer
-            warn(getattr(answer, "warnings", ()))
+            warn(findings("ANSWER_INCOMPLETE", getattr(answer, "warnings", ())))
         return answer
 
 

@@ -11,6 +11,7 @@ import click
 
 from twinledger.cli.shell.advice import completed
 from twinledger.client.connection.warning import redirected
+from twinledger.inputs.findings import Finding, reported
 from twinledger.ledger.escapes import path_name, relationship_name, with_own_names
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import legible_quote, printable
@@ -113,13 +114,13 @@ class _SdkWarnings:
         self._seen: set[str] = set()
         self.waiting: list[str] = []
 
-    def add(self, text: str) -> None:
+    def add(self, text: Finding) -> None:
         if text in self._seen:
             return
         if len(self._seen) >= _WARNINGS_MAX:
             self._seen.clear()
         self._seen.add(text)
-        self.waiting.append(completed(printable(text)))
+        self.waiting.append(Finding(text.code, completed(text), text.weight, **text.fields))
         if _JSON not in self._meta or len(self.waiting) >= _WARNINGS_MAX:
             print_warnings(self.take())
 
@@ -149,13 +150,13 @@ def print_warnings(warnings: Iterable[str]) -> None:
 
 
 def warnings_json(warnings: Sequence[str]) -> dict[str, Any]:
-    """Returns the entry that warnings add to a JSON object; none if there are no warnings.
+    """Returns the entries that warnings add to a JSON object; none if there are no warnings.
 
     It includes those that the SDK has given since the previous call.
     """
     of_sdk = click.get_current_context().meta.get(_WARNINGS)
     texts = [*dict.fromkeys([*(of_sdk.take() if of_sdk else ()), *warnings])]
-    return {"warnings": texts} if texts else {}
+    return {key: to_json(items) for key, items in reported(texts).items() if items}
 
 
 def confirm(question: str, outcome: str) -> None:

@@ -18,6 +18,7 @@ from twinledger.client import (
     TransactionReceipt,
 )
 from twinledger.client.reading.best_effort import some
+from twinledger.inputs.findings import Finding
 from twinledger.ledger import json_form
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.escapes import path_name, relationship_name, twin_name, with_own_names
@@ -181,7 +182,9 @@ def _cell(text: str, length_max: int, full: bool) -> str:
 
 def read_warnings(operations: Iterable[Operation]) -> list[str]:
     """Returns the warning that is due if an operation takes away the right to read, else none."""
-    return [_STILL_STORED] if any(map(_restricts_reading, operations)) else []
+    return (
+        [Finding("STILL_STORED", _STILL_STORED)] if any(map(_restricts_reading, operations)) else []
+    )
 
 
 def fleet_notes(operation: Operation) -> list[str]:

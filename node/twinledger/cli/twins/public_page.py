@@ -12,6 +12,7 @@ from twinledger.cli.mirror.options import DEFAULT_FOLDER, FOLDER_VARIABLE
 from twinledger.cli.shell.connection import Target
 from twinledger.client import Ledger, LedgerError
 from twinledger.client.connection.warning import warn
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.escapes import twin_name
 from twinledger.ledger.names import TwinId
 
@@ -32,9 +33,11 @@ async def warn_if_page_ends(
             return
         ending = f"ends the public page of {twin_name(twin.id)}, and its labels stop working"
         if owner and owner != twin.owner:
-            warn([f"The transfer {ending}: only the owner's mirror publishes a twin."])
+            text = f"The transfer {ending}: only the owner's mirror publishes a twin."
+            warn([Finding("PUBLIC_PAGE_ENDS", text, twin=twin_id)])
         elif model and not stored.publication(model):
-            warn([f"The migration {ending} until you publish {model} too."])
+            text = f"The migration {ending} until you publish {model} too."
+            warn([Finding("PUBLIC_PAGE_ENDS", text, twin=twin_id)])
 
 
 def _settings(target: Target) -> "PublicSettings | None":

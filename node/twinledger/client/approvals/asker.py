@@ -7,7 +7,7 @@ from typing import Final
 
 from twinledger.client import operations
 from twinledger.client.connection.attempts import Deadline
-from twinledger.client.connection.failures import rejected
+from twinledger.client.connection.failures import Rejected, rejected
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
@@ -115,7 +115,7 @@ class Asker:
             plan = await self._writer.planner.plan(
                 waiting, seconds, dry_run=True, is_thorough=True, refuses_misfits=False
             )
-        if not terms.dry_run:
+        if not terms.dry_run or isinstance(plan.refusal, Rejected):
             plan.check()
         waiting = _split(plan.operations)[1]
         *earlier, last = self._transactions(recounts, draft)

@@ -6,7 +6,13 @@ thread may call. Iterators block in `next`.
 # ruff: noqa: A002
 
 import os
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import (
+    Callable,
+    Iterable,
+    Iterator,
+    Mapping,
+    Sequence,
+)
 from contextlib import AbstractContextManager
 from datetime import date, datetime
 from decimal import Decimal

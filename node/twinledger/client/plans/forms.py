@@ -29,6 +29,7 @@ from twinledger.client.sending.sender import Sender
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
 if TYPE_CHECKING:
     from twinledger.client.plans import objects
@@ -61,6 +62,8 @@ class Forms:
         self._alike = Counter[str]()
         self._reshaped: set[str] = set()
         """The twins whose last change of an object needed another form."""
+        self._elsewhere: set[tuple[str, str]] = set()
+        """The twins and paths whose coordinates have proved to be no degrees."""
         self.turns: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
 
     async def doubts(
@@ -81,20 +84,26 @@ class Forms:
         for number, operation, kind, message, twin_id in writes:
             if kind in _NAMES_MODEL:
                 self._models.note(twin_id, message.model)
+            model = None
             if (model_id := hints.get(twin_id, "")).startswith(CHECKED_PREFIX):
                 model = await self._models.hinted(model_id, seconds)
-                if model and not fits(operation, model):
-                    doubts[number].add(twin_id)
-                    continue
-            if (
-                kind in WITH_CHANGES
-                and (changed := _changed_objects(message))
-                and await self._is_reshaped(
+            is_doubted = (model and not fits(operation, model)) or (
+                kind == "record" and self._is_ahead(operation)
+            )
+            if not is_doubted and kind in WITH_CHANGES and (changed := _changed_objects(message)):
+                far = _off_globe(message)
+                is_doubted = bool(
+                    far if is_thorough else far - self._elsewhere
+                ) or await self._is_reshaped(
                     transactions[number], twin_id, changed, seconds, is_thorough
                 )
-            ):
+            if is_doubted:
                 doubts[number].add(twin_id)
         return doubts
+
+    def _is_ahead(self, operation: Operation) -> bool:
+        latest_us = self._session.time.now_us + SAMPLE_LEAD_US_MAX
+        return any(it.times_us and it.times_us[-1] > latest_us for it in operation.record.batches)
 
     def _may_be_thorough(self) -> bool:
         now = time.monotonic()
@@ -138,21 +147,21 @@ class Forms:
     ) -> Plan:
         """Returns a plan with what it means in the form that some twins need now.
 
-        If it `refuses`, a value that fits in no form stops the plan. A node's simulation confirms
-        that, so the error is the one that a block would give.
+        If it `refuses`, a value that fits in no form, or a sample from the future, stops the plan.
+        A node's simulation confirms that, so the error is the one that a block would give.
 
         Raises:
-            LedgerError: an object has no such form, or that may not be sent.
+            LedgerError: BAD_VALUE for a position outside the globe; an object has no such form.
         """
         result, do_fit = await self._formed(plan, twin_ids, seconds)
-        if refuses and not do_fit:
+        if refuses and (not do_fit or any(map(self._is_ahead, plan.meant))):
             async with best_effort(self._session, seconds):
                 await self._session.linearize(None)  # another client may just have migrated a twin
                 result, _ = await self._formed(plan, twin_ids, seconds)
                 try:
                     await self._sender.simulate(result.operations, None)
                 except Rejected as rejection:
-                    if rejection.code is Code.MODEL_VIOLATION:
+                    if rejection.code in (Code.MODEL_VIOLATION, Code.BAD_SAMPLE_TIME):
                         rejection.receipt = replace(rejection.receipt, height=0)
                         return stopped(result, rejection)
         return result
@@ -175,6 +184,7 @@ class Forms:
                         model = await self._models.get(model_id)
                     named.append(fitted(each, model) if model else each)
                     do_fit = do_fit and (model is None or fits(named[-1], model))
+            objects.check_geometries(operations, twin_id, twin)
             if len(named) == len(operations):
                 operations = objects.reshaped(named, twin_id, twin)
                 self._note_form(twin_id, named, is_reshaped=operations != named)
@@ -191,12 +201,14 @@ class Forms:
         return replace(plan, operations=tuple(operations), height=min(heights, default=0)), do_fit
 
     def _note_form(self, twin_id: str, meant: Sequence[Operation], *, is_reshaped: bool) -> None:
-        if len(self._reshaped) >= _REMEMBERED_MAX:
-            self._reshaped.clear()
+        if len(self._reshaped) + len(self._elsewhere) >= _REMEMBERED_MAX:
+            self._reshaped, self._elsewhere = set(), set()
+        own = [each.update_twin for each in meant if each.update_twin.twin_id == twin_id]
+        self._elsewhere.update(*map(_off_globe, () if is_reshaped else own))
         self._reshaped.discard(twin_id)
         if is_reshaped:
             self._reshaped.add(twin_id)
-            for name in {it for each in meant for it in _changed_objects(each.update_twin)}:
+            for name in {it for each in own for it in _changed_objects(each)}:
                 del self._alike[name]
 
 
@@ -222,6 +234,11 @@ def _changed_objects(message: Any) -> set[str]:
         for each in message.changes[:]
         if "/" in each.path or each.HasField("delete") or each.set.HasField("map_value")
     }
+
+
+def _off_globe(message: Any) -> set[tuple[str, str]]:
+    named = (each for each in message.changes[:] if each.path.endswith("/coordinates"))
+    return {(message.twin_id, each.path) for each in named if objects.may_be_off_globe(each)}
 
 
 def _creates(transaction: Sequence[Operation], twin_id: str) -> bool:

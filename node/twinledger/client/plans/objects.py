@@ -11,11 +11,13 @@ from typing import Any, TypeAlias
 from twinledger.client import operations
 from twinledger.client.operations import Change, Operation
 from twinledger.client.records.twins import ChangedProperty, Twin
-from twinledger.client.wire import PropertyValue
+from twinledger.client.wire import PropertyValue, from_message
+from twinledger.inputs.positions import check_positions
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import segment_name
 from twinledger.ledger.names import Section
 from twinledger.twins import numbers
+from twinledger.twins.operations.exposure import path_of
 from twinledger.twins.records import Action
 
 _Stored: TypeAlias = dict[str, PropertyValue]
@@ -64,6 +66,33 @@ def reshaped(transaction: Sequence[Operation], twin_id: str, twin: Twin | None) 
         if not first.HasField("expected_version"):
             first.expected_version = twin.version
     return result
+
+
+def check_geometries(transaction: Sequence[Operation], twin_id: str, twin: Twin | None) -> None:
+    """Does what `check_positions` does, for each object whose field `coordinates` is set."""
+    values = {f"{it.section}/{it.path}": it.value for it in (twin.properties if twin else ())}
+    own = [_message(each) for each in transaction if changed_twin(each) == twin_id]
+    changes = [it for each in own for it in getattr(each, "changes", ()) if isinstance(it, Change)]
+    for change in map(ChangedProperty.from_message, changes):
+        values[f"{change.section}/{change.path}"] = change.value
+    for path in (path_of(each) for each in changes if each.path.endswith("/coordinates")):
+        names = ("type", "coordinates", "crs", "unit")
+        fields = {name: path.removesuffix("coordinates") + name for name in names}
+        if not any(each.startswith(fields["crs"] + "/") for each in values):
+            check_positions(
+                {k: values[it] for k, it in fields.items() if values.get(it) is not None}
+            )
+
+
+def may_be_off_globe(change: Change) -> bool:
+    """Returns whether a change sets coordinates that no geometry in degrees could have."""
+    try:
+        if change.HasField("set"):
+            for kind in ("Point", "MultiPoint", "MultiLineString", "MultiPolygon"):  # each depth
+                check_positions({"type": kind, "coordinates": from_message(change.set)})
+    except LedgerError:
+        return True
+    return False
 
 
 def _message(operation: Operation) -> Any:

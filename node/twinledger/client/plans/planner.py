@@ -1,9 +1,9 @@
 """Makes plans. It reads, and signs nothing."""
 
 from collections.abc import Collection, Sequence
-from contextlib import suppress
 from dataclasses import replace
 
+from twinledger.client.connection.failures import rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import LedgerWarning, warn
 from twinledger.client.operations import Operation
@@ -16,12 +16,14 @@ from twinledger.client.plans.rehearsing.history_guard import HistoryGuard
 from twinledger.client.plans.time_checks import TimeChecks
 from twinledger.client.plans.twin_models import TwinModels
 from twinledger.client.reading.verified_reads import Reads
+from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.consent import current_consent
 from twinledger.client.sending.guards import check_operations
 from twinledger.client.sending.sender import Sender
 from twinledger.credentials.identity import Identity
 from twinledger.inputs.findings import Finding
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.receipt import Outcome
 from twinledger.v1.transaction_pb2 import TransactionBody
 
 
@@ -88,9 +90,15 @@ class Planner:
         self, plan: Plan, twin_ids: Collection[str], seconds: float | None, *, refuses: bool = True
     ) -> Plan:
         """Does as `Forms.plan`. If there is no form, the ledger's rejection will say why."""
-        with suppress(LedgerError):
+        try:
             return await self.forms.plan(plan, twin_ids, seconds, refuses=refuses)
-        return plan
+        except LedgerError as error:
+            if error.code is not Code.BAD_VALUE:
+                return plan
+            receipt = TransactionReceipt(
+                bytes(32), 0, 0, Outcome.REJECTED, (), 0, error.code.value, 0, error.detail
+            )
+            return stopped(plan, rejected(receipt))
 
     async def of_values(
         self, operations: Sequence[Operation], seconds: float | None, *, dry_run: bool = False

@@ -199,6 +199,7 @@ class Writer:
                     await self._take_turn(min(twin_ids), turn, seconds)
                     if self.session.seen.height > plan.height:
                         plan = await self.planner.refit(plan, twin_ids, seconds, refuses=False)
+                        plan.check()
                 try:
                     return await attempt(plan.operations)
                 except Rejected as error:

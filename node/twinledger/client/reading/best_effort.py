@@ -11,6 +11,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.untrusted import printable
@@ -58,7 +59,7 @@ async def warn_if_no_series(session: Session, twin_id: str, series: str) -> None
             text += " that you may read." if twin.partial else "."
             if len(names) > _NAMED_MAX and (near := get_close_matches(series, names, n=1)):
                 text += f" Did you mean {some(near)}?"
-        warn([printable(text)])
+        warn([Finding("NO_SUCH_SERIES", text, twin=twin_id, name=series)])
 
 
 async def _was_corrected(session: Session, twin_id: str, series: str) -> bool:

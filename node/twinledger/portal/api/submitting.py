@@ -19,6 +19,7 @@ from twinledger.client.sending.guards import check_operations
 from twinledger.client.sending.transactions import Deliveries, SignedTransaction, check_size
 from twinledger.client.wire import check_stated_times
 from twinledger.consortium.identities import IdentityRecord
+from twinledger.inputs.findings import FindingRecord, reported
 from twinledger.ledger import json_form
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import RANGES
@@ -59,6 +60,7 @@ class Submission(TransactionStatus):
     """A posted transaction's stage. `warnings` say why it may not do what was meant."""
 
     warnings: tuple[str, ...] = ()
+    findings: tuple[FindingRecord, ...] = ()
 
 
 def _description() -> dict[str, Any]:
@@ -128,7 +130,8 @@ async def post_transaction(
             return await json_answer(body_of(error), HTTPStatus.FORBIDDEN)
     if status.receipt is None:
         return await json_answer(
-            Submission(transaction.id, status.stage, None, warnings), HTTPStatus.ACCEPTED
+            Submission(transaction.id, status.stage, None, **reported(warnings)),
+            HTTPStatus.ACCEPTED,
         )
     if wait is Wait.CERTIFIED:
         with suppress(TimeoutError):  # it took effect all the same, and the answer must say so
@@ -138,7 +141,9 @@ async def post_transaction(
     if status.receipt.height <= height:  # it was posted before, and has been compared with itself
         warnings = ()
     receipt = _disclosed(status.receipt, reader, author)
-    return await json_answer(Submission(transaction.id, status.stage, receipt, warnings))
+    return await json_answer(
+        Submission(transaction.id, status.stage, receipt, **reported(warnings))
+    )
 
 
 async def _guard(

@@ -13,6 +13,7 @@ from twinledger.client.operations import Operation
 from twinledger.client.records.differences import Difference
 from twinledger.client.records.receipts import Stage, TransactionReceipt
 from twinledger.client.sending.transactions import OutcomeUnknown
+from twinledger.inputs.findings import Finding, FindingRecord, Weight, reported
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, to_json
 from twinledger.ledger.receipt import EventKind
@@ -38,7 +39,9 @@ _LOOK: Final = (
     "Do not repeat it, or both may take effect. Read /transactions/{} for five minutes, after which"
     " it has expired. A request with an Idempotency-Key can always be repeated."
 )
-_LAGGING: Final = "It took effect, but this mirror does not show it yet."
+_LAGGING: Final = Finding(
+    "MIRROR_LAGS", "It took effect, but this mirror does not show it yet.", Weight.NOTE
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +58,7 @@ class Written:
         differences: After a dry run, what would change, by twin; for an approval, once it is
             executed. Null if you may not read enough.
         warnings: Why it may not do what was meant. A repetition has none.
+        findings: The same, each with a code and fields.
     """
 
     transaction_id: bytes | None = None
@@ -66,6 +70,7 @@ class Written:
     operations: tuple[Operation, ...] | None = None
     differences: Mapping[str, tuple[Difference, ...]] | None = None
     warnings: tuple[str, ...] = ()
+    findings: tuple[FindingRecord, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -106,7 +111,7 @@ async def run(write: Write, action: Action, twin_id: str = "") -> Written:
         max(versions, default=None),
         max(asked, default=None),
         result.is_repetition,
-        warnings=warnings,
+        **reported(warnings),
     )
 
 
@@ -119,14 +124,15 @@ async def _dry_run(write: Write, action: Action) -> Written:
         raise
     access_log.note(write.request.scope, **access_log.subjects_of(draft.operations))
     differences = effect.differences if effect and effect.receipt.committed else None
-    return Written(operations=draft.operations, differences=differences, warnings=draft.warnings)
+    return Written(operations=draft.operations, differences=differences, **reported(draft.warnings))
 
 
-def _deferrals(receipt: TransactionReceipt) -> Iterator[str]:
+def _deferrals(receipt: TransactionReceipt) -> Iterator[Finding]:
     for each in receipt.approvals:
         if not each.executed:
             why = f" ({each.code})" if each.code else ""
-            yield f"Your answer counts, but approval {each.number} was not executed{why}."
+            text = f"Your answer counts, but approval {each.number} was not executed{why}."
+            yield Finding("APPROVAL_DEFERRED", text, approval=str(each.number))
 
 
 def answer(written: Written, created: str = "") -> Response:
