@@ -52,7 +52,8 @@ from twinledger.client import (
 )
 from twinledger.client.correcting.corrector import Wanted
 from twinledger.client.delivery.dividing import refused_row
-from twinledger.client.delivery.recording import operations_of, pack, readings
+from twinledger.client.delivery.loads import operations_of, pack
+from twinledger.client.delivery.recording import readings
 from twinledger.client.ledger import planner_of, session_of
 from twinledger.client.reading.series.corrected_hours import FormerSamples
 from twinledger.client.reading.twin_rules import in_order_for_rules

@@ -13,7 +13,7 @@ from typing import Final
 from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.correcting.hours import Hour, SeriesHours
-from twinledger.client.delivery.recording import PER_BLOCK
+from twinledger.client.delivery.loads import PER_BLOCK
 from twinledger.client.operations import Operation
 from twinledger.client.reading.series.corrected_hours import hour_of, hours_where
 from twinledger.client.records.receipts import TransactionReceipt

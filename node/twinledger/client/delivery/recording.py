@@ -10,7 +10,6 @@ from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.delivery.courier import Courier
 from twinledger.client.delivery.journal import Ending, commit
-from twinledger.client.delivery.loads import PER_BLOCK as PER_BLOCK  # noqa: PLC0414
 from twinledger.client.delivery.loads import (
     Batch,
     Change,

@@ -6,19 +6,20 @@ each request that client gets a sender of its own, which checks, logs and stores
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final, NoReturn
 from weakref import WeakValueDictionary
 
-from twinledger.client.connection.failures import KeptOut, Rejected
+from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.warning import redirected, warn
+from twinledger.client.delivery.journal import Journal, conclude
 from twinledger.client.ledger import Ledger, sender_of, session_of, with_sender
 from twinledger.client.operations import Operation
 from twinledger.client.plans.plan import Plan
-from twinledger.client.records.receipts import TransactionReceipt
+from twinledger.client.records.receipts import TransactionReceipt, TransactionStatus
 from twinledger.client.records.simulations import Simulation
 from twinledger.client.sending.consent import consenting
 from twinledger.client.sending.sender import Sender
@@ -32,7 +33,12 @@ from twinledger.portal.signing.actions import Action
 from twinledger.portal.signing.actions.patches import NothingToChange
 from twinledger.portal.signing.clients import Clients
 from twinledger.portal.signing.drafts import Draft, deciding
-from twinledger.portal.signing.idempotency import Idempotency, Store, Stored, Unchanged
+from twinledger.portal.signing.idempotency import (
+    Idempotency,
+    RequestJournal,
+    Store,
+    Unchanged,
+)
 from twinledger.portal.signing.keys import Keys
 from twinledger.portal.signing.lookups import Lookups
 from twinledger.portal.signing.outcomes import outcome_of, wait_for_block
@@ -94,11 +100,11 @@ class _ActorSender(Sender):
         ledger: Ledger,
         actor: Actor,
         confirmed: Draft | None = None,
-        store: Callable[[SignedTransaction, bool], Awaitable[None]] | None = None,
+        journal: Journal | None = None,
     ) -> None:
-        """`store` gets each such transaction before it is sent, and whether it replaces one."""
+        """`journal` gets each such transaction."""
         super().__init__(session_of(ledger), like=sender_of(ledger))
-        self._actor, self._store, self._confirmed = actor, store, confirmed
+        self._actor, self._journal, self._confirmed = actor, journal, confirmed
         self.transaction: SignedTransaction | None = None
 
     async def sign(
@@ -111,10 +117,17 @@ class _ActorSender(Sender):
         transaction = await super().sign(operations, *terms, **named)
         _log_signature(self._actor, transaction, operations)
         if is_deciding:
-            rejected, self.transaction = self.transaction, transaction
-            if self._store:
-                await self._store(transaction, rejected is not None)
+            self.transaction = transaction
         return transaction
+
+    async def submit(
+        self, transaction: SignedTransaction, *terms: Any, **named: Any
+    ) -> TransactionStatus:
+        if self._journal is None or transaction is not self.transaction:
+            return await super().submit(transaction, *terms, **named)
+        await self._journal.begin(transaction)
+        submission = super().submit(transaction, *terms, **named)
+        return await conclude(self._journal, transaction, submission)
 
 
 class Signer:
@@ -246,21 +259,12 @@ class Signer:
     async def _act_once(
         self, actor: Actor, action: Action, ledger: Ledger, once: Idempotency, draft: Draft | None
     ) -> Result:
-        async def store(transaction: SignedTransaction, replaces: bool) -> None:
-            if replaces:
-                await self._store.remove(name)
-            height = self._mirror.follower.progress.height or 0
-            await self._store.put(name, Stored(once.fingerprint, height, transaction))
-
-        name, sender = once.name(actor.identity), _ActorSender(ledger, actor, draft, store)
+        name, height = once.name(actor.identity), self._mirror.follower.progress.height or 0
+        journal = RequestJournal(self._store, name, once.fingerprint, height)
         try:
-            return await _act(action, ledger, sender)
+            return await _act(action, ledger, _ActorSender(ledger, actor, draft, journal))
         except NothingToChange as unchanged:  # a repetition must not find something to change
             await self._store.put(name, Unchanged(once.fingerprint, unchanged.version))
-            raise
-        except LedgerError as error:
-            if sender.transaction and _had_no_effect(sender.transaction, error):
-                await self._store.remove(name)
             raise
 
 
@@ -291,13 +295,6 @@ async def _simulated(ledger: Ledger, plan: Plan) -> Simulation | None:
     text = "Its effect was not tried out: you may not read all that it changes."
     warn([Finding("NOT_CHECKED", text, Weight.NOTE)])
     return None
-
-
-def _had_no_effect(transaction: SignedTransaction, error: LedgerError) -> bool:
-    """Returns whether it is certain that a request's last transaction never takes effect."""
-    if isinstance(error, KeptOut) or not transaction.deliveries.open:
-        return True
-    return isinstance(error, Rejected) and error.receipt.transaction_id == transaction.id
 
 
 def _log_signature(

@@ -31,7 +31,7 @@ from twinledger.client import (
 from twinledger.client.connection.nodes import Endpoint, RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.content.private_paths import private_paths_of
-from twinledger.client.sending.sender import Sender
+from twinledger.client.plans.writer import Writer
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger import canonical
 from twinledger.ledger.content.header import Header, commitment
@@ -293,14 +293,14 @@ async def test_another_members_node_cannot_deny_that_a_path_is_private():
 
 @looped
 async def test_an_erasure_does_not_wait_for_certification(monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr(Sender, "commit_all", commit := AsyncMock())
+    monkeypatch.setattr(Writer, "commit_all", commit := AsyncMock())
     await stalled(World((record()[0],), {})).content.erase("pump-7", "price")
     assert commit.call_args.args[0] == [operations.erase_content("pump-7", PATH)]
 
 
 @looped
 async def test_a_full_twin_is_erased_in_transactions_that_fit(monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr(Sender, "commit_all", commit := AsyncMock())
+    monkeypatch.setattr(Writer, "commit_all", commit := AsyncMock())
     content, _ = record()
     every = tuple(replace(content, path=f"file/{n}") for n in range(PATHS_MAX))
     await World(every, {}).ledger.content.erase("pump-7", everything=True)
