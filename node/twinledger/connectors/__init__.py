@@ -6,7 +6,7 @@ into the ledger once. docs/connectors/own.md shows how to write one.
 Read in this order: ``readings`` (what is put), ``outbox`` (the public face), ``store`` (its file),
 ``delivery`` (from the file to the ledger), ``turns`` (what is sent first), ``screening`` (what is
 not sent), ``history`` (what became of a stored transaction) and ``problems`` (each is reported
-once); beside them ``units`` and ``metrics``. ``mqtt/`` is a connector that stands on them.
+once); beside them ``fitting`` and ``metrics``. ``mqtt/`` is a connector that stands on them.
 """
 
 from twinledger.connectors.outbox import Outbox

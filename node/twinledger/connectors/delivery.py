@@ -34,15 +34,15 @@ from twinledger.client.plans.plan import Plan
 from twinledger.client.plans.times import SERIES
 from twinledger.client.samples import check_not_ahead, checked_samples
 from twinledger.client.sending.packing import Cost, Room
+from twinledger.connectors.fitting import fitted, model_to_fit
 from twinledger.connectors.history import settled_height
 from twinledger.connectors.problems import Problems
 from twinledger.connectors.readings import Kind, Row
 from twinledger.connectors.screening import Screening
 from twinledger.connectors.store import Pending, Store
 from twinledger.connectors.turns import Group, Turns, by_subject, in_order, in_step
-from twinledger.connectors.units import ModelUnits, converted
 from twinledger.inputs.positions import check_positions
-from twinledger.ledger.canonical import Timestamp, decode, encode
+from twinledger.ledger.canonical import Timestamp, decode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 
@@ -73,14 +73,21 @@ class Delivery(Courier):
     _ledger: Ledger
     """The connection of this round."""
 
-    def __init__(self, store: Store, on_disk: OnDisk, problems: Problems, one_by_one: bool) -> None:
+    def __init__(
+        self,
+        store: Store,
+        on_disk: OnDisk,
+        problems: Problems,
+        one_by_one: bool,
+        is_untyped: Callable[[Row], bool],
+    ) -> None:
         super().__init__(None)
         self._store = store
         self._on_disk = on_disk
         self._problems = problems
         self._one_by_one = one_by_one
         self._turns = Turns(one_by_one)
-        self._units, self._screening = ModelUnits(), Screening()
+        self._is_untyped, self._screening = is_untyped, Screening()
         self._log_once = lru_cache(_LOGGED_MAX)(partial(_logger.warning, "%s"))
         self._is_searching = False
         """Whether the rest of this group is simulated before it is sent."""
@@ -111,7 +118,7 @@ class Delivery(Courier):
             self._height = 0  # the stored one may be so old that its blocks are pruned
         self._height = self._height or (await ledger.head()).header.height
         if await self._on_disk(self._store.requeue):
-            self._units.forget()
+            self._writer.planner.models.forget()
             self._problems.resolve(_REJECTED)
             self.end_pauses()
         rows, is_backlog = await self._due_rows()
@@ -149,7 +156,7 @@ class Delivery(Courier):
 
     async def _send_group(self, ledger: Ledger, group: Group, *, unless_late: bool) -> None:
         limits = self._writer.session.limits
-        rows = await self._in_model_units(ledger, group.rows)
+        rows = await self._fitted(group.rows)
         rows = await self._without_invalid(rows, limits, ledger.now_us)
         self._is_searching = group.is_doubtful
         await self._deliver(deque(_loads(rows, limits, self._one_by_one, unless_late=unless_late)))
@@ -261,29 +268,37 @@ class Delivery(Courier):
         if count := self._store.status.discarded - discarded:
             self._problems.report(_REJECTED, LedgerError(Code.READINGS_DISCARDED), count)
 
-    async def _in_model_units(self, ledger: Ledger, rows: list[Row]) -> list[Row]:
-        """Converts the rows that have a unit, and sets aside those for which that fails."""
-        results: dict[int, Row] = {}
-        for of_subject in by_subject(row for row in rows if row.unit).values():
-            failed, reason = [], None
-            try:
-                unit = await self._units.unit(ledger, of_subject[0].twin, of_subject[0].name)
-            except LedgerError as error:
-                if error.code not in (Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
-                    raise
-                await self._reject(of_subject, error)
-                continue
-            for row in of_subject:
+    async def _fitted(self, rows: list[Row]) -> list[Row]:
+        """Fits the rows that have a unit or no type, and sets aside those for which that fails."""
+        models, results = self._writer.planner.models, {row.id: row for row in rows}
+        subjects = [(own, self._is_untyped(own[0])) for own in by_subject(rows).values()]
+        twin_ids = {own[0].twin for own, is_untyped in subjects if is_untyped}
+        if unknown := [each for each in twin_ids if each not in models.hints]:
+            await models.look_up(unknown, None, is_thorough=False)
+        for of_subject, is_untyped in subjects:
+            if own := [row for row in of_subject if is_untyped or row.unit]:
+                await self._fit_subject(own, results, is_untyped=is_untyped)
+        return [*results.values()]
+
+    async def _fit_subject(
+        self, rows: list[Row], by_id: dict[int, Row], *, is_untyped: bool
+    ) -> None:
+        model, failed, reason = None, [], None
+        try:
+            model = await model_to_fit(self._writer.planner.models, rows)
+        except LedgerError as error:
+            if error.code not in (Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
+                raise
+            failed, reason = [row for row in rows if row.unit], error
+        if model:
+            for row in rows:
                 try:
-                    value = converted(decode(row.value), row.unit, unit)
+                    by_id[row.id] = fitted(row, model, is_untyped=is_untyped)
                 except LedgerError as error:
                     failed.append(row)
                     reason = error
-                else:
-                    results[row.id] = row._replace(value=encode(value))
-            if reason is not None:
-                await self._reject(failed, reason)
-        return [results.get(row.id, row) for row in rows if not row.unit or row.id in results]
+        if failed and reason:
+            await self._reject([by_id.pop(row.id) for row in failed], reason)
 
     async def _without_invalid(self, rows: list[Row], limits: Limits, now_us: int) -> list[Row]:
         """Sets aside the rows that this ledger's limits or time rule out; returns the others."""

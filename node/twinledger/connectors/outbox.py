@@ -101,6 +101,10 @@ class Outbox:
         self._stopped: LedgerError | None = _not_open()
         self._stack: AsyncExitStack | None = None
 
+    def _is_untyped(self, _row: Row, /) -> bool:
+        """Returns whether the values of a row's subject were read from text that states no type."""
+        return False
+
     async def __aenter__(self) -> Self:
         """Opens the file and starts sending.
 
@@ -130,7 +134,9 @@ class Outbox:
             )
             self._store = await asyncio.wrap_future(opening)
             self._marks = await self._on_disk(self._store.marks)
-            self._delivery = Delivery(self._store, self._on_disk, self.problems, self._one_by_one)
+            self._delivery = Delivery(
+                self._store, self._on_disk, self.problems, self._one_by_one, self._is_untyped
+            )
             self._stopped = None
             with consenting(self._is_public):
                 tasks = [asyncio.create_task(it()) for it in (self._write, self._send, self._note)]

@@ -10,12 +10,12 @@ from enum import StrEnum
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final
 
-from twinledger.inputs.numbers import LOGGER
 from twinledger.inputs.times import rfc_3339
-from twinledger.inputs.values import BOOLEANS, read_value
+from twinledger.inputs.values import BOOLEANS
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.json_form import value_from_json
 from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.ledger.names import Section
 from twinledger.ledger.untrusted import printable
@@ -104,6 +104,15 @@ class ResolvedModel:
         entries = schemas[quantity.schema.complex].enum.values
         return type(from_wire(entries[0].value, WIDEST_LIMITS)) if entries else None
 
+    def takes(self, slot: Slot, path: str, value: CanonicalValue) -> bool:
+        """Returns whether the ledger accepts a value as it is."""
+        try:
+            if value_type := self.type_of(slot, path):
+                value_type.conform(value)
+        except LedgerError:
+            return False
+        return True
+
     def fit(
         self, slot: Slot, path: str, value: CanonicalValue, *, unit: str = "", text: str = ""
     ) -> CanonicalValue:
@@ -147,11 +156,8 @@ def _declared(
 
 def _measure(text: str, *, takes_unit: bool) -> tuple[CanonicalValue, str]:
     """Reads a text that must be a number, such as +5 or 212 °F. Any other stays a text."""
-    numeral = numerals.numeral_of(text)
-    if numeral and (not numeral.unit or takes_unit):
-        number = read_value(numeral.digits + numeral.exponent, LOGGER)
-        if not isinstance(number, str):
-            return number, numeral.unit
+    if (measure := numerals.read_measure(text)) and (takes_unit or not measure[1]):
+        return value_from_json(measure[0]), measure[1]
     return text, ""
 
 

@@ -3,10 +3,15 @@
 import re
 from typing import Final, NamedTuple
 
+from twinledger.inputs.numbers import DOUBLES, LOGGER, read_number
+
 _NUMBER: Final = re.compile(
     r"(?P<digits>[+-]?(?:\d+(?:[.,' ]\d+)*[.,]?|[.,]\d+))(?P<exponent>[eE][+-]?\d{1,4})?"
     r"(?!T\d{4})"  # 20260301T0700Z is a time
     r" ?(?P<unit>(?:[^\W\d_]|[%°‰€$£℃])[^\s]{0,11}(?: [A-Z])?)?",
+)
+_MEASURE: Final = re.compile(
+    r"([+-]?+[0-9.]{1,61}+(?:[eE][+-]?[0-9]{1,2})?+) ?((?:[^\W\d_]|[%°℃℉])\S*)?"
 )
 _WITH_MARK: Final = {
     ".": re.compile(r"[+-]?(\d*|[1-9]\d{0,2}([,' ])\d{3}(\2\d{3})*)(\.\d*)?", re.ASCII),
@@ -50,3 +55,12 @@ def numeral_of(text: str) -> Numeral | None:
     digits, exponent, unit = match.groups("")
     marks = "".join(mark for mark, form in _WITH_MARK.items() if form.fullmatch(digits))
     return Numeral(digits, exponent, unit, marks) if marks else None
+
+
+def read_measure(text: str) -> tuple[float, str] | None:
+    """Returns a number that has no mark but a decimal point, and what follows it as its unit."""
+    if match := _MEASURE.fullmatch(text):
+        for dialect in (LOGGER, DOUBLES):
+            if (number := read_number(match[1], dialect)) is not None:
+                return number, match[2] or ""
+    return None

@@ -69,6 +69,8 @@ percent %RH %rH %rF, newton N, newtonMetre Nm, lux lx, lumen lm, decibel dB, wat
 """
 _PLAIN: Final = str.maketrans("²³º\u03bc", "23°µ", " ^")
 _HEADER_UNIT: Final = re.compile(r"(\([^(]{1,40}\)|\[[^[]{1,40}\]|°[CF]|(?<= in )\S{1,40})$")
+_BRACKETED: Final = re.compile(r"\[.*[^\W\d_]|\(\S*[/°²³]\S*$")
+"""In a header, this is a unit even if it is unknown, unlike "(inlet)" and "[2]"."""
 _MAY_BE_LABEL: Final = re.compile(r"\(([A-Za-z]|min|in|day|hour)\)")
 """As in the headers "Voltage (A)" and "Flow (min)": a unit only if it is of the right kind."""
 _MAGNITUDE_MAX: Final = 2**63
@@ -157,8 +159,10 @@ def read_unit(text: str) -> str | None:
 
 
 def unit_in(header: str) -> str:
-    """Returns the known unit at the end of a header such as "Flow [l/s]"; empty if none."""
-    return next(filter(read_unit, _HEADER_UNIT.findall(header)), "")
+    """Returns the unit at the end of a header such as "Flow [l/s]"; empty if none."""
+    return next(
+        (it for it in _HEADER_UNIT.findall(header) if read_unit(it) or _BRACKETED.match(it)), ""
+    )
 
 
 def unit_named(text: str) -> str:

@@ -267,8 +267,8 @@ def test_a_unit_is_converted_wherever_a_table_states_it(command, file, ledger, o
     ):
         plan = ledger.imports.plan(file(*lines), twin="oven", **more)
         assert (plan.present.samples, plan.new.total) == (2, 0), lines
-    for unit in ("bar", "Grad"):
-        plan = ledger.imports.plan(file("time,temp", f",{unit}", f"{AT},1"), twin="oven")
+    for heading in ("time,T [blips]", "time,T\n,bar", "time,T\n,Grad"):
+        plan = ledger.imports.plan(file(heading, f"{AT},1"), twin="oven", series="temp")
         assert [each.code for each in plan.refusals] == [Code.UNIT_MISMATCH]
     assert "without its unit 'Grad'" in str(ledger.imports.plan("data.csv", twin="no-model"))
 

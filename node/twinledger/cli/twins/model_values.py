@@ -61,10 +61,8 @@ class Fitter:
         return await self._models.of_twin(self._twin_id, age_seconds=math.inf)
 
     async def fitted(self, slot: Slot, path: str, value: PropertyValue, text: str) -> PropertyValue:
-        """Returns a value that was read from a text in its model's form, or raises as `fit`."""
-        with suppress_codes(Code.MODEL_VIOLATION):
-            if (model := await self.hinted()) and (value_type := model.type_of(slot, path)):
-                value_type.conform(value)
+        """Returns a value that was read from a text in its model's form. Raises UNIT_MISMATCH."""
+        if (model := await self.hinted()) is None or model.takes(slot, path, value):
             return value
         with suppress_codes(Code.MODEL_VIOLATION, Code.TWIN_NOT_FOUND):
             if model := await self._trusted():

@@ -1,16 +1,14 @@
 """Reads what the ledger has of the twins and models that an import names."""
 
-import asyncio
 from bisect import bisect_left
-from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import aclosing
 from itertools import chain
-from typing import Final, TypeVar
+from typing import Final
 
-from twinledger.client.connection.failures import cancel_and_wait
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.model_records import with_needed
-from twinledger.client.reading.twin_lists import READ_AHEAD
+from twinledger.client.reading.twin_lists import for_each
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin, TwinSummary
 from twinledger.client.wire import PAGE_SIZE
@@ -21,24 +19,8 @@ from twinledger.twins.models.describing import all_parts
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.v1.model_pb2 import Model
 
-_Item = TypeVar("_Item")
 _LISTING_FROM: Final = 64
 """For fewer twins, asking for each is cheaper than a page of a list."""
-
-
-async def for_each(items: Iterable[_Item], work: Callable[[_Item], Awaitable[None]]) -> None:
-    """Does some reading for each item, for several at a time."""
-    waiting = iter(items)
-
-    async def worker() -> None:
-        for item in waiting:
-            await work(item)
-
-    tasks = [asyncio.create_task(worker()) for _ in range(READ_AHEAD)]
-    try:
-        await asyncio.gather(*tasks)
-    finally:
-        await cancel_and_wait(*tasks)
 
 
 async def existing_twins(

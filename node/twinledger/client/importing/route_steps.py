@@ -6,7 +6,6 @@ known just before the migration is sent.
 
 from collections import defaultdict
 from collections.abc import Iterator
-from contextlib import suppress
 from dataclasses import replace
 from itertools import chain
 
@@ -20,8 +19,8 @@ from twinledger.client.records.twins import Twin
 from twinledger.client.samples import batch_message, checked_samples
 from twinledger.client.sending.packing import Cost, Room, total
 from twinledger.client.wire import from_message
+from twinledger.inputs.fitting import Slot
 from twinledger.ledger.canonical import encode
-from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.names import is_rule_version
 from twinledger.twins.models.describing import unit_at
 from twinledger.twins.operations.exposure import path_of
@@ -118,7 +117,5 @@ def _fits(held: Property, old_id: str, new_id: str, library: ModelLibrary) -> bo
     """Returns whether a new model takes a value, in the unit that it has."""
     old, new = library.get(old_id), library.get(new_id)
     if new and unit_at(new.parts, held.path) == unit_at(old.parts if old else {}, held.path):
-        with suppress(LedgerError):
-            new.compiled.property_type(held.section, held.path).conform(held.value)
-            return True
+        return new.takes(Slot(held.section.value), held.path, held.value)
     return False

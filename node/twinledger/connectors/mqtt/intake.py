@@ -220,7 +220,7 @@ class Intake:
         if any(
             looks_like_code(message.payload, is_property=not each.series)
             for each, _ in mappings
-            if not (each.text or each.numeric or each.value_at)
+            if each.is_bare()
         ):
             errors.append(LedgerError(Code.NUMBER_AMBIGUOUS, excerpt(message.payload.decode())))
         self._note_problems(message, errors)

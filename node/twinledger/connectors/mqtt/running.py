@@ -1,8 +1,10 @@
 """Runs the connector: keeps both directions going through outages of the broker and the ledger."""
 
 import asyncio
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import nullcontext
+from functools import lru_cache
+from pathlib import Path
 from typing import Any, Final, NoReturn
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
@@ -14,10 +16,13 @@ from twinledger.connectors.metrics import serving_metrics
 from twinledger.connectors.mqtt.intake import Intake
 from twinledger.connectors.mqtt.publishing import Publisher, require_features
 from twinledger.connectors.mqtt.session import Session, open_session
-from twinledger.connectors.mqtt.settings import Settings
+from twinledger.connectors.mqtt.settings import ReadingMapping, Settings
 from twinledger.connectors.mqtt.subscriptions import SESSION, Subscriptions
+from twinledger.connectors.mqtt.topics import can_give
+from twinledger.connectors.readings import Kind, Row
 from twinledger.ledger.deferred import import_deferred
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import path_name, twin_name
 from twinledger.ledger.names import host_and_port
 
 _BROKER: Final = "the broker"
@@ -33,6 +38,26 @@ _STEADY_SECONDS: Final = 5.0
 """How long a connection must last to end a problem: two clients with one id take turns."""
 
 
+class _MappedOutbox(Outbox):
+    """An outbox that knows which series and properties come from bare payloads."""
+
+    def __init__(self, mappings: Sequence[ReadingMapping], file: Path, **options: Any) -> None:
+        super().__init__(file, **options)
+        self._bare = [each for each in mappings if each.is_bare()]
+        self._is_bare = lru_cache(maxsize=65_536)(self._has_bare_mapping)
+
+    def _is_untyped(self, row: Row, /) -> bool:
+        return row.kind != Kind.ANSWER and self._is_bare(row.kind, row.twin, row.name)
+
+    def _has_bare_mapping(self, kind: str, twin_id: str, path: str) -> bool:
+        twin, name = twin_name(twin_id), path_name(path)
+        return any(
+            can_give((each.series if kind == Kind.SAMPLE else each.property) or "", name)
+            for each in self._bare
+            if can_give(each.twin, twin)
+        )
+
+
 async def run(
     settings: Settings,
     identity: Identity,
@@ -45,7 +70,8 @@ async def run(
         LedgerError: the outbox cannot be used, or the address of the metrics is taken.
     """
     import_deferred()
-    outbox = Outbox(
+    outbox = _MappedOutbox(
+        settings.readings,
         settings.outbox.file,
         profile=settings.ledger.profile,
         identity=identity,

@@ -148,6 +148,10 @@ class ReadingMapping(Section):
     unit: Annotated[str, AfterValidator(unit_named)] | None = None
     unit_at: JsonPath | None = None
 
+    def is_bare(self) -> bool:
+        """Returns whether the whole payload is the value, and nothing states its type."""
+        return not (self.text or self.numeric or self.value_at or self.each_at)
+
     @model_validator(mode="after")
     def _check(self) -> Self:
         if (self.series is None) == (self.property is None):

@@ -1,8 +1,10 @@
 """Patterns of topics with named parts, and templates in which those parts are filled in."""
 
+import glob
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
+from fnmatch import fnmatchcase
 from typing import Final
 
 _PART: Final = re.compile(r"\{([a-z][a-z0-9_]*)\}")
@@ -57,6 +59,11 @@ def names_in(template: str) -> set[str]:
 def fill(template: str, parts: Mapping[str, str]) -> str:
     """Returns a template with each name replaced by its part."""
     return _PART.sub(lambda name: parts[name[1]], template)
+
+
+def can_give(template: str, text: str) -> bool:
+    """Returns whether `fill` gives a text for some parts."""
+    return fnmatchcase(text, _PART.sub("*", glob.escape(template)))
 
 
 def overlap(first: str, second: str) -> bool:

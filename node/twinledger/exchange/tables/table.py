@@ -122,8 +122,8 @@ class Table:
     def unit(self, index: int) -> str:
         """Returns the unit that stands in a column's header or below it; empty if none."""
         below = [row[index] for row in self.units if index < len(row)]
-        known = filter(read_unit, [*below, unit_in(self.header[index])])
-        return next(known, "") or next(filter(_OTHER_UNIT.fullmatch, below[:1]), "")
+        known = filter(read_unit, [*below, in_header := unit_in(self.header[index])])
+        return next(known, "") or next(filter(_OTHER_UNIT.fullmatch, below[:1]), in_header)
 
     def summary(self, of_numbers: Sequence[str], of_times: Sequence[str] = ()) -> Iterator[str]:
         """Yields the line that says how the table is read, if there is anything to say."""

@@ -18,7 +18,8 @@ from time import time_ns
 from typing import Final, NamedTuple
 
 from twinledger.inputs.times import QUERY, read_time
-from twinledger.ledger import json_form, names
+from twinledger.inputs.values import json_value
+from twinledger.ledger import names
 from twinledger.ledger.canonical import INT_MAX, INT_MIN, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path
@@ -247,7 +248,7 @@ def _operand(name: str, text: str, *, has_order: bool = False) -> Operand:
     except (ValueError, RecursionError):
         return Operand(_storable(name, text), text)
     try:
-        value = json_form.value_from_json(json_form.parse(text))
+        value = json_value(text)
     except LedgerError as error:
         if _DIGITS.fullmatch(text) and not has_order:  # beyond 64 bits it can only be a text
             return Operand(text, text)

@@ -13,8 +13,9 @@ from time import time_ns
 from typing import Any, Final, NamedTuple
 
 from twinledger.inputs.durations import FROM_NOW
+from twinledger.inputs.numerals import read_measure
 from twinledger.inputs.times import QUERY, read_time
-from twinledger.inputs.units import conversion, unit_named
+from twinledger.inputs.units import conversion
 from twinledger.ledger.canonical import Timestamp
 from twinledger.mirror.database.deriving.typed_values import (
     Item,
@@ -34,7 +35,6 @@ ORDERINGS: Final[dict[Operator, Callable[[Any, Any], Any]]] = {
     Operator.LT: operator.lt,
     Operator.LTE: operator.le,
 }
-_MEASURE: Final = re.compile(r"(-?[0-9]{1,30}(?:\.[0-9]{1,30})?(?:e-?[0-9]{1,2})?) ?(\D\S*)")
 _LOST_PLUS: Final = re.compile(r"(now|.*:[0-9.]+) (?=[0-9])")
 """A URL turns + into a space."""
 _YEAR_START: Final = "0000-01-01T00:00"
@@ -151,13 +151,9 @@ def _declared_meanings(
         folded = fold(operand.text)
         named = dict.fromkeys(value for name, value in declaration.names if name == folded)
         yield from (typed(each) for each in named if type(each) is int or not is_ordering)
-    if declaration.unit and (measure := _MEASURE.fullmatch(operand.text)):
-        try:
-            unit = declaration.unit if measure[2] == declaration.unit else unit_named(measure[2])
-        except ValueError:
-            return  # it is a text, such as 12b
-        if change := conversion(unit, declaration.unit):
-            yield typed(change.value(float(measure[1])))
+    number, unit = read_measure(operand.text) or (0, "")
+    if unit and declaration.unit and (change := conversion(unit, declaration.unit)):
+        yield typed(change.value(float(number)))
 
 
 def _order(value: Typed) -> tuple[str | None, ...]:

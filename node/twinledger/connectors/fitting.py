@@ -1,0 +1,49 @@
+"""Fits readings by what no operation carries: their units, and whether they were untyped text.
+
+All other fitting, and the refusal of a value that fits in no form, is left to the plan.
+"""
+
+import json
+from collections.abc import Sequence
+from typing import Final
+
+from twinledger.client.plans.twin_models import TwinModels
+from twinledger.connectors.readings import Kind, Row
+from twinledger.inputs.fitting import ResolvedModel, Slot
+from twinledger.inputs.units import converted
+from twinledger.inputs.values import is_json
+from twinledger.ledger.canonical import decode, encode
+from twinledger.ledger.errors import Code, suppress_codes
+
+_REMEMBER_SECONDS: Final = 300.0
+_SLOTS: Final[dict[str, Slot]] = {Kind.SAMPLE: Slot.SERIES, Kind.PROPERTY: Slot.REPORTED}
+
+
+async def model_to_fit(models: TwinModels, rows: Sequence[Row]) -> ResolvedModel | None:
+    """Returns the model for the rows of one subject; None if they stay as they are.
+
+    Raises:
+        LedgerError: the errors of `Twins.get`.
+    """
+    first = rows[0]
+    if not any(row.unit for row in rows):
+        hint = await models.hinted(models.hints.get(first.twin, ""), None)
+        slot = _SLOTS[first.kind]
+        if hint is None or all(hint.takes(slot, first.name, decode(it.value)) for it in rows):
+            return None
+    return await models.of_twin(first.twin, age_seconds=_REMEMBER_SECONDS)
+
+
+def fitted(row: Row, model: ResolvedModel, *, is_untyped: bool) -> Row:
+    """Returns a row with its value in the model's unit and kind, or raises UNIT_MISMATCH."""
+    slot, text = _SLOTS[row.kind], ""
+    value = converted(decode(row.value), row.unit, model.unit_of(slot, row.name))
+    if is_untyped:
+        if isinstance(value, str):
+            text = "" if is_json(value) else value  # "5" must have stood in quotes
+        # A double cannot become a string: a row does not keep the digits of 1.10 or 0071.
+        elif isinstance(value, int) or (value in (0, 1) and not model.word_kind(slot, row.name)):
+            text = json.dumps(value)
+        with suppress_codes(Code.MODEL_VIOLATION):
+            value = model.fit(slot, row.name, value, text=text)
+    return row._replace(value=encode(value))
