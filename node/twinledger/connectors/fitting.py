@@ -7,6 +7,7 @@ import json
 from collections.abc import Sequence
 from typing import Final
 
+from twinledger.client.ledger import Ledger, planner_of
 from twinledger.client.plans.twin_models import TwinModels
 from twinledger.connectors.readings import Kind, Row
 from twinledger.inputs.fitting import ResolvedModel, Slot
@@ -47,3 +48,9 @@ def fitted(row: Row, model: ResolvedModel, *, is_untyped: bool) -> Row:
         with suppress_codes(Code.MODEL_VIOLATION):
             value = model.fit(slot, row.name, value, text=text)
     return row._replace(value=encode(value))
+
+
+async def model_unit(ledger: Ledger, twin_id: str, path: str) -> str:
+    """Returns the unit of a series or a property; empty if none. Raises as `Twins.get`."""
+    model = await planner_of(ledger).models.of_twin(twin_id)
+    return model.unit_of(Slot.SERIES, path) if model else ""

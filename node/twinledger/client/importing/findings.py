@@ -12,7 +12,7 @@ from twinledger.ledger.untrusted import shortened
 
 _CAUSES_MAX: Final = 1_000
 _OTHER_CAUSES: Final = "other causes"
-_STRIP: Final = "in a table, --strip-units removes a unit that is not known"
+_STRIP: Final = "--strip-units ignores an unknown unit above or beside the numbers"
 _VALUE_LENGTH_MAX: Final = 60
 
 TWIN_REFUSED: Final = "a twin that it needs is refused"

@@ -5,12 +5,13 @@ from contextlib import aclosing
 from typing import Final
 
 from twinledger.client import Identity, Ledger, connect
+from twinledger.connectors.fitting import model_unit
 from twinledger.connectors.mqtt.payloads import sparkplug_error
 from twinledger.connectors.mqtt.publishing import require_features
 from twinledger.connectors.mqtt.session import Limits, Session, open_session
 from twinledger.connectors.mqtt.settings import ReadingMapping, Settings
 from twinledger.connectors.mqtt.topics import fill, names_in
-from twinledger.connectors.units import ModelUnits, converted
+from twinledger.inputs.units import converted
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path, escape_twin_id
 
@@ -97,6 +98,6 @@ async def _check_mapping(ledger: Ledger, mapping: ReadingMapping) -> str:
             if await anext(twins, None) is None:
                 raise LedgerError(Code.TWIN_NOT_FOUND, f"none fits {mapping.twin}")
         return f"goes to {name} of {mapping.twin}; each twin is checked with its first reading"
-    unit = await ModelUnits().unit(ledger, escape_twin_id(mapping.twin), escape_path(name))
+    unit = await model_unit(ledger, escape_twin_id(mapping.twin), escape_path(name))
     converted(0, mapping.unit or "", unit)
     return f"goes to {name} of {mapping.twin}" + (f", in {unit}" if unit else "")
