@@ -5,7 +5,8 @@ import itertools
 import signal
 import subprocess
 import sys
-from functools import partialmethod
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from unittest.mock import patch
 
@@ -18,6 +19,7 @@ from tests.support.nodes.device_plant import START_US, Plant, values
 from tests.support.nodes.single_node import SingleNode
 from twinledger.client import Code, Identity, Ledger, LedgerError, OutcomeUnknown, Role
 from twinledger.client.plans.writer import Writer
+from twinledger.client.sending.sender import Sender
 from twinledger.client.twins import Twins
 from twinledger.connectors import Reading, read_rejections, read_status
 
@@ -63,11 +65,21 @@ def test_a_connector_that_is_killed_at_any_step_records_each_reading_once(plant,
     assert asyncio.run(run()) >= 25
 
 
+@contextmanager
+def expiring_after(seconds: float) -> Iterator[None]:
+    with patch.object(Sender, "sign", autospec=True) as brief:
+        brief.side_effect = lambda sender, operations, *_: sender.draft(
+            operations, (), seconds
+        ).signed()
+        yield
+    assert brief.called, "the outbox signs in another way"
+
+
 async def expire_unsent(plant: Plant, folder: Path) -> str:
     """Leaves a transaction on disk that was never sent, and has expired by the clock."""
     async with plant.connect() as ledger:
         twin = await plant.new_twin(ledger)
-    with patch.object(Ledger, "sign", partialmethod(Ledger.sign, lifetime_seconds=1e-6)):
+    with expiring_after(1e-6):
         assert await crashes(plant, folder, twin, BEFORE_SENDING)
     return twin
 
@@ -111,8 +123,7 @@ def test_what_expired_while_connector_and_node_were_down_is_recorded_once(
     async def crash(plant: Plant) -> str:
         async with plant.connect() as ledger:
             twin = await plant.new_twin(ledger)
-            sign = partialmethod(Ledger.sign, lifetime_seconds=lifetime_seconds)
-            with patch.object(Ledger, "sign", sign):
+            with expiring_after(lifetime_seconds):
                 assert await crashes(plant, tmp_path, twin, point)
             if is_revoked:
                 await ledger.identities.revoke(plant.device.name)
@@ -197,7 +208,7 @@ def test_a_transaction_is_on_disk_before_it_is_sent(plant, tmp_path):
             twin = await plant.new_twin(ledger)
             assert await crashes(plant, tmp_path, twin, BEFORE_SENDING)
             assert await values(ledger, twin) == []
-            with patch.object(Ledger, "sign", side_effect=AssertionError("signed twice")):
+            with patch.object(Sender, "sign", side_effect=AssertionError("signed twice")):
                 async with plant.outbox(tmp_path) as outbox:
                     await outbox.put([Reading(twin, "flow", START_US, 0)])  # a repeat
                     await outbox.flush()
