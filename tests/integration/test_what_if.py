@@ -35,7 +35,7 @@ from twinledger.client import (
     connect_sync,
 )
 from twinledger.client import operations as op
-from twinledger.client.migrating import Migration
+from twinledger.client.plans.writer import Writer
 from twinledger.ledger.limits import HOUR_US, Limits
 from twinledger.node.calls import readers
 from twinledger.node.services import simulating
@@ -310,15 +310,17 @@ def test_the_command_migrates_in_one_transaction_and_the_past_stays_readable(wor
 def test_a_migration_copes_with_a_write_between_its_read_and_its_block(
     world: World, monkeypatch: pytest.MonkeyPatch, written: dict[str, Value], submissions: int
 ) -> None:
-    twin_id, submit, sent = f"busy-{next(iter(written))}", Migration._submit, list[object]()
+    twin_id, submit, sent = f"busy-{next(iter(written))}", Writer.commit_all, list[object]()
     world.admin.twins.create(twin_id, set={"speed": 1, "serial": "A"})
 
-    async def overtaken(self: Migration, transaction: Sequence[Operation]) -> TransactionReceipt:
+    async def overtaken(
+        self: Writer, transaction: Sequence[Operation], *terms
+    ) -> TransactionReceipt:
         sent.append(transaction)
-        await self.sender.commit(op.update_twin(twin_id, set=written), None)
-        return await submit(self, transaction)
+        await self.sender.commit([op.update_twin(twin_id, set=written)])
+        return await submit(self, transaction, *terms)
 
-    monkeypatch.setattr(Migration, "_submit", overtaken)
+    monkeypatch.setattr(Writer, "commit_all", overtaken)
     assert not isinstance(world.admin.twins.migrate(twin_id, FAN), Simulation)
     assert len(sent) == submissions
     assert world.admin.twins.get(twin_id).reported.items() >= written.items()

@@ -40,6 +40,7 @@ from twinledger.client.approvals.asker import buyers_by_admin
 from twinledger.client.connection.warning import warn
 from twinledger.client.plans.consequences.terms import coming_with
 from twinledger.client.records.approvals import SIGNATURES_MISSING
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.json_form import to_json
@@ -181,7 +182,7 @@ async def _read(
             " delegate, not even one who was admitted since. Have an admin approve it, or have"
             f" {approval.asker} ask again once there is a delegate."
         )
-        warn([printable(text)])
+        warn([Finding("APPROVAL_NEEDS_ADMIN", text)])
     return approval, await ledger.approvals.preview(number), rules
 
 

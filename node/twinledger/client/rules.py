@@ -314,7 +314,7 @@ class RuleRegistry:
         missing = await missing_rights(twins, name, definition, policy_of, now_us)
         return RuleRights(tuple(each.id for each in twins), tuple(missing))
 
-    async def pitfalls(self, name: str) -> Sequence[str]:
+    async def pitfalls(self, name: str) -> Sequence[Finding]:
         """Returns the warnings that `accept` gives for a version, also if it is accepted already.
 
         They name what it leaves out, and what keeps it from working on the first ten twins of this

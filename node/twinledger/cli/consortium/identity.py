@@ -29,6 +29,7 @@ from twinledger.client.plans.consequences.needed_parties import check_revocation
 from twinledger.client.reading.single_node import read_consortium
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.credentials.external.key import ExternalKey
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.keys import PUBLIC_KEY_SIZE, SIGNATURE_SIZE
 from twinledger.ledger.names import member_of
@@ -237,7 +238,7 @@ def _check_others_remain(name: str, connection: Connection) -> None:
             f"You are revoking yourself. Unless somebody has the key of {' or '.join(others)}, your"
             " member is locked out for ever. To be sure, let that admin sign this."
         )
-        warn([text])
+        warn([Finding("ADMIN_LEAVES", text, identity=name)])
         if sys.stdin.isatty() and not wants_json():
             confirm(f"Revoke {name}?", "revoked")
 

@@ -29,6 +29,7 @@ from twinledger.consortium.recovery.judging import double_signers
 from twinledger.consortium.recovery.statement import SignedStatement, StatedHead
 from twinledger.files.signed_files import load_statement
 from twinledger.files.user_files import replace_file, write_new_file
+from twinledger.inputs.findings import Finding, findings
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json
@@ -170,7 +171,7 @@ def sign(file: Path, key: Path, data: Path | None) -> None:
 
         with storage_errors():
             check_unused(recovery, data)
-        warn(doubt_warnings(data))
+        warn(findings("RECOVERY_DOUBTFUL", doubt_warnings(data)))
     signed = with_signature(recovery, Identity.load(key, ask_passphrase))
     replace_file(file, signed.raw)
     _print(signed)
@@ -260,7 +261,7 @@ def _survivor_folder(config: Path | None, data: Path | None) -> Path:
     if config is not None and data is None:
         return load(config).node.data_dir
     if data is not None and config is None:
-        warn(doubt_warnings(data))
+        warn(findings("RECOVERY_DOUBTFUL", doubt_warnings(data)))
         return data
     raise click.UsageError("name a surviving node with --config, or a backup with --data")
 
@@ -269,7 +270,8 @@ def _print(recovery: RecoveryFile) -> None:
     left, before = signatures_missing(recovery), at_fork(recovery).consortium
     after = replace(before, members=tuple(join.member for join in recovery.members))
     advice = "Make that join file anew, and draft again before anybody signs."
-    warn(f"A node would be unreachable: {each}. {advice}" for each in node_faults(before, after))
+    for fault in node_faults(before, after):
+        warn([Finding("NODE_ADDRESS", f"A node would be unreachable: {fault}. {advice}")])
     if wants_json():
         print_json(recovery_json(recovery, left))
     else:

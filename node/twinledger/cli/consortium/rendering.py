@@ -32,6 +32,7 @@ from twinledger.consortium.governance.changes import (
 from twinledger.consortium.governance.plan import Plan, Quorums, change_value
 from twinledger.consortium.governance.proposals import Proposal, Status
 from twinledger.consortium.members import Consortium
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.json_form import record_to_json, to_json
 from twinledger.ledger.untrusted import legible_quote
@@ -69,7 +70,7 @@ def print_outcome(
     click.echo(text)
 
 
-def print_before_vote(lines: Iterable[str], warnings: Iterable[str]) -> None:
+def print_before_vote(lines: Iterable[str], warnings: Iterable[Finding]) -> None:
     """Prints on standard error what is about to be approved or rejected; nothing with --json."""
     if not wants_json():
         click.echo("\n".join(lines), err=True)
@@ -96,10 +97,10 @@ def reason_lines(reason: str) -> list[str]:
     return [f"Reason: {legible_quote(reason)}"] if reason else []
 
 
-def one_vote_warnings(co_signers: Collection[object]) -> list[str]:
+def one_vote_warnings(co_signers: Collection[object]) -> list[Finding]:
     """Returns a warning for whoever may expect that further signatures are further votes."""
     text = "--also-sign casts no further vote: only the first admin or delegate who signs votes."
-    return [text] if co_signers else []
+    return [Finding("ONE_VOTE", text)] if co_signers else []
 
 
 def change_text(change: Change) -> str:

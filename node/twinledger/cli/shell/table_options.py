@@ -29,7 +29,7 @@ _HELP: Final = {
     "ignore": ("COL", "Leave this column out. Repeatable."),
     "text": ("COL", "Read this column or series as texts, such as 0071. Repeatable."),
     "number": ("COL", "Read this column or series as numbers. Repeatable."),
-    "strip_units": ("", "Read 12 bar as a number with a unit, and remove unknown units."),
+    "strip_units": ("", "Read 12 bar as a number with a unit."),
     "gap": ("TEXT", "A value that marks a missing reading, such as -9999. Repeatable."),
     "tags": ("FILE", "A table with the columns tag, twin and series."),
     "quality": ("COL", "The column with each reading's quality."),

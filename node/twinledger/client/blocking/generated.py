@@ -1513,7 +1513,7 @@ class SyncRuleRegistry:
             self._async.rights(version, definition, timeout_seconds=timeout_seconds)
         )
 
-    def pitfalls(self, name: str) -> Sequence[str]:
+    def pitfalls(self, name: str) -> Sequence[Finding]:
         """Returns the warnings that `accept` gives for a version, also if it is accepted already.
 
         See `RuleRegistry.pitfalls`.

@@ -38,10 +38,9 @@ _registry: Final[dict[Any, Any]] = {}
 """What Python has displayed. Its own registries never forget, and our texts name twins."""
 
 
-def warn(texts: Iterable[str], *, may_raise: bool = True) -> None:
-    """Issues each text as a `LedgerWarning`, at the line of the program that called the SDK."""
-    for given in texts:
-        text = given if isinstance(given, Finding) else Finding("OTHER", given)
+def warn(findings: Iterable[Finding], *, may_raise: bool = True) -> None:
+    """Issues each finding as a `LedgerWarning`, at the line of the program that called the SDK."""
+    for text in findings:
         if receive := _receiver.get():
             receive(text)
             continue

@@ -38,6 +38,8 @@ else:
     objects = deferred("twinledger.client.plans.objects")
     packing = deferred("twinledger.client.sending.packing")
 
+FORESEEN: Final = (Code.MODEL_VIOLATION, Code.BAD_SAMPLE_TIME)
+"""The ledger's rejections that stop a plan."""
 THOROUGH_WRITES: Final = 16
 _THOROUGH_EVERY_SECONDS: Final = 0.5
 _ALIKE: Final = 16
@@ -161,7 +163,7 @@ class Forms:
                 try:
                     await self._sender.simulate(result.operations, None)
                 except Rejected as rejection:
-                    if rejection.code in (Code.MODEL_VIOLATION, Code.BAD_SAMPLE_TIME):
+                    if rejection.code in FORESEEN:
                         rejection.receipt = replace(rejection.receipt, height=0)
                         return stopped(result, rejection)
         return result

@@ -20,6 +20,7 @@ from twinledger.client.reading.twin_requests import matches
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin, TwinSummary
 from twinledger.client.wire import PAGE_SIZE
+from twinledger.inputs.findings import findings
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.twins.models.family import abbreviated_by, family
 from twinledger.v1.consortium_service_pb2 import ListModelsRequest
@@ -57,7 +58,8 @@ class Listing:
         name = self._request.model
         if name and not self._subtypes:
             async with best_effort(self._session, None):
-                warn(_left_out(name, await model_parents(PlainReads(self._session))))
+                texts = _left_out(name, await model_parents(PlainReads(self._session)))
+                warn(findings("ANSWER_INCOMPLETE", texts, model=name))
         elif name and len(members := family(name, await model_parents(self._reads))) > 1:
             self._family, self._request.model = members, ""
         async with aclosing(self.after(self._request.after_id, as_hints=as_hints)) as twins:

@@ -10,6 +10,7 @@ from fastapi import Response
 
 from twinledger.client.connection.failures import NoEffect, Rejected
 from twinledger.client.operations import Operation
+from twinledger.client.plans.forms import FORESEEN
 from twinledger.client.records.differences import Difference
 from twinledger.client.records.receipts import Stage, TransactionReceipt
 from twinledger.client.sending.transactions import OutcomeUnknown
@@ -172,7 +173,9 @@ def failure(write: Write, error: LedgerError) -> Response:
         status = HTTPStatus.PRECONDITION_FAILED
     elif isinstance(error, NoEffect) and status >= HTTPStatus.INTERNAL_SERVER_ERROR:
         status = HTTPStatus.CONFLICT
-    if isinstance(error, Rejected) and error.receipt.height:
+    # Programs read the receipt of a wrong value, whether or not a block had to find it.
+    is_of_value = error.code in FORESEEN and not write.is_dry_run
+    if isinstance(error, Rejected) and (error.receipt.height or is_of_value):
         body["receipt"] = to_json(error.receipt)
     return _json_response(body, status, headers)
 

@@ -153,7 +153,7 @@ def test_a_write_between_reading_and_signing_is_not_undone(rig, erp, monkeypatch
         twin = await read(self, *arguments)
         if twin.version == 1:
             ledger = await rig.mirror.follower.ledger()
-            await ledger.twins.update(twin_id, set={"o": {"a": 1, "b": 2}})
+            await ledger.send(ledger.sign(op.update_twin(twin_id, set={"o": {"a": 1, "b": 2}})))
         return twin
 
     monkeypatch.setattr(PlainReads, "twin", overtaken)
