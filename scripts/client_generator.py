@@ -79,7 +79,7 @@ def typescript_codes() -> str:
         if entry.waiting_helps:
             fields["waitingHelps"] = True
         if entry.special_case:
-            fields["specialCase"] = entry.special_case[1:]
+            fields["specialCase"] = entry.special_case
         entries.append(f"  {code}: {json.dumps(fields)},\n")
     names = "".join(f'\n  | "{code}"' for code in CATALOGUE)
     return (
@@ -89,8 +89,8 @@ def typescript_codes() -> str:
         "  readonly nextStep: string;\n"
         "  /** The same request may succeed later, unchanged. */\n"
         "  readonly waitingHelps?: true;\n"
-        "  /** Words of a detail, and the advice that replaces `nextStep` if it has them. */\n"
-        "  readonly specialCase?: readonly [string, string];\n}\n\n"
+        "  /** A value of the field `case`, its words in a detail, and its own `nextStep`. */\n"
+        "  readonly specialCase?: readonly [string, string, string];\n}\n\n"
         "export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {\n"
         f"{''.join(entries)}}};\n"
     )

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -108,7 +107,7 @@ func (p twinPath) meets(other twinPath) bool {
 
 // recipient returns n if it may get the transaction, or else the own member's node.
 func (l *Ledger) recipient(ctx context.Context, n *node, t *Transaction) (*node, error) {
-	l.public.forget(t.values.deleted)
+	l.public.forget(t.values.deleted...)
 	if n.isOwn() {
 		return n, nil
 	}
@@ -144,23 +143,22 @@ func (l *Ledger) recipient(ctx context.Context, n *node, t *Transaction) (*node,
 	path := t.values.paths[first]
 	const format = "%+.80q of %+.80q was not sent; it was kept out of the blocks (operation %d, counted from 0)"
 	refusal := errorf(ErrPropertyIsPrivate, format, path.path, path.twin, t.values.operations[first])
+	refusal.Fields = map[string]string{"kept_out": strconv.Itoa(t.values.operations[first])}
 	return nil, asKeptOut(refusal, t, false)
 }
-
-var keptOutEnding = regexp.MustCompile(`it was kept out of the blocks \(operation (\d{1,9}), counted from 0\)$`)
 
 // asKeptOut turns the refusal of a transaction that would expose a value into its rejection. If
 // the own member's node says so, it is final, which spares other members the question.
 func asKeptOut(failure *Error, t *Transaction, final bool) *Error {
-	match := keptOutEnding.FindStringSubmatch(failure.Detail)
-	if match == nil {
+	index, err := strconv.ParseUint(failure.Fields["kept_out"], 10, 32)
+	if err != nil {
 		return failure
 	}
 	receipt := &Receipt{&pb.Receipt{
 		TransactionId: slices.Clone(t.id[:]), Outcome: "REJECTED", Code: string(failure.Code), Detail: failure.Detail,
-		FailedOperation: proto.Uint32(uint32(Must(strconv.Atoi(match[1])))),
+		FailedOperation: proto.Uint32(uint32(index)), Fields: failure.Fields,
 	}}
-	return &Error{Code: failure.Code, Detail: failure.Detail, Receipt: receipt, verdict: noEffect, final: final}
+	return &Error{Code: failure.Code, Detail: failure.Detail, Fields: failure.Fields, Receipt: receipt, verdict: noEffect, final: final}
 }
 
 // ownNode returns a node of the own member, unless there is none or one has just failed to answer.
@@ -240,11 +238,7 @@ func (l *Ledger) askPrivate(
 	if len(left) == 0 {
 		return nil, nil
 	}
-	catchingUp, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	if newest, err := n.ledger.GetReadHeight(catchingUp, &pb.GetReadHeightRequest{}); err != nil {
-		return nil, err
-	} else if _, err := n.ledger.GetHead(catchingUp, &pb.GetHeadRequest{MinHeight: newest.Height}); err != nil {
+	if err := n.linearize(ctx, patience); err != nil {
 		return nil, err
 	}
 	// A path takes less than 1 KiB and 300 units of work.
@@ -273,6 +267,17 @@ func (l *Ledger) askPrivate(
 	return private, nil
 }
 
+// linearize waits until a node has executed all acknowledged writes.
+func (n *node) linearize(ctx context.Context, patience time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	newest, err := n.ledger.GetReadHeight(ctx, &pb.GetReadHeightRequest{})
+	if err == nil {
+		_, err = n.ledger.GetHead(ctx, &pb.GetHeadRequest{MinHeight: newest.Height})
+	}
+	return err
+}
+
 // nullFor returns the operation that sets a path to null, or nil if no twin can have its beginning.
 // A path that is invalid or too deep may still lie below a private one, so it is cut short.
 func nullFor(p twinPath, depthMax int) []byte {
@@ -295,35 +300,19 @@ func nullFor(p twinPath, depthMax int) []byte {
 }
 
 // publicPaths remembers for a minute which paths are not private. A property can be deleted, and turn private.
-type publicPaths struct {
-	mu    sync.Mutex
-	until map[twinPath]time.Time
-}
+type publicPaths struct{ cache[twinPath, time.Time] }
 
 func (p *publicPaths) add(paths []twinPath) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.until == nil || len(p.until) > 200_000 {
-		p.until = map[twinPath]time.Time{}
-	}
 	for _, path := range paths {
-		p.until[path] = time.Now().Add(time.Minute)
+		p.put(path, time.Now().Add(time.Minute))
 	}
 }
 
 func (p *publicPaths) unknown(paths []twinPath) []twinPath {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	now := time.Now()
-	return slices.DeleteFunc(slices.Clone(paths), func(path twinPath) bool { return now.Before(p.until[path]) })
-}
-
-func (p *publicPaths) forget(paths []twinPath) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, path := range paths {
-		delete(p.until, path)
-	}
+	return slices.DeleteFunc(slices.Clone(paths), func(path twinPath) bool {
+		until, _ := p.get(path)
+		return time.Now().Before(until)
+	})
 }
 
 // privatePaths remembers the private paths that reads have shown. A node of release 1.1.0 would publish

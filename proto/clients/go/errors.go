@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -22,8 +23,9 @@ const ErrCancelled Code = "CANCELLED"
 // After a write, every code but ErrOutcomeUnknown means that the write had no effect.
 type Error struct {
 	Code       Code
-	Detail     string        // the particulars, for a person
-	RetryAfter time.Duration // how long the node asks to wait; 0 if it does not say
+	Detail     string            // the particulars, for a person
+	Fields     map[string]string // the particulars of a node's error, for a program; see docs/errors.md
+	RetryAfter time.Duration     // how long the node asks to wait; 0 if it does not say
 	// Receipt is set if the ledger rejected a transaction. Its height is 0 if it reached no block.
 	Receipt *Receipt
 	// Transaction is set with ErrOutcomeUnknown. It may still take effect, so do not repeat the call,
@@ -117,7 +119,7 @@ func asError(err error) *Error {
 }
 
 // nodeError converts an error that a node itself has sent.
-func nodeError(code Code, message string, retryAfter time.Duration) *Error {
+func nodeError(code Code, message string, retryAfter time.Duration, fields map[string]string) *Error {
 	failure := &Error{Code: code, RetryAfter: min(max(retryAfter, 0), 5*time.Second), verdict: refused}
 	entry, known := entries[code]
 	if !known || code == ErrCancelled {
@@ -125,10 +127,30 @@ func nodeError(code Code, message string, retryAfter time.Duration) *Error {
 	}
 	message = strings.TrimPrefix(strings.TrimPrefix(message, entry.sentence), ": ")
 	failure.Detail = printable(strings.TrimSuffix(message, "."))
+	failure.Fields = fieldsOf(fields, failure.Detail)
 	if failure.Code == ErrInternal || failure.noAnswer() {
 		failure.verdict = undecided
 	}
 	return failure
+}
+
+var (
+	fieldName     = regexp.MustCompile(`^[a-z][a-z0-9_]{0,31}$`)
+	keptOutEnding = regexp.MustCompile(`it was kept out of the blocks \(operation (\d{1,9}), counted from 0\)$`)
+)
+
+// fieldsOf bounds a node's fields. One of release 1.1.0 sends none, so its sentence is read instead.
+func fieldsOf(sent map[string]string, detail string) map[string]string {
+	fields := map[string]string{}
+	for name, value := range sent {
+		if len(fields) < 16 && fieldName.MatchString(name) && len([]rune(value)) <= 512 {
+			fields[name] = printable(value)
+		}
+	}
+	if match := keptOutEnding.FindStringSubmatch(detail); match != nil && len(sent) == 0 {
+		fields["kept_out"] = match[1]
+	}
+	return fields
 }
 
 // rpcError converts the error of a gRPC call, so that no caller ever sees one.
@@ -145,7 +167,13 @@ func rpcError(err error, n *node) *Error {
 		}
 	}
 	if info.GetDomain() == "twinledger" {
-		failure := nodeError(Code(info.Reason), s.Message(), retryAfter)
+		fields := map[string]string{}
+		for key, value := range info.Metadata {
+			if name, ok := strings.CutPrefix(key, "field_"); ok {
+				fields[name] = value
+			}
+		}
+		failure := nodeError(Code(info.Reason), s.Message(), retryAfter, fields)
 		if read, err := strconv.ParseUint(info.Metadata["messages_read"], 10, 64); err == nil {
 			failure.messagesRead = &read
 		}

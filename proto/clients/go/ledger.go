@@ -3,7 +3,8 @@
 // Start with [Connect]. Reads are not proven: they trust the node that answers.
 //
 // To read the source, start with ledger.go. A write goes through operations.go, transaction.go,
-// submit.go, failover.go, disclosure.go and node.go, and through stream.go if the client is busy.
+// planning.go with fitting.go, submit.go, failover.go, disclosure.go and node.go, and through
+// stream.go if the client is busy.
 package twinledger
 
 import (
@@ -54,6 +55,9 @@ type Ledger struct {
 	submissions      atomic.Int64  // how many are running
 	singleCallsUntil atomic.Int64  // Unix microseconds; set when a node has no room for a stream
 	ownSparedUntil   atomic.Int64  // Unix microseconds; set when the own member's node does not answer
+	unplannedUntil   atomic.Int64  // the same, for questions about models
+	models           cache[string, model]
+	twinModels       cache[string, twinModel]
 	public           publicPaths
 	private          privatePaths
 
@@ -83,7 +87,7 @@ func Connect(ctx context.Context, config Config) (*Ledger, error) {
 			return nil, err
 		}
 	}
-	l.Twins = Twins{l}
+	l.Twins, l.models.sizeMax = Twins{l}, 1024
 	l.open, l.close = context.WithCancel(context.Background())
 	if err = l.addNodes(p, cmp.Or(config.FirstNode, p.FirstNode)); err == nil {
 		err = l.learnChain(ctx)

@@ -25,7 +25,7 @@ func kindOf(operation *pb.Operation) protoreflect.FieldDescriptor {
 	return message.WhichOneof(message.Descriptor().Oneofs().ByName("kind"))
 }
 
-// Raw returns any operation of the wire contract. It is sent as it is, so its names must be escaped.
+// Raw returns any operation of the wire contract. Its names must be escaped.
 func Raw(message *pb.Operation) Operation { return rawOperation{message} }
 
 type rawOperation struct{ message *pb.Operation }
@@ -189,6 +189,10 @@ func (b *builder) name(escape func(string) (string, error), name string) string 
 
 func (b *builder) value(name string, value any) *pb.Value {
 	message, err := ToValue(value)
+	if message.GetMapValue() != nil || message.GetListValue() != nil {
+		plain, _ := FromValue(message)
+		err = checkPositions(plain)
+	}
 	if err != nil {
 		b.fail(about(fmt.Sprintf("%.80q", name), err))
 	}
@@ -250,14 +254,19 @@ func (b *builder) batches(series string, samples []Sample) (batches []*pb.Batch)
 			batch = &pb.Batch{Series: path}
 			batches = append(batches, batch)
 		}
-		switch batch.TimesUs, previousUs = append(batch.TimesUs, us), us; {
-		case isDouble:
-			batch.Doubles = append(batch.Doubles, value.GetDoubleValue())
-		case isInt:
-			batch.Ints = append(batch.Ints, value.GetIntValue())
-		default:
-			batch.Values = append(batch.Values, value)
-		}
+		batch.TimesUs, previousUs = append(batch.TimesUs, us), us
+		appendSample(batch, value)
 	}
 	return batches
+}
+
+func appendSample(batch *pb.Batch, value *pb.Value) {
+	switch kind := value.GetKind().(type) {
+	case *pb.Value_DoubleValue:
+		batch.Doubles = append(batch.Doubles, kind.DoubleValue)
+	case *pb.Value_IntValue:
+		batch.Ints = append(batch.Ints, kind.IntValue)
+	default:
+		batch.Values = append(batch.Values, value)
+	}
 }

@@ -199,7 +199,7 @@ func (s *stream) read(call pb.LedgerService_SubmitStreamClient) error {
 			if item := s.written[result.Sequence]; item != nil {
 				delete(s.written, result.Sequence)
 				if e := result.GetError(); e != nil {
-					item.err = nodeError(Code(e.Code), e.Message, time.Duration(e.RetryAfterUs)*time.Microsecond)
+					item.err = nodeError(Code(e.Code), e.Message, time.Duration(e.RetryAfterUs)*time.Microsecond, e.Fields)
 				}
 				item.status, s.heardAt, s.answered = result.GetStatus(), time.Now(), max(s.answered, result.Sequence)
 				item.done()

@@ -23,14 +23,27 @@ func (r *Receipt) Cursor() *Cursor { return &Cursor{r.Height, r.Index} }
 // Before returns the position from which a watch yields the transaction's updates and those of its effects.
 func (r *Receipt) Before() *Cursor { return r.Cursor().before() }
 
-// Submit signs operations that succeed or fail together, and waits until they are in a block. It
-// returns the errors of Send.
+// Submit fits operations to their twins' models, signs them, and waits until they are in a block. They
+// succeed or fail together. It returns the errors of Send.
 func (l *Ledger) Submit(ctx context.Context, operations ...Operation) (*Receipt, error) {
-	t, err := l.Sign(SignOptions{}, operations...)
+	return l.submit(ctx, false, operations...)
+}
+
+func (l *Ledger) submit(ctx context.Context, refusesErased bool, operations ...Operation) (*Receipt, error) {
+	t, err := l.draft(SignOptions{Authors: []*Identity{l.identity}}, operations)
+	if err == nil && refusesErased {
+		err = l.private.check(t.values.paths)
+	}
 	if err != nil {
 		return nil, err
 	}
-	return l.Send(ctx, t)
+	drafts := []Result{{Transaction: t}}
+	if l.plan(ctx, drafts); drafts[0].Err != nil {
+		return nil, drafts[0].Err
+	} else if err := drafts[0].Transaction.sign(l.identity); err != nil {
+		return nil, err
+	}
+	return l.Send(ctx, drafts[0].Transaction)
 }
 
 // Send sends the same bytes to node after node, until one reports that they are in a block.
@@ -59,7 +72,10 @@ func (l *Ledger) Send(ctx context.Context, t *Transaction) (*Receipt, error) {
 		t.open.Add(-1)
 		return receipt, nil
 	}
-	l.public.forget(t.values.paths)
+	l.public.forget(t.values.paths...)
+	for _, target := range t.targets {
+		l.twinModels.forget(target.twin)
+	}
 	failure := asError(err)
 	if failure.verdict != unconfirmed { // else a node may have kept it
 		t.open.Add(-1)
@@ -128,13 +144,17 @@ func (l *Ledger) receiptIn(status *pb.TransactionStatus, id TransactionID, n *no
 	if receipt.Outcome == "COMMITTED" {
 		return &Receipt{receipt}, nil
 	}
+	return nil, rejectionOf(receipt)
+}
+
+func rejectionOf(receipt *pb.Receipt) *Error {
 	detail := cmp.Or(receipt.Detail, fmt.Sprintf("block %d, transaction %d", receipt.Height, receipt.Index))
 	if receipt.GetFailedOperation() > 0 {
 		detail += fmt.Sprintf(" (operation %d, counted from 0)", *receipt.FailedOperation)
 	}
-	rejection := nodeError(Code(receipt.Code), detail, 0).with(noEffect)
+	rejection := nodeError(Code(receipt.Code), detail, 0, receipt.Fields).with(noEffect)
 	rejection.Receipt = &Receipt{receipt}
-	return nil, rejection
+	return rejection
 }
 
 // Transaction asks for the outcome of a transaction of which only the id is left. It returns the
@@ -170,7 +190,7 @@ func (l *Ledger) Transaction(ctx context.Context, id TransactionID) (*Receipt, e
 // A Result is the outcome of one item of SubmitMany.
 type Result struct {
 	Position    int          // among the items, from 0
-	Transaction *Transaction // nil if it could not be built
+	Transaction *Transaction // nil if it could not be built; unsigned if a value does not fit
 	Receipt     *Receipt     // nil if Err is set
 	Err         error        // as from Submit
 }
@@ -240,7 +260,7 @@ func (l *Ledger) sendDrafts(ctx context.Context, drafts <-chan Result, groupSize
 				if draft.Err != nil {
 					results <- draft
 				} else if more {
-					group, unsigned = append(group, draft), append(unsigned, draft.Transaction)
+					group = append(group, draft)
 				}
 				if linger == nil {
 					linger = time.After(2 * time.Millisecond)
@@ -253,12 +273,20 @@ func (l *Ledger) sendDrafts(ctx context.Context, drafts <-chan Result, groupSize
 				return errClosed
 			}
 		}
+		l.plan(ctx, group)
+		for _, draft := range group {
+			if draft.Err == nil {
+				unsigned = append(unsigned, draft.Transaction)
+			}
+		}
 		if err := signTogether(l.identity, unsigned); err != nil {
 			return err
 		}
 		for _, result := range group {
 			sending.Go(func() {
-				result.Receipt, result.Err = l.Send(ctx, result.Transaction)
+				if result.Err == nil {
+					result.Receipt, result.Err = l.Send(ctx, result.Transaction)
+				}
 				results <- result
 			})
 		}

@@ -36,7 +36,8 @@ type Transaction struct {
 	raw         []byte
 	expiresAtUs int64
 	values      plainValues
-	mayEndKeys  bool // its own effect may make nodes refuse its sender
+	targets     []target // one for each operation
+	mayEndKeys  bool     // its own effect may make nodes refuse its sender
 	// open counts the deliveries that were not refused, so that a node may have it. A delivery counts
 	// from before it starts, and only a refusal by the very node it went to cancels it.
 	open atomic.Int64
@@ -84,7 +85,8 @@ func isNotPublic(operation Operation) bool {
 	return !update.Public && !record.Public
 }
 
-// Sign builds and signs a transaction, whose operations succeed or fail together. It sends nothing.
+// Sign builds and signs a transaction, whose operations succeed or fail together. It sends nothing,
+// and so fits no value to a model.
 func (l *Ledger) Sign(options SignOptions, operations ...Operation) (*Transaction, error) {
 	if len(options.Authors) == 0 {
 		options.Authors = []*Identity{l.identity}
@@ -163,6 +165,7 @@ func newTransaction(body *pb.TransactionBody) (*Transaction, error) {
 		t.values = plainValuesOf(body.Operations)
 	}
 	for _, operation := range body.Operations {
+		t.targets = append(t.targets, targetOf(operation))
 		switch operation.GetKind().(type) {
 		case *pb.Operation_RevokeIdentity, *pb.Operation_RotateKey, *pb.Operation_Propose, *pb.Operation_Vote,
 			*pb.Operation_Approve:

@@ -113,6 +113,7 @@ class Row:
         zone: The zone that is stated for times without one.
         epoch: The unit that is stated for a time that is a number.
         unit: The unit that is stated for the value.
+        unit_row: Whether a table states it in a row below the header, instead of in the cell.
         public: Whether the writer declares the value public.
         only: The ways that the row is about.
     """
@@ -127,11 +128,12 @@ class Row:
     zone: str = ""
     epoch: str = ""
     unit: str = ""
+    unit_row: bool = False
     public: bool = False
     only: tuple[str, ...] = WAYS
 
     def __str__(self) -> str:
-        options = ("sample", "at", "zone", "epoch", "unit", "public")
+        options = ("sample", "at", "zone", "epoch", "unit", "unit_row", "public")
         stated = [f"{name}={getattr(self, name)}" for name in options if getattr(self, name)]
         return " ".join([self.path, "<-", self.text, *stated])
 
@@ -157,6 +159,10 @@ class Row:
         """The value as an argument or a cell. A text has quotes only if it would be JSON."""
         is_bare = isinstance(self.given, str) and (self.is_text or not _is_json(self.given))
         return str(self.given) if is_bare else self.json
+
+    @property
+    def measure(self) -> str:
+        return f"{self.text} {self.unit}".strip()
 
     def outcome_on(self, way: str) -> Any:
         return next((it for key, it in self.dialects.items() if way in key.ways), self.outcome)

@@ -71,8 +71,9 @@ def _table(twin: str, row: Row) -> tuple[str, dict[str, Any]]:
     """Returns a logger's table or a register with one row, and the options that it needs."""
     header, first = ("Time", row.at or _ANY_TIME) if row.sample else ("Tag", twin)
     text = io.StringIO()
-    csv.writer(text).writerows([(header, row.name), (first, f"{row.text} {row.unit}".strip())])
-    options = {"zone": row.zone, "time_format": row.epoch, "strip_units": bool(row.unit)}
+    units, cell = ([("", row.unit)], row.text) if row.unit_row else ([], row.measure)
+    csv.writer(text).writerows([(header, row.name), *units, (first, cell)])
+    options = {"zone": row.zone, "time_format": row.epoch, "strip_units": cell != row.text}
     return text.getvalue(), {name: value for name, value in options.items() if value}
 
 
@@ -91,8 +92,8 @@ def command_line(site: Site, rows: Rows) -> Refusals:
     def write(twin: str, row: Row) -> Code | None:
         table, options = _table(twin, row)
         if not row.sample:
-            _lacks(row.unit, row.zone)
-            words = [f"{row.name}={row.text}", *(["--observed-at", row.at] if row.at else [])]
+            _lacks(row.zone)
+            words = [f"{row.name}={row.measure}", *(["--observed-at", row.at] if row.at else [])]
         elif row.at or row.unit:
             flags = [f"--{name.replace('_', '-')}={it}" for name, it in options.items()]
             words = [row.name, "--csv", "-", *(each.removesuffix("=True") for each in flags)]
@@ -187,20 +188,11 @@ def importing(site: Site, rows: Rows) -> Refusals:
         options |= {"twin": twin} if row.sample else {"id": "Tag"}
         plan = site.ledger.imports.plan(file, public=row.public, **options)
         if plan.refusals:
-            return _code_of(plan.refusals[0])
+            return plan.refusals[0].code or Code.IMPORT_REFUSED
         site.ledger.imports.run(plan)
         return None
 
     return _each(rows, write, at_once=1)  # imports of one user wait for each other
-
-
-def _code_of(problem: Any) -> Code:
-    """Returns the code of a refused row, which an import may only have put into words."""
-    if code := getattr(problem, "code", None):
-        return Code(code)
-    words = {"dtmi:": Code.MODEL_VIOLATION, "private": Code.PROPERTY_IS_PRIVATE}
-    words |= {LedgerError(each).summary.removesuffix("."): each for each in Code}
-    return next((it for text, it in words.items() if text in problem.cause), Code.IMPORT_REFUSED)
 
 
 def _mapping(twin: str, row: Row) -> str:

@@ -301,7 +301,10 @@ type Receipt struct {
 	Code string `protobuf:"bytes,8,opt,name=code,proto3" json:"code,omitempty"`
 	// The particulars of that error, for a person; unproven, and at most 400 characters. Sent only to
 	// the transaction's first author and to those who may read everything.
-	Detail        string `protobuf:"bytes,9,opt,name=detail,proto3" json:"detail,omitempty"`
+	Detail string `protobuf:"bytes,9,opt,name=detail,proto3" json:"detail,omitempty"`
+	// What that detail says, for a program: see docs/errors, "Fields". Unproven, and empty whenever the
+	// detail is. Nodes of release 1.1.0 and earlier send none.
+	Fields        map[string]string `protobuf:"bytes,10,rep,name=fields,proto3" json:"fields,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -397,6 +400,13 @@ func (x *Receipt) GetDetail() string {
 		return x.Detail
 	}
 	return ""
+}
+
+func (x *Receipt) GetFields() map[string]string {
+	if x != nil {
+		return x.Fields
+	}
+	return nil
 }
 
 // One thing that a transaction did.
@@ -508,7 +518,7 @@ const file_twinledger_v1_block_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12.\n" +
 	"\x10failed_operation\x18\x03 \x01(\rH\x00R\x0ffailedOperation\x88\x01\x01B\x13\n" +
-	"\x11_failed_operation\"\xc2\x02\n" +
+	"\x11_failed_operation\"\xb9\x03\n" +
 	"\aReceipt\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\fR\rtransactionId\x12\x16\n" +
 	"\x06height\x18\x02 \x01(\x04R\x06height\x12\x14\n" +
@@ -518,7 +528,12 @@ const file_twinledger_v1_block_proto_rawDesc = "" +
 	"\x06events\x18\x06 \x03(\v2\x1b.twinledger.v1.ReceiptEventR\x06events\x12\"\n" +
 	"\rblock_time_us\x18\a \x01(\x03R\vblockTimeUs\x12\x12\n" +
 	"\x04code\x18\b \x01(\tR\x04code\x12\x16\n" +
-	"\x06detail\x18\t \x01(\tR\x06detailB\x13\n" +
+	"\x06detail\x18\t \x01(\tR\x06detail\x12:\n" +
+	"\x06fields\x18\n" +
+	" \x03(\v2\".twinledger.v1.Receipt.FieldsEntryR\x06fields\x1a9\n" +
+	"\vFieldsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x13\n" +
 	"\x11_failed_operation\"\x9a\x01\n" +
 	"\fReceiptEvent\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
@@ -546,7 +561,7 @@ func file_twinledger_v1_block_proto_rawDescGZIP() []byte {
 }
 
 var file_twinledger_v1_block_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_twinledger_v1_block_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_twinledger_v1_block_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_twinledger_v1_block_proto_goTypes = []any{
 	(EntryKind)(0),       // 0: twinledger.v1.EntryKind
 	(*BlockBody)(nil),    // 1: twinledger.v1.BlockBody
@@ -554,16 +569,18 @@ var file_twinledger_v1_block_proto_goTypes = []any{
 	(*Refusal)(nil),      // 3: twinledger.v1.Refusal
 	(*Receipt)(nil),      // 4: twinledger.v1.Receipt
 	(*ReceiptEvent)(nil), // 5: twinledger.v1.ReceiptEvent
+	nil,                  // 6: twinledger.v1.Receipt.FieldsEntry
 }
 var file_twinledger_v1_block_proto_depIdxs = []int32{
 	0, // 0: twinledger.v1.Block.kind:type_name -> twinledger.v1.EntryKind
 	3, // 1: twinledger.v1.Block.refusals:type_name -> twinledger.v1.Refusal
 	5, // 2: twinledger.v1.Receipt.events:type_name -> twinledger.v1.ReceiptEvent
-	3, // [3:3] is the sub-list for method output_type
-	3, // [3:3] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	6, // 3: twinledger.v1.Receipt.fields:type_name -> twinledger.v1.Receipt.FieldsEntry
+	4, // [4:4] is the sub-list for method output_type
+	4, // [4:4] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_twinledger_v1_block_proto_init() }
@@ -579,7 +596,7 @@ func file_twinledger_v1_block_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_twinledger_v1_block_proto_rawDesc), len(file_twinledger_v1_block_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -225,7 +225,10 @@ type Error struct {
 	// What to do next, for a person.
 	NextStep string `protobuf:"bytes,3,opt,name=next_step,json=nextStep,proto3" json:"next_step,omitempty"`
 	// How long to wait before trying again, microseconds; 0 when waiting does not help.
-	RetryAfterUs  int64 `protobuf:"varint,4,opt,name=retry_after_us,json=retryAfterUs,proto3" json:"retry_after_us,omitempty"`
+	RetryAfterUs int64 `protobuf:"varint,4,opt,name=retry_after_us,json=retryAfterUs,proto3" json:"retry_after_us,omitempty"`
+	// What the message says, for a program: see docs/errors, "Fields". In a gRPC error, each is an entry
+	// of ErrorInfo.metadata, with "field_" before its name. Nodes of release 1.1.0 and earlier send none.
+	Fields        map[string]string `protobuf:"bytes,5,rep,name=fields,proto3" json:"fields,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -286,6 +289,13 @@ func (x *Error) GetRetryAfterUs() int64 {
 		return x.RetryAfterUs
 	}
 	return 0
+}
+
+func (x *Error) GetFields() map[string]string {
+	if x != nil {
+		return x.Fields
+	}
+	return nil
 }
 
 // The outcome of one of several submissions.
@@ -2663,12 +2673,16 @@ const file_twinledger_v1_ledger_service_proto_rawDesc = "" +
 	"\x11TransactionStatus\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\fR\rtransactionId\x12*\n" +
 	"\x05stage\x18\x02 \x01(\x0e2\x14.twinledger.v1.StageR\x05stage\x120\n" +
-	"\areceipt\x18\x03 \x01(\v2\x16.twinledger.v1.ReceiptR\areceipt\"x\n" +
+	"\areceipt\x18\x03 \x01(\v2\x16.twinledger.v1.ReceiptR\areceipt\"\xed\x01\n" +
 	"\x05Error\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x1b\n" +
 	"\tnext_step\x18\x03 \x01(\tR\bnextStep\x12$\n" +
-	"\x0eretry_after_us\x18\x04 \x01(\x03R\fretryAfterUs\"\x9e\x01\n" +
+	"\x0eretry_after_us\x18\x04 \x01(\x03R\fretryAfterUs\x128\n" +
+	"\x06fields\x18\x05 \x03(\v2 .twinledger.v1.Error.FieldsEntryR\x06fields\x1a9\n" +
+	"\vFieldsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9e\x01\n" +
 	"\fSubmitResult\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12:\n" +
 	"\x06status\x18\x02 \x01(\v2 .twinledger.v1.TransactionStatusH\x00R\x06status\x12,\n" +
@@ -2863,7 +2877,7 @@ func file_twinledger_v1_ledger_service_proto_rawDescGZIP() []byte {
 }
 
 var file_twinledger_v1_ledger_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_twinledger_v1_ledger_service_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_twinledger_v1_ledger_service_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_twinledger_v1_ledger_service_proto_goTypes = []any{
 	(WaitFor)(0),                   // 0: twinledger.v1.WaitFor
 	(Stage)(0),                     // 1: twinledger.v1.Stage
@@ -2908,69 +2922,71 @@ var file_twinledger_v1_ledger_service_proto_goTypes = []any{
 	(*ProveResponse)(nil),          // 40: twinledger.v1.ProveResponse
 	(*ProveTwinsRequest)(nil),      // 41: twinledger.v1.ProveTwinsRequest
 	(*ProveTwinsResponse)(nil),     // 42: twinledger.v1.ProveTwinsResponse
-	(*Receipt)(nil),                // 43: twinledger.v1.Receipt
-	(*Twin)(nil),                   // 44: twinledger.v1.Twin
-	(*Block)(nil),                  // 45: twinledger.v1.Block
+	nil,                            // 43: twinledger.v1.Error.FieldsEntry
+	(*Receipt)(nil),                // 44: twinledger.v1.Receipt
+	(*Twin)(nil),                   // 45: twinledger.v1.Twin
+	(*Block)(nil),                  // 46: twinledger.v1.Block
 }
 var file_twinledger_v1_ledger_service_proto_depIdxs = []int32{
 	1,  // 0: twinledger.v1.TransactionStatus.stage:type_name -> twinledger.v1.Stage
-	43, // 1: twinledger.v1.TransactionStatus.receipt:type_name -> twinledger.v1.Receipt
-	2,  // 2: twinledger.v1.SubmitResult.status:type_name -> twinledger.v1.TransactionStatus
-	3,  // 3: twinledger.v1.SubmitResult.error:type_name -> twinledger.v1.Error
-	0,  // 4: twinledger.v1.SubmitRequest.wait_for:type_name -> twinledger.v1.WaitFor
-	2,  // 5: twinledger.v1.SubmitResponse.status:type_name -> twinledger.v1.TransactionStatus
-	0,  // 6: twinledger.v1.SubmitStreamRequest.wait_for:type_name -> twinledger.v1.WaitFor
-	4,  // 7: twinledger.v1.SubmitStreamResponse.results:type_name -> twinledger.v1.SubmitResult
-	43, // 8: twinledger.v1.SimulateResponse.receipt:type_name -> twinledger.v1.Receipt
-	44, // 9: twinledger.v1.SimulateResponse.before:type_name -> twinledger.v1.Twin
-	44, // 10: twinledger.v1.SimulateResponse.after:type_name -> twinledger.v1.Twin
-	2,  // 11: twinledger.v1.GetTransactionResponse.status:type_name -> twinledger.v1.TransactionStatus
-	45, // 12: twinledger.v1.GetBlockResponse.block:type_name -> twinledger.v1.Block
-	45, // 13: twinledger.v1.StreamBlocksResponse.block:type_name -> twinledger.v1.Block
-	21, // 14: twinledger.v1.ListEvidenceResponse.evidence:type_name -> twinledger.v1.Evidence
-	36, // 15: twinledger.v1.PartsClaim.twins:type_name -> twinledger.v1.TwinPart
-	26, // 16: twinledger.v1.ProveRequest.head:type_name -> twinledger.v1.HeadClaim
-	27, // 17: twinledger.v1.ProveRequest.twin:type_name -> twinledger.v1.TwinClaim
-	28, // 18: twinledger.v1.ProveRequest.property:type_name -> twinledger.v1.PropertyClaim
-	29, // 19: twinledger.v1.ProveRequest.absent:type_name -> twinledger.v1.AbsentClaim
-	30, // 20: twinledger.v1.ProveRequest.history:type_name -> twinledger.v1.HistoryClaim
-	31, // 21: twinledger.v1.ProveRequest.silence:type_name -> twinledger.v1.SilenceClaim
-	32, // 22: twinledger.v1.ProveRequest.transaction:type_name -> twinledger.v1.TransactionClaim
-	33, // 23: twinledger.v1.ProveRequest.block:type_name -> twinledger.v1.BlockClaim
-	34, // 24: twinledger.v1.ProveRequest.state:type_name -> twinledger.v1.StateClaim
-	35, // 25: twinledger.v1.ProveRequest.parts:type_name -> twinledger.v1.PartsClaim
-	37, // 26: twinledger.v1.ProveRequest.updates:type_name -> twinledger.v1.UpdatesClaim
-	38, // 27: twinledger.v1.ProveRequest.block_transactions:type_name -> twinledger.v1.BlockTransactionsClaim
-	27, // 28: twinledger.v1.ProveTwinsRequest.twins:type_name -> twinledger.v1.TwinClaim
-	5,  // 29: twinledger.v1.LedgerService.Submit:input_type -> twinledger.v1.SubmitRequest
-	7,  // 30: twinledger.v1.LedgerService.SubmitStream:input_type -> twinledger.v1.SubmitStreamRequest
-	9,  // 31: twinledger.v1.LedgerService.Simulate:input_type -> twinledger.v1.SimulateRequest
-	11, // 32: twinledger.v1.LedgerService.GetTransaction:input_type -> twinledger.v1.GetTransactionRequest
-	13, // 33: twinledger.v1.LedgerService.GetBlock:input_type -> twinledger.v1.GetBlockRequest
-	15, // 34: twinledger.v1.LedgerService.StreamBlocks:input_type -> twinledger.v1.StreamBlocksRequest
-	17, // 35: twinledger.v1.LedgerService.GetHead:input_type -> twinledger.v1.GetHeadRequest
-	22, // 36: twinledger.v1.LedgerService.GetHeightAt:input_type -> twinledger.v1.GetHeightAtRequest
-	19, // 37: twinledger.v1.LedgerService.ListEvidence:input_type -> twinledger.v1.ListEvidenceRequest
-	39, // 38: twinledger.v1.LedgerService.Prove:input_type -> twinledger.v1.ProveRequest
-	41, // 39: twinledger.v1.LedgerService.ProveTwins:input_type -> twinledger.v1.ProveTwinsRequest
-	24, // 40: twinledger.v1.LedgerService.GetReadHeight:input_type -> twinledger.v1.GetReadHeightRequest
-	6,  // 41: twinledger.v1.LedgerService.Submit:output_type -> twinledger.v1.SubmitResponse
-	8,  // 42: twinledger.v1.LedgerService.SubmitStream:output_type -> twinledger.v1.SubmitStreamResponse
-	10, // 43: twinledger.v1.LedgerService.Simulate:output_type -> twinledger.v1.SimulateResponse
-	12, // 44: twinledger.v1.LedgerService.GetTransaction:output_type -> twinledger.v1.GetTransactionResponse
-	14, // 45: twinledger.v1.LedgerService.GetBlock:output_type -> twinledger.v1.GetBlockResponse
-	16, // 46: twinledger.v1.LedgerService.StreamBlocks:output_type -> twinledger.v1.StreamBlocksResponse
-	18, // 47: twinledger.v1.LedgerService.GetHead:output_type -> twinledger.v1.GetHeadResponse
-	23, // 48: twinledger.v1.LedgerService.GetHeightAt:output_type -> twinledger.v1.GetHeightAtResponse
-	20, // 49: twinledger.v1.LedgerService.ListEvidence:output_type -> twinledger.v1.ListEvidenceResponse
-	40, // 50: twinledger.v1.LedgerService.Prove:output_type -> twinledger.v1.ProveResponse
-	42, // 51: twinledger.v1.LedgerService.ProveTwins:output_type -> twinledger.v1.ProveTwinsResponse
-	25, // 52: twinledger.v1.LedgerService.GetReadHeight:output_type -> twinledger.v1.GetReadHeightResponse
-	41, // [41:53] is the sub-list for method output_type
-	29, // [29:41] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	44, // 1: twinledger.v1.TransactionStatus.receipt:type_name -> twinledger.v1.Receipt
+	43, // 2: twinledger.v1.Error.fields:type_name -> twinledger.v1.Error.FieldsEntry
+	2,  // 3: twinledger.v1.SubmitResult.status:type_name -> twinledger.v1.TransactionStatus
+	3,  // 4: twinledger.v1.SubmitResult.error:type_name -> twinledger.v1.Error
+	0,  // 5: twinledger.v1.SubmitRequest.wait_for:type_name -> twinledger.v1.WaitFor
+	2,  // 6: twinledger.v1.SubmitResponse.status:type_name -> twinledger.v1.TransactionStatus
+	0,  // 7: twinledger.v1.SubmitStreamRequest.wait_for:type_name -> twinledger.v1.WaitFor
+	4,  // 8: twinledger.v1.SubmitStreamResponse.results:type_name -> twinledger.v1.SubmitResult
+	44, // 9: twinledger.v1.SimulateResponse.receipt:type_name -> twinledger.v1.Receipt
+	45, // 10: twinledger.v1.SimulateResponse.before:type_name -> twinledger.v1.Twin
+	45, // 11: twinledger.v1.SimulateResponse.after:type_name -> twinledger.v1.Twin
+	2,  // 12: twinledger.v1.GetTransactionResponse.status:type_name -> twinledger.v1.TransactionStatus
+	46, // 13: twinledger.v1.GetBlockResponse.block:type_name -> twinledger.v1.Block
+	46, // 14: twinledger.v1.StreamBlocksResponse.block:type_name -> twinledger.v1.Block
+	21, // 15: twinledger.v1.ListEvidenceResponse.evidence:type_name -> twinledger.v1.Evidence
+	36, // 16: twinledger.v1.PartsClaim.twins:type_name -> twinledger.v1.TwinPart
+	26, // 17: twinledger.v1.ProveRequest.head:type_name -> twinledger.v1.HeadClaim
+	27, // 18: twinledger.v1.ProveRequest.twin:type_name -> twinledger.v1.TwinClaim
+	28, // 19: twinledger.v1.ProveRequest.property:type_name -> twinledger.v1.PropertyClaim
+	29, // 20: twinledger.v1.ProveRequest.absent:type_name -> twinledger.v1.AbsentClaim
+	30, // 21: twinledger.v1.ProveRequest.history:type_name -> twinledger.v1.HistoryClaim
+	31, // 22: twinledger.v1.ProveRequest.silence:type_name -> twinledger.v1.SilenceClaim
+	32, // 23: twinledger.v1.ProveRequest.transaction:type_name -> twinledger.v1.TransactionClaim
+	33, // 24: twinledger.v1.ProveRequest.block:type_name -> twinledger.v1.BlockClaim
+	34, // 25: twinledger.v1.ProveRequest.state:type_name -> twinledger.v1.StateClaim
+	35, // 26: twinledger.v1.ProveRequest.parts:type_name -> twinledger.v1.PartsClaim
+	37, // 27: twinledger.v1.ProveRequest.updates:type_name -> twinledger.v1.UpdatesClaim
+	38, // 28: twinledger.v1.ProveRequest.block_transactions:type_name -> twinledger.v1.BlockTransactionsClaim
+	27, // 29: twinledger.v1.ProveTwinsRequest.twins:type_name -> twinledger.v1.TwinClaim
+	5,  // 30: twinledger.v1.LedgerService.Submit:input_type -> twinledger.v1.SubmitRequest
+	7,  // 31: twinledger.v1.LedgerService.SubmitStream:input_type -> twinledger.v1.SubmitStreamRequest
+	9,  // 32: twinledger.v1.LedgerService.Simulate:input_type -> twinledger.v1.SimulateRequest
+	11, // 33: twinledger.v1.LedgerService.GetTransaction:input_type -> twinledger.v1.GetTransactionRequest
+	13, // 34: twinledger.v1.LedgerService.GetBlock:input_type -> twinledger.v1.GetBlockRequest
+	15, // 35: twinledger.v1.LedgerService.StreamBlocks:input_type -> twinledger.v1.StreamBlocksRequest
+	17, // 36: twinledger.v1.LedgerService.GetHead:input_type -> twinledger.v1.GetHeadRequest
+	22, // 37: twinledger.v1.LedgerService.GetHeightAt:input_type -> twinledger.v1.GetHeightAtRequest
+	19, // 38: twinledger.v1.LedgerService.ListEvidence:input_type -> twinledger.v1.ListEvidenceRequest
+	39, // 39: twinledger.v1.LedgerService.Prove:input_type -> twinledger.v1.ProveRequest
+	41, // 40: twinledger.v1.LedgerService.ProveTwins:input_type -> twinledger.v1.ProveTwinsRequest
+	24, // 41: twinledger.v1.LedgerService.GetReadHeight:input_type -> twinledger.v1.GetReadHeightRequest
+	6,  // 42: twinledger.v1.LedgerService.Submit:output_type -> twinledger.v1.SubmitResponse
+	8,  // 43: twinledger.v1.LedgerService.SubmitStream:output_type -> twinledger.v1.SubmitStreamResponse
+	10, // 44: twinledger.v1.LedgerService.Simulate:output_type -> twinledger.v1.SimulateResponse
+	12, // 45: twinledger.v1.LedgerService.GetTransaction:output_type -> twinledger.v1.GetTransactionResponse
+	14, // 46: twinledger.v1.LedgerService.GetBlock:output_type -> twinledger.v1.GetBlockResponse
+	16, // 47: twinledger.v1.LedgerService.StreamBlocks:output_type -> twinledger.v1.StreamBlocksResponse
+	18, // 48: twinledger.v1.LedgerService.GetHead:output_type -> twinledger.v1.GetHeadResponse
+	23, // 49: twinledger.v1.LedgerService.GetHeightAt:output_type -> twinledger.v1.GetHeightAtResponse
+	20, // 50: twinledger.v1.LedgerService.ListEvidence:output_type -> twinledger.v1.ListEvidenceResponse
+	40, // 51: twinledger.v1.LedgerService.Prove:output_type -> twinledger.v1.ProveResponse
+	42, // 52: twinledger.v1.LedgerService.ProveTwins:output_type -> twinledger.v1.ProveTwinsResponse
+	25, // 53: twinledger.v1.LedgerService.GetReadHeight:output_type -> twinledger.v1.GetReadHeightResponse
+	42, // [42:54] is the sub-list for method output_type
+	30, // [30:42] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_twinledger_v1_ledger_service_proto_init() }
@@ -3013,7 +3029,7 @@ func file_twinledger_v1_ledger_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_twinledger_v1_ledger_service_proto_rawDesc), len(file_twinledger_v1_ledger_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   41,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1321,8 +1321,10 @@ type ListTwinsRequest struct {
 	// identity (member/name), or a member with all its roles and identities. At most 100. Empty: all.
 	// Nodes up to release 1.1.0 ignore it.
 	SignOffParties []string `protobuf:"bytes,7,rep,name=sign_off_parties,json=signOffParties,proto3" json:"sign_off_parties,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Only the twins with these ids. At most 100. Empty: all. Nodes up to release 1.1.0 ignore it.
+	TwinIds       []string `protobuf:"bytes,8,rep,name=twin_ids,json=twinIds,proto3" json:"twin_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListTwinsRequest) Reset() {
@@ -1400,6 +1402,13 @@ func (x *ListTwinsRequest) GetAfterId() string {
 func (x *ListTwinsRequest) GetSignOffParties() []string {
 	if x != nil {
 		return x.SignOffParties
+	}
+	return nil
+}
+
+func (x *ListTwinsRequest) GetTwinIds() []string {
+	if x != nil {
+		return x.TwinIds
 	}
 	return nil
 }
@@ -3314,7 +3323,7 @@ const file_twinledger_v1_twin_service_proto_rawDesc = "" +
 	"\x0fGetTwinsRequest\x129\n" +
 	"\brequests\x18\x01 \x03(\v2\x1d.twinledger.v1.GetTwinRequestR\brequests\"P\n" +
 	"\x10GetTwinsResponse\x12<\n" +
-	"\tresponses\x18\x01 \x03(\v2\x1e.twinledger.v1.GetTwinResponseR\tresponses\"\xd9\x01\n" +
+	"\tresponses\x18\x01 \x03(\v2\x1e.twinledger.v1.GetTwinResponseR\tresponses\"\xf4\x01\n" +
 	"\x10ListTwinsRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
@@ -3323,7 +3332,8 @@ const file_twinledger_v1_twin_service_proto_rawDesc = "" +
 	"onlyActive\x12\x1b\n" +
 	"\tpage_size\x18\x05 \x01(\rR\bpageSize\x12\x19\n" +
 	"\bafter_id\x18\x06 \x01(\tR\aafterId\x12(\n" +
-	"\x10sign_off_parties\x18\a \x03(\tR\x0esignOffParties\"\xb4\x01\n" +
+	"\x10sign_off_parties\x18\a \x03(\tR\x0esignOffParties\x12\x19\n" +
+	"\btwin_ids\x18\b \x03(\tR\atwinIds\"\xb4\x01\n" +
 	"\x11ListTwinsResponse\x12)\n" +
 	"\x05twins\x18\x01 \x03(\v2\x13.twinledger.v1.TwinR\x05twins\x12\"\n" +
 	"\rnext_after_id\x18\x02 \x01(\tR\vnextAfterId\x12\x16\n" +

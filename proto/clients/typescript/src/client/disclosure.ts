@@ -33,13 +33,11 @@ const PATHS_AT_ONCE = 128;
 const PATH_BYTES = 1024n;
 const PATH_WORK = 300n;
 /** How long the own member's node is not asked after it failed to answer. */
-const SPARED_MS = 15_000;
+export const SPARED_MS = 15_000;
 /** How long an answer counts. A public property can be deleted, and turn private. */
 const KEPT_MS = 60_000;
 const KEPT_PATHS_MAX = 200_000;
 const PRIVATE_TWINS_MAX = 100_000;
-/** How a node's refusal of such a value ends. */
-const KEPT_OUT = /it was kept out of the blocks \(operation \d+, counted from 0\)$/;
 
 /** The paths, as TWIN/SECTION/PATH, to which operations send plain values. */
 export class PlainValues {
@@ -161,16 +159,14 @@ export class Disclosure {
 
   /** Returns a node's error for a transaction, as `Rejected` if it has kept a value out. */
   failure(error: unknown, transaction: SignedTransaction, node: RemoteNode): unknown {
-    if (!(error instanceof NotAccepted && KEPT_OUT.test(error.detail))) return error;
+    if (!(error instanceof NotAccepted && error.fields.kept_out)) return error;
     const kind = node.isOwn ? KeptOut : Rejected;
-    return new kind(error.code, error.detail, keptOutReceipt(transaction));
+    return new kind(error.code, error.detail, keptOutReceipt(transaction), error.fields);
   }
 
   /** Has the paths of a failed transaction asked for again: they are not taken in public. */
-  forget(transaction: SignedTransaction): void {
-    if (this.#public.size === 0) return;
-    const { paths } = new PlainValues(bodyOf(transaction).operations);
-    for (const path of paths) this.#public.delete(twinOf(path));
+  forget(operations: readonly Operation[]): void {
+    for (const path of new PlainValues(operations).paths) this.#public.delete(twinOf(path));
   }
 
   async #firstPrivate(
@@ -240,8 +236,7 @@ export class Disclosure {
     const most = Math.max(1, Math.floor(Math.min(PATHS_AT_ONCE, ...room.map(Number))) - 1);
     const left = [...paths].flatMap((path) => questionFor(path, Number(limits.max_path_depth)));
     const hidden = new Set<string>();
-    const { height } = await node.call(getReadHeight, {}, limit.atMost(stepMs));
-    await node.call(getHead, { minHeight: height }, limit.atMost(stepMs));
+    await linearize(node, limit, stepMs);
     while (left[0]) {
       const asked = left.slice(0, most);
       // No twin has version 0. So no rules run, and no twins are in the answer.
@@ -277,6 +272,12 @@ function questionFor(path: string, depthMax: number): { path: string; operation:
   return [{ path, operation }];
 }
 
+/** Waits until a node has executed all acknowledged writes. */
+export async function linearize(node: RemoteNode, limit: Limit, stepMs = ATTEMPT_MS) {
+  const { height } = await node.call(getReadHeight, {}, limit.atMost(stepMs));
+  await node.call(getHead, { minHeight: height }, limit.atMost(stepMs));
+}
+
 function encode(operation: OperationInput): Uint8Array {
   return toBinary(OperationSchema, create(OperationSchema, operation));
 }
@@ -285,7 +286,7 @@ function twinOf(path: string): string {
   return path.slice(0, path.indexOf("/"));
 }
 
-function bodyOf(transaction: SignedTransaction) {
+export function bodyOf(transaction: SignedTransaction) {
   const { body } = fromBinary(SignedTransactionSchema, transaction.bytes);
   return fromBinary(TransactionBodySchema, body);
 }

@@ -7,7 +7,7 @@
  *     |   `-- NotSigned      the caller's own key failed
  *     |-- Unconfirmed        too few nodes refused, and the others were busy
  *     |-- NoEffect           the transaction has no effect and never will
- *     |   |-- Rejected       it is in a block, or was kept out because it has a private value
+ *     |   |-- Rejected       it is in a block, or was kept out for a private or unfit value
  *     |   `-- Expired        it is in no block, and the ledger's time has passed its expiry
  *     `-- OutcomeUnknown     a node may have the transaction (in signing.ts)
  */
@@ -15,7 +15,8 @@
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 import { status as Status, type StatusObject } from "@grpc/grpc-js";
 import { CATALOGUE, type Code } from "../core/codes.js";
-import { LedgerError } from "../core/errors.js";
+import { type ErrorFields, LedgerError } from "../core/errors.js";
+import type { Receipt as ReceiptMessage } from "../v1/block_pb.js";
 import type { Receipt } from "./records.js";
 
 /** The node did not accept the request, but it or another node may do so later. */
@@ -45,6 +46,7 @@ const CONNECTION_STATUSES = [
 ];
 /** If grpc-js changes these words, such a node counts as one that may have got the request. */
 const NEVER_SENT = /^No connection established/;
+const KEPT_OUT = /it was kept out of the blocks \(operation (\d{1,9}), counted from 0\)$/;
 const TEXT_LENGTH_MAX = 2000;
 /** The longest delay that an honest node asks for. */
 const RETRY_AFTER_US_MAX = 5_000_000;
@@ -98,8 +100,9 @@ export class Rejected extends NoEffect {
     code: Code,
     detail: string,
     readonly receipt: Receipt,
+    fields?: ErrorFields,
   ) {
-    super(code, detail);
+    super(code, detail, 0, fields);
   }
 }
 
@@ -140,11 +143,36 @@ export function reasonOf(code: string, message: string): [Code, string] {
   return [code as Code, fromNode(detail.replace(/^: |\.$/g, ""))];
 }
 
+/** Bounds a node's fields. One of release 1.1.0 sends none, so its sentence is read instead. */
+function fieldsOf(sent: ErrorFields, code: Code, detail: string): ErrorFields {
+  const [name, words] = CATALOGUE[code].specialCase ?? [];
+  const read = {
+    kept_out: KEPT_OUT.exec(detail)?.[1],
+    case: words && detail.includes(words) && name,
+  };
+  const entries = Object.entries(Object.keys(sent).length ? sent : read).flatMap(([key, text]) =>
+    text && text.length <= 512 && /^[a-z][a-z0-9_]{0,31}$/.test(key) ? [[key, fromNode(text)]] : [],
+  );
+  return Object.fromEntries(entries.slice(0, 16));
+}
+
 /** Converts an error that a node itself reports. */
-export function fromMessage(code: string, message: string, retryAfterUs: number): LedgerError {
-  const reason = reasonOf(code, message);
+export function fromMessage(
+  error: { code: string; message: string; fields: ErrorFields },
+  retryAfterUs: number,
+): LedgerError {
+  const reason = reasonOf(error.code, error.message);
   if (NO_ANSWER.has(reason[0]) || reason[0] === "INTERNAL") return new LedgerError(...reason);
-  return new NotAccepted(...reason, Math.min(Math.max(0, retryAfterUs), RETRY_AFTER_US_MAX));
+  const delayUs = Math.min(Math.max(0, retryAfterUs), RETRY_AFTER_US_MAX);
+  return new NotAccepted(...reason, delayUs, fieldsOf(error.fields, ...reason));
+}
+
+export function rejectionOf(reported: ReceiptMessage, receipt: Receipt): Rejected {
+  const { code, detail, failedOperation, fields } = reported;
+  const where = detail || `block ${receipt.height}, transaction ${receipt.index}`;
+  const which = failedOperation ? ` (operation ${failedOperation}, counted from 0)` : "";
+  const reason = reasonOf(code, where + which);
+  return new Rejected(...reason, receipt, fieldsOf(fields, ...reason));
 }
 
 /** Converts the status of a failed call. A node that is connected cannot claim that it was not. */
@@ -176,7 +204,11 @@ function fromStatusDetails(raw: Uint8Array): LedgerError | undefined {
   if (info?.text(2) !== "twinledger") return undefined;
   const delay = detail("RetryInfo")?.messages(1)[0];
   const delayUs = delay ? delay.number(1) * 1e6 + delay.number(2) / 1e3 : 0;
-  const failure = fromMessage(info.text(1), status.text(2), delayUs);
+  const named = info.messages(3).filter((entry) => entry.text(1).startsWith("field_"));
+  const fields = Object.fromEntries(
+    named.map((it) => [it.text(1).replace("field_", ""), it.text(2)]),
+  );
+  const failure = fromMessage({ code: info.text(1), message: status.text(2), fields }, delayUs);
   const read = info.messages(3).find((entry) => entry.text(1) === "messages_read");
   if (read && failure instanceof NotAccepted)
     failure.messagesRead = Number.parseInt(read.text(2), 10);

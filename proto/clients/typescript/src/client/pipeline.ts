@@ -77,8 +77,10 @@ export class Pipeline {
   }
 
   async #settle(position: number, item: Draft | SignedTransaction, limit: Limit): Promise<void> {
+    const rejection = item instanceof Draft && (await this.sender.planner.plan(item, limit));
     const transaction = item instanceof Draft ? await this.sender.sign(item, limit) : item;
     try {
+      if (rejection) throw rejection; // it is signed only because each result has a transaction
       const receipt = await this.sender.send(transaction, limit, { oneOfMany: true });
       this.#results.push({ position, transaction, receipt });
     } catch (error) {

@@ -5,19 +5,19 @@ import { fail, LedgerError } from "../core/errors.js";
 import { LedgerService, Stage, type TransactionStatus } from "../v1/ledger_service_pb.js";
 import { Attempts } from "./attempts.js";
 import { type Identity, signerTimedOut } from "./credentials.js";
-import { Disclosure } from "./disclosure.js";
+import { bodyOf, Disclosure } from "./disclosure.js";
 import {
   Expired,
   hasCode,
   NoEffect,
   NotAccepted,
-  Rejected,
-  reasonOf,
+  rejectionOf,
   Unconfirmed,
   unproven,
 } from "./failures.js";
 import { type CallOptions, type Limit, sleep } from "./limit.js";
 import type { RemoteNode } from "./nodes.js";
+import { Planner } from "./planner.js";
 import type { Reads } from "./reads.js";
 import { type Receipt, receiptOf } from "./records.js";
 import type { Session } from "./session.js";
@@ -59,6 +59,7 @@ const SEND_AGAIN_MS_MIN = 50;
 const SILENT_MS = 5_000;
 
 export class Sender {
+  readonly planner: Planner;
   readonly #signing = new SigningQueue();
   readonly #disclosure: Disclosure;
   readonly #streams = new WeakMap<RemoteNode, SubmitStream>();
@@ -68,6 +69,7 @@ export class Sender {
     readonly session: Session,
     readonly reads: Reads,
   ) {
+    this.planner = new Planner(session);
     this.#disclosure = new Disclosure(session, reads.privatePaths);
   }
 
@@ -79,8 +81,10 @@ export class Sender {
 
   async submit(operations: Operations, options: WriteOptions): Promise<Receipt> {
     const limit = this.session.limit(options, "authors", "certified", "public");
-    const transaction = await this.sign(this.draft(operations, options), limit);
-    return this.send(transaction, limit, options);
+    const draft = this.draft(operations, options);
+    const rejection = await this.planner.plan(draft, limit);
+    if (rejection) throw rejection;
+    return this.send(await this.sign(draft, limit), limit, options);
   }
 
   /** Signs a draft, in one group with those of concurrent calls. */
@@ -117,7 +121,9 @@ export class Sender {
         return this.#outcome(transaction, status, node, certified ? each : undefined);
       });
     } catch (failure) {
-      this.#disclosure.forget(transaction);
+      const { operations } = bodyOf(transaction);
+      this.#disclosure.forget(operations);
+      this.planner.forget(operations);
       // A node that refused it may have kept it, if too few others confirmed the refusal.
       const isAborted = !(failure instanceof LedgerError) || this.session.nodes.isClosed;
       if (failure instanceof Unconfirmed || (isAborted && attempts.refusals.best))
@@ -208,9 +214,6 @@ export class Sender {
     if (proving) receipt = await this.reads.proveReceipt(receipt, proving);
     this.session.note(node, receipt.height);
     if (receipt.committed) return receipt;
-    const { code, detail, failedOperation } = reported;
-    const where = detail || `block ${receipt.height}, transaction ${receipt.index}`;
-    const which = failedOperation ? ` (operation ${failedOperation}, counted from 0)` : "";
-    throw new Rejected(...reasonOf(code, where + which), receipt);
+    throw rejectionOf(reported, receipt);
   }
 }

@@ -69,12 +69,12 @@ export class Session {
   /** Reads from a node that has executed everything that this client has seen. */
   read<T>(limit: Limit, attempt: Attempt<T>): Promise<T> {
     return this.ask(limit, async (node, each) => {
-      await this.#catchUp(node, each);
+      await this.catchUp(node, each);
       return attempt(node, each);
     });
   }
 
-  async #catchUp(node: RemoteNode, limit: Limit): Promise<void> {
+  async catchUp(node: RemoteNode, limit: Limit): Promise<void> {
     const wanted = this.seenHeight;
     if (node.reached >= wanted) return;
     try {

@@ -18,7 +18,11 @@ import { inDomain } from "../core/hashes.js";
 import { readMessage, writeMessage } from "../core/messages.js";
 import { excerpt } from "../core/untrusted.js";
 import { type Operation, OperationSchema } from "../v1/operation_pb.js";
-import { SignedTransactionSchema, TransactionBodySchema } from "../v1/transaction_pb.js";
+import {
+  SignedTransactionSchema,
+  type TransactionBody,
+  TransactionBodySchema,
+} from "../v1/transaction_pb.js";
 import { checkIdentity, type Identity, signAs } from "./credentials.js";
 import { hasCode, NotAccepted } from "./failures.js";
 import { checkText } from "./values.js";
@@ -112,8 +116,10 @@ export class OutcomeUnknown extends LedgerError {
 
 /** A transaction that is complete but for its signatures. */
 export class Draft {
-  readonly body: Uint8Array;
-  readonly id: string;
+  body!: Uint8Array;
+  id!: string;
+  /** As the caller gave them. */
+  readonly operations: readonly Operation[];
   readonly #deliveries: Deliveries;
 
   constructor(
@@ -122,7 +128,7 @@ export class Draft {
     input: OperationInput | readonly OperationInput[],
     nowUs: bigint,
     lifetimeMs: number,
-    isPublic: unknown = false,
+    readonly isPublic: unknown = false,
   ) {
     const operations = [input].flat().map((each) => checkOperation(each, nowUs));
     if (operations.length === 0) fail("NO_OPERATIONS");
@@ -137,13 +143,17 @@ export class Draft {
       salt: isPublic ? Buffer.concat([PUBLIC_SALT, nextSalt()], SALT_BYTES) : nextSalt(),
       operations,
     });
+    this.encode(body);
+    [this.operations, this.#deliveries] = [operations, new Deliveries(operations)];
+  }
+
+  encode(body: TransactionBody): void {
     try {
       this.body = writeMessage(TransactionBodySchema, body);
     } catch (error) {
       throw new LedgerError("BAD_REQUEST", error instanceof Error ? error.message : "");
     }
     this.id = sha256(ID_DOMAIN, this.body);
-    this.#deliveries = new Deliveries(operations);
   }
 
   get fitsGroup(): boolean {

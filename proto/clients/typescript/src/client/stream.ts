@@ -109,7 +109,7 @@ export class SubmitStream {
       this.#heardAt = performance.now();
       entry.settle(
         result.case === "error"
-          ? fromMessage(result.value.code, result.value.message, Number(result.value.retryAfterUs))
+          ? fromMessage(result.value, Number(result.value.retryAfterUs))
           : result.value,
       );
     }

@@ -13,6 +13,7 @@ import { catching, fail } from "../core/errors.js";
 import { excerpt } from "../core/untrusted.js";
 import { toWire } from "../core/values.js";
 import type { Value as ValueMessage } from "../v1/value_pb.js";
+import { checkPositions } from "./fitting.js";
 
 /** A number that is a double on the ledger even if it is whole: `new Double(21)` is 21.0. */
 export class Double {
@@ -50,7 +51,11 @@ export type Time = Date | Timestamp;
 /** Converts a value. An error names `source`, the argument that it came from. */
 export function toMessage(value: ValueInput, source: string): ValueMessage {
   return catching(
-    () => toWire(toCanonical(value, MAX_DEPTH)),
+    () => {
+      const canonical = toCanonical(value, MAX_DEPTH);
+      checkPositions(canonical);
+      return toWire(canonical);
+    },
     (error) => fail(error.code, `${source}: ${error.detail}`),
   );
 }

@@ -377,8 +377,8 @@ export interface CatalogueEntry {
   readonly nextStep: string;
   /** The same request may succeed later, unchanged. */
   readonly waitingHelps?: true;
-  /** Words of a detail, and the advice that replaces `nextStep` if it has them. */
-  readonly specialCase?: readonly [string, string];
+  /** A value of the field `case`, its words in a detail, and its own `nextStep`. */
+  readonly specialCase?: readonly [string, string, string];
 }
 
 export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
@@ -398,7 +398,7 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   TOO_MANY_AUTHORS: {"sentence": "The transaction has more authors than the consortium allows", "nextStep": "Let fewer identities sign; one for each member is enough."},
   NO_OPERATIONS: {"sentence": "The transaction has no operations", "nextStep": "Put at least one operation into it."},
   TOO_MANY_OPERATIONS: {"sentence": "The transaction has more operations than the consortium allows", "nextStep": "Split it into several transactions."},
-  PROTOCOL_TOO_OLD: {"sentence": "This needs a newer protocol version than the ledger has", "nextStep": "The members must first vote for it: `twinledger consortium propose protocol 2 --profile PROFILE`. A devnet's members vote at once with `twinledger devnet up --protocol 2 --detach --dir DEVNET`.", "specialCase": ["which is agreed", "Wait for that block, or make the blocks up to it with `twinledger consortium activate --profile PROFILE`."]},
+  PROTOCOL_TOO_OLD: {"sentence": "This needs a newer protocol version than the ledger has", "nextStep": "The members must first vote for it: `twinledger consortium propose protocol 2 --profile PROFILE`. A devnet's members vote at once with `twinledger devnet up --protocol 2 --detach --dir DEVNET`.", "specialCase": ["upgrade_agreed", "which is agreed", "Wait for that block, or make the blocks up to it with `twinledger consortium activate --profile PROFILE`."]},
   BAD_REASON: {"sentence": "The reason is missing or too long", "nextStep": "Say why in at most 1,000 bytes. It stays on the ledger for ever."},
   UNKNOWN_OPERATION: {"sentence": "The operation is of a kind that this ledger does not know", "nextStep": "Give each operation exactly one of the kinds that docs/formats lists."},
   EXECUTION_FAULT: {"sentence": "The transaction ran into an unexpected error and changed nothing", "nextStep": "Please report it with the transaction's id: every node's log says what went wrong, and where."},
@@ -530,7 +530,7 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   NO_CHANGE: {"sentence": "Nothing would change", "nextStep": "It is so already; compare with `twinledger consortium show --profile PROFILE`."},
   GROUND_MOVED: {"sentence": "The consortium has changed since the plan was made", "nextStep": "See what it is like now with `twinledger consortium show --profile PROFILE`, then propose the change again."},
   QUORUM_IMPOSSIBLE: {"sentence": "The change would leave too few nodes to keep the ledger going", "nextStep": "Bring back the nodes that it names, if any. Else keep more members, remove them one after the other, lower certificate_quorum (how many members must sign the ledger) if it was raised, or let a member whose node's signing key is disqualified register another one."},
-  PROTOCOL_NOT_LATER: {"sentence": "The protocol version is not newer, its starting block has passed, or another upgrade is pending", "nextStep": "Propose a higher version, starting at a block far enough ahead to leave time for the vote.", "specialCase": ["is reached", "Propose it with a later height: `twinledger consortium propose protocol 2 --profile PROFILE`."]},
+  PROTOCOL_NOT_LATER: {"sentence": "The protocol version is not newer, its starting block has passed, or another upgrade is pending", "nextStep": "Propose a higher version, starting at a block far enough ahead to leave time for the vote.", "specialCase": ["height_reached", "is reached", "Propose it with a later height: `twinledger consortium propose protocol 2 --profile PROFILE`."]},
   PROPOSAL_NOT_FOUND: {"sentence": "There is no such proposal", "nextStep": "List them with `twinledger consortium proposals --profile PROFILE`."},
   PROPOSAL_CLOSED: {"sentence": "The proposal was decided or withdrawn before", "nextStep": "Nothing is left to do; propose again if it should be decided again."},
   PROPOSAL_EXPIRED: {"sentence": "The time to vote on the proposal is over", "nextStep": "Propose it again, and vote within the consortium's proposal_lifetime_us."},
@@ -645,7 +645,7 @@ export const CATALOGUE: Readonly<Record<Code, CatalogueEntry>> = {
   DATABASE_UNAVAILABLE: {"sentence": "The mirror cannot open its database", "nextStep": "If the database is down, start it: the mirror continues by itself. If the address or password is wrong, correct it and restart the mirror.", "waitingHelps": true},
   DATABASE_FULL: {"sentence": "The mirror's database has no room", "nextStep": "Make room on its disk. Nothing is lost, and the mirror continues by itself.", "waitingHelps": true},
   DATABASE_READ_ONLY: {"sentence": "The mirror lacks a permission for its database", "nextStep": "Let the mirror's user write the file and its folder. With PostgreSQL, name the primary server and a role that owns the database.", "waitingHelps": true},
-  DATABASE_DAMAGED: {"sentence": "The mirror's database is damaged", "nextStep": "Restore a backup, or start the mirror on an empty database. Keep the damaged one: it may hold history that the node has pruned.", "specialCase": ["that the members signed", "Ask another mirror, or repair this one (docs/operations/mirror.md)."]},
+  DATABASE_DAMAGED: {"sentence": "The mirror's database is damaged", "nextStep": "Restore a backup, or start the mirror on an empty database. Keep the damaged one: it may hold history that the node has pruned.", "specialCase": ["not_as_signed", "that the members signed", "Ask another mirror, or repair this one (docs/operations/mirror.md)."]},
   DATABASE_FOREIGN: {"sentence": "The database is not a mirror's, and was left as it is", "nextStep": "Give the mirror a new file, or an empty database with the encoding UTF8."},
   DATABASE_OF_OTHER_CHAIN: {"sentence": "The database mirrors another ledger, and was left as it is", "nextStep": "Give this ledger's mirror a database of its own, or correct the profile."},
   DATABASE_NEWER: {"sentence": "A newer version of twinledger wrote the database, which was left as it is", "nextStep": "Start the version that wrote it, or a newer one."},

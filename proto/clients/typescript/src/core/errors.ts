@@ -3,6 +3,7 @@
 import { CATALOGUE, type Code } from "./codes.js";
 
 export type { Code };
+export type ErrorFields = Readonly<Record<string, string>>;
 
 /** A refusal or failure. Its `message` is the code's sentence, followed by the detail. */
 export class LedgerError extends Error {
@@ -10,22 +11,25 @@ export class LedgerError extends Error {
   readonly code: Code;
   /** The particulars, for a person; may be empty. */
   readonly detail: string;
+  /** The particulars of a node's error, for a program; see docs/errors.md. */
+  readonly fields: ErrorFields;
   /** How long to wait before trying again; 0 when not known. */
   readonly retryAfterUs: number;
 
-  constructor(code: Code, detail = "", retryAfterUs = 0) {
+  constructor(code: Code, detail = "", retryAfterUs = 0, fields: ErrorFields = {}) {
     const { sentence } = CATALOGUE[code];
     const text = detail ? `${sentence}: ${detail}` : sentence;
     super(/(\.|\?\)?)$/.test(text) ? text : `${text}.`);
     this.code = code;
     this.detail = detail;
+    this.fields = fields;
     this.retryAfterUs = retryAfterUs;
   }
 
   /** A sentence that advises the reader on the next step. */
   get nextStep(): string {
     const { nextStep, specialCase } = CATALOGUE[this.code];
-    return specialCase && this.detail.includes(specialCase[0]) ? specialCase[1] : nextStep;
+    return specialCase && this.fields.case === specialCase[0] ? specialCase[2] : nextStep;
   }
 
   /** The code and the message without the advice, for logs and inside other messages. */
