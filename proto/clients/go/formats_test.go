@@ -245,3 +245,10 @@ func TestNamesAreEscapedAndReadAsInPython(t *testing.T) {
 	failsWith(t, errorOf(EscapeTwinID("a\xff")), ErrBadTwinID)
 	failsWith(t, errorOf(EscapeTwinID("a"+strings.Repeat("\u0316", 31))), ErrBadTwinID)
 }
+
+func TestOnlyANodeWithoutFieldsHasItsSentenceRead(t *testing.T) {
+	const sentence = "price; it was kept out of the blocks (operation 2, counted from 0)"
+	equal(t, nodeError(ErrPropertyIsPrivate, sentence, 0, nil).Fields["kept_out"], "2")
+	sent := map[string]string{"twin": "pump-7", "No name": "x"}
+	equal(t, len(nodeError(ErrPropertyIsPrivate, sentence, 0, sent).Fields), 1)
+}

@@ -254,7 +254,9 @@ UNITS = [
     Row("millimetres", 12, 120, unit="cm"),
     Row("millimetres", 0.25, MISFIT, unit="cm", sample=True),
     Row("celsius", 212, 100.0, unit="°F", unit_row=True, sample=True, only=("cli", "import")),
-    Row("bar", 12, Code.UNIT_MISMATCH, unit="°F", unit_row=True, sample=True, only=("cli", "import")),
+    Row(
+        "bar", 12, Code.UNIT_MISMATCH, unit="°F", unit_row=True, sample=True, only=("cli", "import")
+    ),
     Row("celsius", Text("212 °F"), 100.0, {ASKS: Code.FILE_AMBIGUOUS}, sample=True),
     # Without a unit in the model there is nothing to convert to.
     unchanged("double", 12.5, unit="bar", sample=True, only=("cli", "import", "mqtt")),

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.integration.inputs.rows import ERASED, MODEL, MODELS, PRIVATE, WAYS, At, Private, Row
+from tests.integration.inputs.rows import ERASED, MODEL, MODELS, PRIVATE, At, Private, Row
 from tests.integration.inputs.table import NOTHING, ROWS
 from tests.integration.inputs.ways import WRITERS, Rows, Site
 from tests.support.mirror.signing import SigningMirror
@@ -16,16 +16,19 @@ from twinledger.client import SyncLedger, Timestamp, Twin, connect_sync, operati
 
 pytestmark = pytest.mark.filterwarnings("ignore::twinledger.client.LedgerWarning")
 
-ROWS_MIN = {
-    "cli": 170,
-    "sdk": 150,
-    "rest": 140,
-    "forms": 100,
-    "import": 170,
-    "mqtt": 170,
-    "go": 140,
-    "typescript": 140,
-}
+_SOME = ROWS[::5]
+"""A twin's page takes long to draw, so the forms get the other rows only with --full."""
+RUNS = [  # each with the least number of rows that its way must be able to express
+    pytest.param("cli", ROWS, 185, id="cli"),
+    pytest.param("sdk", ROWS, 150, id="sdk"),
+    pytest.param("rest", ROWS, 140, id="rest"),
+    pytest.param("import", ROWS, 180, id="import"),
+    pytest.param("mqtt", ROWS, 175, id="mqtt"),
+    pytest.param("go", ROWS, 140, id="go"),
+    pytest.param("typescript", ROWS, 145, id="typescript"),
+    pytest.param("forms", _SOME, 20, id="forms-some"),
+    pytest.param("forms", ROWS, 125, id="forms-all", marks=pytest.mark.full),
+]
 SECRET = "the first secret"
 
 
@@ -39,6 +42,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
         connect_sync(profile=net.layout.profile, identity=net.layout.identity()) as ledger,
     ):
         patch.setenv("XDG_STATE_HOME", str(folder))
+        mirror.person("ana")
         yield Site(folder, mirror, ledger)
 
 
@@ -83,9 +87,12 @@ def stored(owner: SyncLedger, twin: Twin, row: Row) -> Any:
     return next((Private(each) for each in private.values() if each != SECRET), NOTHING)
 
 
-@pytest.mark.parametrize("way", WAYS)
-def test_each_input_has_its_outcome_and_no_block_gets_a_rejected_transaction(site, owner, way):
-    rows = {f"{way}-{number:03}": row for number, row in enumerate(ROWS) if way in row.only}
+@pytest.mark.parametrize(("way", "table", "rows_min"), RUNS)
+def test_each_input_has_its_outcome_and_no_block_gets_a_rejected_transaction(
+    site, owner, way, table, rows_min
+):
+    prefix = f"{way}-{len(table)}-"
+    rows = {f"{prefix}{number:03}": row for number, row in enumerate(table) if way in row.only}
     site.mirror.wait_for(first := create_twins(owner, rows))
 
     refusals = WRITERS[way](site, rows)
@@ -97,7 +104,7 @@ def test_each_input_has_its_outcome_and_no_block_gets_a_rejected_transaction(sit
         if not receipt.committed
     ]
     faults = []
-    for twin in (each for each in owner.twins.list(prefix=f"{way}-") if each.id in refusals):
+    for twin in (each for each in owner.twins.list(prefix=prefix) if each.id in refusals):
         row, code = rows[twin.id], refusals[twin.id]
         outcome = stored(owner, twin, row)
         if code:
@@ -105,10 +112,10 @@ def test_each_input_has_its_outcome_and_no_block_gets_a_rejected_transaction(sit
         # Unlike ==, the printed form tells 1 from 1.0 and True.
         actual, right = (pformat(each, width=999) for each in (outcome, row.outcome_on(way)))
         if actual != right:
-            faults.append(f"{twin.id}: {row}: {actual} instead of {right}")
+            faults.append(f"{row}: {actual} instead of {right}")
         elif any(twin.id.encode() in each for each in rejected):
-            faults.append(f"{twin.id}: {row}: a block has a rejected transaction")
+            faults.append(f"{row}: a block has a rejected transaction")
     if faults:
         pytest.fail("\n".join([f"{len(faults)} of {len(refusals)} rows", *faults]), pytrace=False)
     assert not rejected
-    assert len(refusals) >= ROWS_MIN[way]
+    assert len(refusals) >= rows_min

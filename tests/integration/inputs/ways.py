@@ -172,7 +172,6 @@ def explorer(site: Site, rows: Rows) -> Refusals:
         with forms.opened(session, site.mirror.url, f"/twins/{twin}", row.zone) as page:
             return forms.enter(page, row)
 
-    site.mirror.person("ana")
     with requests.Session() as session:
         session.trust_env = False
         login = {"name": "ana", "password": PASSWORD}
@@ -188,7 +187,7 @@ def importing(site: Site, rows: Rows) -> Refusals:
         options |= {"twin": twin} if row.sample else {"id": "Tag"}
         plan = site.ledger.imports.plan(file, public=row.public, **options)
         if plan.refusals:
-            return plan.refusals[0].code or Code.IMPORT_REFUSED
+            return Code(plan.refusals[0].code or "IMPORT_REFUSED")
         site.ledger.imports.run(plan)
         return None
 

@@ -46,6 +46,7 @@ class ClientError(Exception):
     message: str
     height: int = 0
     transaction: str = ""
+    fields: dict[str, str] | None = None
 
     def __str__(self) -> str:
         return f"{self.type} {self.code}: {self.message}"

@@ -190,6 +190,7 @@ def error_json(error: Exception) -> Any:
         "type": next(each for each in types if isinstance(error, each)).__name__,
         "code": getattr(error, "code", ""),
         "message": str(error),
+        "fields": dict(getattr(error, "fields", {})),
         "height": error.receipt.height if isinstance(error, Rejected) else 0,
         "transaction": error.transaction_id.hex() if isinstance(error, OutcomeUnknown) else "",
     }

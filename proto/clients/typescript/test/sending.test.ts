@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { EventEmitter } from "node:events";
 import { test } from "node:test";
 import { create, type DescMethod, fromBinary } from "@bufbuild/protobuf";
-import { NotAccepted, NotReached } from "../src/client/failures.js";
+import { fromMessage, NotAccepted, NotReached } from "../src/client/failures.js";
 import { Ledger } from "../src/client/ledger.js";
 import { LightClient } from "../src/client/light-client.js";
 import { Nodes } from "../src/client/nodes.js";
@@ -186,4 +186,11 @@ test("many transactions stay within the window, and an error follows their resul
     }
   }, /the source failed/);
   assert.deepEqual(positions.sort(), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
+});
+
+test("only a node without fields has its sentence read", () => {
+  const message = "price; it was kept out of the blocks (operation 2, counted from 0)";
+  const read = (fields = {}) => fromMessage({ code: "PROPERTY_IS_PRIVATE", message, fields }, 0);
+  assert.deepEqual(read().fields, { kept_out: "2" });
+  assert.deepEqual(read({ twin: "pump-7", "No name": "x" }).fields, { twin: "pump-7" });
 });

@@ -125,7 +125,7 @@ func errorJSON(err error) object {
 	if !ok {
 		return object{"type": "error", "code": "", "message": err.Error()}
 	}
-	content := object{"type": "LedgerError", "code": failure.Code, "message": err.Error()}
+	content := object{"type": "LedgerError", "code": failure.Code, "message": err.Error(), "fields": failure.Fields}
 	switch {
 	case errors.Is(err, tl.ErrOutcomeUnknown) && failure.Transaction != nil:
 		content["type"], content["transaction"] = "OutcomeUnknown", failure.Transaction.ID().String()

@@ -184,6 +184,7 @@ function errorJson(error: unknown) {
     type: types.find((type) => error instanceof type)?.name ?? "Error",
     code: error instanceof LedgerError ? error.code : "",
     message: String(error),
+    fields: error instanceof LedgerError ? error.fields : {},
     height: error instanceof Rejected ? error.receipt.height : 0,
     transaction: error instanceof OutcomeUnknown ? error.transaction.id : "",
   };
