@@ -35,6 +35,7 @@ from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.credentials.identity import Identity
 from twinledger.files.user_files import errors_naming
+from twinledger.inputs.findings import Finding
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen

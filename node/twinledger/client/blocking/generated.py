@@ -93,6 +93,7 @@ from twinledger.consortium.governance.proposals import Proposal
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.content.reference import Reference
 from twinledger.ledger.heads.endorsement import KeyEndorsement
