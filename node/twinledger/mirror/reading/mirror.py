@@ -1,7 +1,6 @@
 """Runs queries in a few threads, so that neither they nor their askers can hold up the rest."""
 
 import asyncio
-import time
 from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, asynccontextmanager, contextmanager
@@ -10,6 +9,7 @@ from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
 from twinledger.client import Ledger
 from twinledger.consortium.members import load_consortium
+from twinledger.files import platform
 from twinledger.ledger.catalogue import CATALOGUE, entry
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import member_of
@@ -49,10 +49,6 @@ def as_mirror() -> Iterator[None]:
         raise for_principal(error) from None
 
 
-def _wall_clock_us() -> int:
-    return time.time_ns() // 1_000
-
-
 class Mirror:
     """A running mirror, as its REST interface and its explorer use it, from one event loop.
 
@@ -70,7 +66,7 @@ class Mirror:
     """
 
     def __init__(
-        self, database: Database, follower: Follower, now_us: Callable[[], int] = _wall_clock_us
+        self, database: Database, follower: Follower, now_us: Callable[[], int] = platform.now_us
     ) -> None:
         self.database = database
         self.follower = follower

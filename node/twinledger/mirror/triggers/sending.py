@@ -11,6 +11,7 @@ from typing import Final, NoReturn
 from twinledger.client.connection.failures import Rejected, end_if_cancelled
 from twinledger.client.ledger import sender_of
 from twinledger.client.operations import trigger_rule
+from twinledger.files import platform
 from twinledger.ledger.errors import Code, LedgerError, as_ledger_error
 from twinledger.ledger.limits import MINUTE_US, SECOND_US
 from twinledger.ledger.names import member_of
@@ -34,10 +35,6 @@ _FULL: Final = "Too many twins have timed rules to keep them all in memory, so s
 _logger = logging.getLogger(__name__)
 
 
-def _wall_clock_us() -> int:
-    return time.time_ns() // 1_000
-
-
 class Triggers:
     """Triggers what is due. Its methods belong to the follower's event loop.
 
@@ -46,7 +43,7 @@ class Triggers:
     """
 
     def __init__(
-        self, database: Database, follower: Follower, clock_us: Callable[[], int] = _wall_clock_us
+        self, database: Database, follower: Follower, clock_us: Callable[[], int] = platform.now_us
     ) -> None:
         self.report = TriggerReport()
         self._follower, self._clock_us = follower, clock_us

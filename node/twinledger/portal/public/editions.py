@@ -17,6 +17,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
+from twinledger.files import platform
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.limits import SECOND_US
@@ -100,10 +101,6 @@ class Edition:
         return self.read_at_us - self.current_at_us > STALE_US
 
 
-def _wall_clock_us() -> int:
-    return time.time_ns() // 1_000
-
-
 class Editions:
     """The editions and tickets of one server, for one event loop.
 
@@ -118,7 +115,7 @@ class Editions:
         database: Database,
         identity: str,
         prove: Prove,
-        now_us: Callable[[], int] = _wall_clock_us,
+        now_us: Callable[[], int] = platform.now_us,
     ) -> None:
         """`identity` is the mirror's."""
         self._database, self._identity, self._prove, self._now_us = (
