@@ -6,7 +6,7 @@ from itertools import groupby, islice
 from operator import attrgetter
 from typing import Any, Final
 
-from sqlalchemy import BigInteger, Row, Select, bindparam, func, literal, or_, select, true, tuple_
+from sqlalchemy import Row, Select, bindparam, func, or_, select, true, tuple_
 
 from twinledger.client.reading.streams import before_its_transaction
 from twinledger.client.records.receipts import Cursor
@@ -27,7 +27,7 @@ from twinledger.mirror.reading.answers import (
     UpdateBatch,
     ValueChange,
 )
-from twinledger.mirror.reading.paging import PAGE_MAX, Paging, check_limit
+from twinledger.mirror.reading.paging import PAGE_MAX, Paging, check_limit, sql_position
 from twinledger.mirror.reading.series import arrivals
 from twinledger.mirror.reading.sql import large_values, rights
 from twinledger.mirror.reading.sql.aliases import Sql, alias
@@ -132,9 +132,7 @@ def timeline(
     paging = Paging.resume(view, after, ("timeline", twin_id, until_us), int, int, int)
     where = [_UPDATES.height <= paging.view.height, _may_be_until(view, until_us)]
     if paging.position:
-        where.append(
-            tuple_(*_POSITION) < tuple_(*(literal(n, BigInteger) for n in paging.position))
-        )
+        where.append(tuple_(*_POSITION) < sql_position(*paging.position))
     examined = limit if until_us is None else PAGE_MAX
     own = _locations().where(_UPDATES.twin_id == twin_id).order_by(_UPDATES.version.desc())
     links, has_all_links = incoming.updates(view, twin_id)
@@ -311,7 +309,8 @@ def updates_after(
     end = Cursor(min(view.height, cursor.height + BLOCKS_EXAMINED), WHOLE_BLOCK)
     transaction, query = tuple_(*_POSITION[:2]), _locations().where(*watched)
     query = query.where(
-        transaction > _pair(cursor), _UPDATES.height.between(cursor.height, end.height)
+        transaction > sql_position(cursor.height, cursor.index),
+        _UPDATES.height.between(cursor.height, end.height),
     )
     rows = view.rows(query.order_by(*_POSITION).limit(limit))
     if len(rows) == limit:  # a cursor cannot point into a transaction
@@ -349,10 +348,6 @@ def _check_cursor(view: View, cursor: Cursor) -> None:
 
 def _is_until(time_us: int) -> Sql:
     return clamped(time_us) >= EFFECTIVE_TIME
-
-
-def _pair(cursor: Cursor) -> Sql:
-    return tuple_(literal(cursor.height, BigInteger), literal(cursor.index, BigInteger))
 
 
 def _cursor_of(row: Row[Any]) -> Cursor:

@@ -13,13 +13,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, Self, TypeVar
 
-from sqlalchemy import Select, select
+from sqlalchemy import BigInteger, Select, literal, select, tuple_
 
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.schema import blocks
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.filtering.filters import UNSTORABLE
+from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.view import View
 
 Item = TypeVar("Item")
@@ -88,6 +89,11 @@ def split(
 ) -> tuple[Sequence[Entry], Sequence[object] | None]:
     """Returns the first `limit` entries and, if there are more, the position of the last."""
     return entries[:limit], position(entries[limit - 1]) if len(entries) > limit else None
+
+
+def sql_position(*numbers: int) -> Sql:
+    """Returns a position as an SQL row of 64-bit integers, to compare with a list's order."""
+    return tuple_(*(literal(each, BigInteger) for each in numbers))
 
 
 def _decode(cursor: str, types: Sequence[type]) -> list[Any]:

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from sqlalchemy import BigInteger, Row, Select, literal, or_, select, tuple_
+from sqlalchemy import Row, Select, or_, select, tuple_
 
 from twinledger.ledger import names
 from twinledger.ledger.canonical import INT_MAX
@@ -20,7 +20,7 @@ from twinledger.mirror.reading.causes import disclosure, explaining
 from twinledger.mirror.reading.causes.answers import ExplainedFiring, RuleInput
 from twinledger.mirror.reading.causes.explaining import definitions, is_when
 from twinledger.mirror.reading.filtering import model_scope
-from twinledger.mirror.reading.paging import Paging, check_limit, split
+from twinledger.mirror.reading.paging import Paging, check_limit, split, sql_position
 from twinledger.mirror.reading.series import corrected_causes
 from twinledger.mirror.reading.sql import rights, sample_values
 from twinledger.mirror.reading.view import View
@@ -308,7 +308,7 @@ def firings(
         cause = cause.where(table.transaction_id == transaction_id.hex())
         query = query.where(tuple_(*_POSITION[:2]).in_(cause))
     if paging.position:
-        start = tuple_(*(literal(each, BigInteger) for each in paging.position))
+        start = sql_position(*paging.position)
         query = query.where(_FIRINGS.height <= paging.position[0], tuple_(*_POSITION) < start)
     rows = view.rows(query.order_by(*(each.desc() for each in _POSITION)).limit(limit + 1))
     explained = [*explaining.explained(paging.view, rows[:limit])]

@@ -17,7 +17,7 @@ from functools import partial
 from itertools import groupby
 from typing import Any, Final
 
-from sqlalchemy import BigInteger, Select, literal, select, tuple_
+from sqlalchemy import Select, select, tuple_
 
 from twinledger.client.records.receipts import Cursor
 from twinledger.client.records.twins import TwinUpdate
@@ -30,6 +30,7 @@ from twinledger.mirror.approvals import queries as approvals
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.connecting import streamed
 from twinledger.mirror.reading import chain, consortium, history
+from twinledger.mirror.reading.paging import sql_position
 from twinledger.mirror.reading.view import Budget, View
 from twinledger.portal.webhooks import lost_rights, transfers
 from twinledger.portal.webhooks.lost_rights import Entitled, Loss
@@ -244,7 +245,7 @@ def _is_owed(hook: Hook, span: Span, update: Any) -> bool:
 
 def _after(cursor: Cursor) -> Select[Any]:
     key = (_TRANSACTIONS.height, _TRANSACTIONS.transaction_index)
-    start = tuple_(literal(cursor.height, BigInteger), literal(cursor.index, BigInteger))
+    start = sql_position(cursor.height, cursor.index)
     is_later = (_TRANSACTIONS.height >= cursor.height, tuple_(*key) > start)
     return select(*key).where(*is_later).order_by(*key)
 

@@ -11,7 +11,7 @@ from enum import StrEnum
 from itertools import groupby
 from typing import Any, Final
 
-from sqlalchemy import BigInteger, Select, func, literal, or_, select, tuple_
+from sqlalchemy import Select, func, or_, select, tuple_
 
 from twinledger.client.records.receipts import Cursor
 from twinledger.consortium.identities import find_identity, identity_key
@@ -20,6 +20,7 @@ from twinledger.ledger.receipt import EventKind
 from twinledger.mirror.database import schema
 from twinledger.mirror.database.versions.lookups import AFTER_ALL_KEYS, PastState, covered_ranges
 from twinledger.mirror.reading import chain, history
+from twinledger.mirror.reading.paging import sql_position
 from twinledger.mirror.reading.view import View
 from twinledger.portal.webhooks import transfers
 from twinledger.portal.webhooks.settings import Hook
@@ -93,7 +94,9 @@ def of_updates(
     cursor, end = between
     if view.visibility.whole:
         return [], end
-    query = _updates_after(cursor, end.height, kinds).where(tuple_(*_TRANSACTION) <= _pair(end))
+    query = _updates_after(cursor, end.height, kinds).where(
+        tuple_(*_TRANSACTION) <= sql_position(end.height, end.index)
+    )
     rows = [each for each in view.rows(query) if is_owed(each)]
     if not rows:
         return [], end
@@ -146,15 +149,12 @@ def _certain(view: View, twin_ids: Iterable[str], height: int) -> Loss:
 
 def _updates_after(cursor: Cursor, height: int, kinds: Sequence[EventKind] | None) -> Select[Any]:
     query = select(*_TRANSACTION, _UPDATES.operation_index, _UPDATES.twin_id).where(
-        _UPDATES.height.between(cursor.height, height), tuple_(*_TRANSACTION) > _pair(cursor)
+        _UPDATES.height.between(cursor.height, height),
+        tuple_(*_TRANSACTION) > sql_position(cursor.height, cursor.index),
     )
     if kinds is not None:
         query = query.where((_UPDATES.kind + "").in_([each.value for each in kinds]))
     return query.order_by(*_TRANSACTION, _UPDATES.operation_index)
-
-
-def _pair(cursor: Cursor) -> Any:
-    return tuple_(literal(cursor.height, BigInteger), literal(cursor.index, BigInteger))
 
 
 def _with_changed_rights(view: View, twin_ids: set[str], height: int) -> set[str]:

@@ -10,13 +10,14 @@ from dataclasses import replace
 from itertools import groupby
 from typing import Any, Final
 
-from sqlalchemy import BigInteger, Row, Select, literal, select, tuple_
+from sqlalchemy import Row, Select, select, tuple_
 
 from twinledger.client.records.receipts import Cursor
 from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.ledger.receipt import EventKind
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import history
+from twinledger.mirror.reading.paging import sql_position
 from twinledger.mirror.reading.sql.aliases import Sql
 from twinledger.mirror.reading.view import View
 from twinledger.twins.access import Access
@@ -35,14 +36,10 @@ _TRANSACTION: Final = (_UPDATES.height, _UPDATES.transaction_index)
 
 def away_from_member(view: View, cursor: Cursor, end: Cursor) -> Sequence[Row[Any]]:
     """Returns the transfers between two cursors of twins that the reader's member owned."""
-    first, last = (
-        tuple_(literal(each.height, BigInteger), literal(each.index, BigInteger))
-        for each in (cursor, end)
-    )
     query = _away(view).where(
         _UPDATES.height.between(cursor.height, end.height),
-        tuple_(*_TRANSACTION) > first,
-        tuple_(*_TRANSACTION) <= last,
+        tuple_(*_TRANSACTION) > sql_position(cursor.height, cursor.index),
+        tuple_(*_TRANSACTION) <= sql_position(end.height, end.index),
     )
     return view.rows(query)
 

@@ -3,14 +3,14 @@
 from dataclasses import dataclass
 from typing import Any
 
-from sqlalchemy import BigInteger, func, literal, tuple_
+from sqlalchemy import func, tuple_
 
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, value_to_json
 from twinledger.ledger.limits import HOUR_US
 from twinledger.mirror.reading.answers import SERIES_PREFIX, Page
-from twinledger.mirror.reading.paging import Paging, check_limit, split
+from twinledger.mirror.reading.paging import Paging, check_limit, split, sql_position
 from twinledger.mirror.reading.series import samples, totals
 from twinledger.mirror.reading.sql import large_values
 from twinledger.mirror.reading.sql.lookups import Rows
@@ -49,8 +49,7 @@ def page(
     query = query.add_columns(column.number, column.json).where(hour.includes(column.time_us))
     order = column.version, column.position
     if paging.position:
-        start = (literal(each, BigInteger) for each in paging.position)
-        query = query.where(tuple_(*order) > tuple_(*start))
+        query = query.where(tuple_(*order) > sql_position(*paging.position))
     elif (count := view.scalar(query.with_only_columns(func.count()))) != ledger.totals.count:
         detail = f"the mirror has only {count:,} of the hour's {ledger.totals.count:,} samples"
         raise LedgerError(Code.PRUNED, detail)

@@ -10,7 +10,7 @@ from datetime import UTC, tzinfo
 from itertools import islice
 from typing import Any, Final
 
-from sqlalchemy import BigInteger, Row, Select, func, literal, null, select, tuple_
+from sqlalchemy import Row, Select, func, literal, null, select, tuple_
 
 from twinledger.inputs.steps import Steps
 from twinledger.inputs.zones import zone_name
@@ -29,7 +29,7 @@ from twinledger.mirror.reading.answers import (
     is_series,
 )
 from twinledger.mirror.reading.filtering.filters import keys_of
-from twinledger.mirror.reading.paging import Paging, check_limit, split
+from twinledger.mirror.reading.paging import Paging, check_limit, split, sql_position
 from twinledger.mirror.reading.series import arrivals, corrections, units
 from twinledger.mirror.reading.sql import large_values, sample_values, typed_lookups
 from twinledger.mirror.reading.sql.aliases import Sql, alias
@@ -104,8 +104,8 @@ def page(
     query = _with_values_and_authors(paging.view, rows, twin_id, key)
     query = query.where(period.includes(table.c.time_us))
     if paging.position:
-        start = (literal(each, BigInteger) for each in paging.position[: len(order)])
-        query = query.where(table.c.time_us >= paging.position[0], tuple_(*order) > tuple_(*start))
+        start = sql_position(*paging.position[: len(order)])
+        query = query.where(table.c.time_us >= paging.position[0], tuple_(*order) > start)
     listed, last = split(
         view.rows(query.order_by(*order).limit(limit + 1)),
         limit,
