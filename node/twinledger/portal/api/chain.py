@@ -14,7 +14,6 @@ from twinledger.mirror.reading import chain, overview
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.chain import BlockSummary, Transaction
 from twinledger.mirror.reading.overview import Overview
-from twinledger.mirror.reading.view import View
 from twinledger.portal.api.dependencies import Asker, At
 from twinledger.portal.api.exporting import ListOptions
 from twinledger.portal.api.responses import ProofOptions, describe, json_answer, json_text
@@ -86,11 +85,7 @@ async def get_status(asker: Asker) -> Response:
 @router.get("/blocks", **describe(Page[BlockSummary], files=True))
 async def list_blocks(asker: Asker, options: ListOptions, at: At = None) -> Response:
     """Returns blocks, the newest first."""
-
-    def page(view: View, limit: int, after: str | None) -> Page[BlockSummary]:
-        return chain.blocks(view, limit=limit, after=after)
-
-    return await options.answer(asker, "blocks", _BLOCK_COLUMNS, page, at)
+    return await options.answer(asker, "blocks", _BLOCK_COLUMNS, chain.blocks, at)
 
 
 @router.get("/blocks/{height}", **describe(BlockSummary, proof=True))
@@ -104,10 +99,7 @@ async def get_block(asker: Asker, options: ProofOptions, height: _Height) -> Res
 @router.get("/blocks/{height}/transactions", **describe(Page[Transaction], files=True))
 async def list_transactions(asker: Asker, options: ListOptions, height: _Height) -> Response:
     """Returns a block's transactions in order, to admins and auditors."""
-
-    def page(view: View, limit: int, after: str | None) -> Page[Transaction]:
-        return chain.transactions(view, height, limit=limit, after=after)
-
+    page = partial(chain.transactions, height=height)
     return await options.answer(asker, f"block-{height}", _TRANSACTION_COLUMNS, page)
 
 

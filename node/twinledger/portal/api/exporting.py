@@ -19,7 +19,6 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.reading.answers import Page
 from twinledger.mirror.reading.concurrency_limiter import ConcurrencyLimiter
 from twinledger.mirror.reading.paging import PAGE_MAX
-from twinledger.mirror.reading.view import View
 from twinledger.portal.api.dependencies import After, ApiRequest
 from twinledger.portal.api.responses import attachment, json_answer, page_answer, warnings_header
 from twinledger.portal.api.tables import Column, Csv, Parquet
@@ -68,15 +67,15 @@ class _ListOptions:
         api_request: ApiRequest,
         stem: str,
         columns: Sequence[Column],
-        query: Callable[[View, int, str | None], Page[Any]],
+        query: Callable[..., Page[Any]],
         at: str | None = None,
     ) -> Response:
-        """Answers with the pages of ``query(view, limit, after)``; `stem` names a file."""
+        """Answers with the pages of ``query(view, limit=…, after=…)``; `stem` names a file."""
 
         async def read(limit: int, after: str | None) -> Page[Any]:
             height = None if after else at  # a cursor has its own height
             try:
-                return await api_request.ask_at(height, query, limit, after)
+                return await api_request.ask_at(height, query, limit=limit, after=after)
             except LedgerError as error:
                 if error.code is not Code.ANSWER_TOO_LARGE or limit == 1:
                     raise

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from datetime import UTC, tzinfo
+from functools import partial
 from operator import attrgetter
 from typing import Annotated, Final, Literal
 
@@ -33,7 +34,6 @@ from twinledger.mirror.reading.series.recorded_hours import RecordedSample
 from twinledger.mirror.reading.series.totals import SeriesTotals
 from twinledger.mirror.reading.sql.counters import CounterKind
 from twinledger.mirror.reading.sql.periods import Period
-from twinledger.mirror.reading.view import View
 from twinledger.mirror.reading.warnings import some_of
 from twinledger.portal.api.dependencies import (
     FILTERS,
@@ -213,12 +213,6 @@ async def list_samples(
         if any((every, to_unit, increase, all_columns, at)):
             raise LedgerError(Code.BAD_REQUEST, "order=recorded takes only from, to and format")
         return await _recorded_hour(asker, options, twin, path, _one_hour(from_us, to_us))
-
-    def page(view: View, limit: int, after: str | None) -> Page[Sample]:
-        return samples.page(
-            view, twin, path, from_us=from_us, to_us=to_us, limit=limit, after=after
-        )
-
     if every is None:
         if to_unit is not None or increase:
             raise LedgerError(Code.BAD_REQUEST, "to_unit and increase are for buckets: add every")
@@ -227,6 +221,7 @@ async def list_samples(
         ends = zip(("from", "to"), (start, to), (from_us, to_us), strict=True)
         pinned = {name: us for name, text, us in ends if us and FROM_NOW.fullmatch(text or "")}
         asker = replace(asker, pinned=pinned)
+        page = partial(samples.page, twin_id=twin, path=path, from_us=from_us, to_us=to_us)
         return await options.answer(asker, stem, columns, page, at)
     if options.limit or options.after:
         raise LedgerError(Code.BAD_REQUEST, "buckets have no pages: leave out limit and after")
@@ -272,10 +267,7 @@ async def _recorded_hour(
     asker: Asker, options: ListOptions, twin: str, path: str, hour_us: int
 ) -> Response:
     series = path.removeprefix(SERIES_PREFIX)
-
-    def page(view: View, limit: int, after: str | None) -> Page[RecordedSample]:
-        return recorded_hours.page(view, twin, series, hour_us, limit=limit, after=after)
-
+    page = partial(recorded_hours.page, twin_id=twin, series=series, hour_us=hour_us)
     columns = (_SAMPLE_COLUMNS[0], *fields(value=Kind.VALUE))
     return await options.answer(asker, f"{twin}-{series}-hour", columns, page)
 
@@ -305,10 +297,7 @@ async def list_corrections(
     asker = replace(
         asker, pinned={name: us for name, text, us in ends if FROM_NOW.fullmatch(text or "")}
     )
-
-    def page(view: View, limit: int, after: str | None) -> Page[CorrectedSample]:
-        return corrections.page(view, twin, series, period, limit=limit, after=after)
-
+    page = partial(corrections.page, twin_id=twin, series=series, period=period)
     return await options.answer(asker, "corrections", _CHANGE_COLUMNS, page, at)
 
 

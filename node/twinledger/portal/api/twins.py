@@ -118,18 +118,7 @@ async def list_twins(
     paths = [each for each in paths if each != OWN_NAME.name]
     table = (*own, *_value_columns(paths), *_unit_columns(paths if all_columns else ()))
     shows_units = all_columns or options.form == "json"
-
-    def page(view: View, limit: int, after: str | None) -> Page[ListedTwin]:
-        return twins.page(
-            view,
-            asker.where,
-            sort=sort,
-            columns=paths,
-            shows_units=shows_units,
-            limit=limit,
-            after=after,
-        )
-
+    page = partial(twins.page, where=asker.where, sort=sort, columns=paths, shows_units=shows_units)
     return await options.answer(asker, "twins", table, page, at)
 
 
@@ -291,10 +280,7 @@ async def get_evidence(
 @router.get("/twins/{twin}/history", **describe(Page[HistoryEntry], files=True))
 async def list_updates(asker: Asker, options: ListOptions, twin: TwinId, at: At = None) -> Response:
     """Returns a twin's updates, the newest first."""
-
-    def page(view: View, limit: int, after: str | None) -> Page[HistoryEntry]:
-        return history.of_twin(view, twin, limit=limit, after=after)
-
+    page = partial(history.of_twin, twin_id=twin)
     return await options.answer(asker, f"{twin}-history", _HISTORY_COLUMNS, page, at)
 
 
