@@ -116,7 +116,7 @@ def names_containing(view: View, text: str, limit: int) -> list[str]:
 
 def get(view: View, name: str) -> RuleSummary:
     """Returns a rule with its newest and all accepted versions, or raises UNKNOWN_RULE."""
-    return _summary(view, _head(view, name), VERSIONS_LISTED)
+    return _summary(view, require_rule(view, name), VERSIONS_LISTED)
 
 
 def binding(view: View, twin_id: str) -> tuple[RuleVersion, ...]:
@@ -131,7 +131,7 @@ def version(view: View, name: str) -> RuleVersion:
     """Returns a version such as `acme/service@2`, or raises INVALID_RULE or UNKNOWN_RULE."""
     if names.is_rule_version(name):
         rule, number = records.split_version_name(name)
-        for each in _summary(view, _head(view, rule), 0, min(number, INT_MAX)).versions:
+        for each in _summary(view, require_rule(view, rule), 0, min(number, INT_MAX)).versions:
             if each.version == number:
                 return each
     raise LedgerError(Code.UNKNOWN_RULE, excerpt(name))
@@ -188,12 +188,8 @@ def _would_bind(view: View, row: Row[Any]) -> bool:
     return view.row(query.where(rights.sees(view, twin.twin_id)).limit(1)) is not None
 
 
-def require_rule(view: View, name: str) -> None:
-    """Raises INVALID_RULE or UNKNOWN_RULE unless a rule has this full name."""
-    _head(view, name)
-
-
-def _head(view: View, name: str) -> Row[Any]:
+def require_rule(view: View, name: str) -> Row[Any]:
+    """Returns the head of the rule with a full name, or raises INVALID_RULE or UNKNOWN_RULE."""
     head: Row[Any] | None = view.row(select(schema.twin_rules).filter_by(rule=rule_name(name)))
     if head is None:
         raise LedgerError(Code.UNKNOWN_RULE, name)

@@ -16,7 +16,7 @@ from twinledger.ledger.limits import Limits
 from twinledger.ledger.values import from_wire
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, SERIES_PREFIX, is_series
 from twinledger.mirror.reading.rules import RuleInput
-from twinledger.mirror.reading.series.past_values import UNKNOWN, read_path, time_of_change
+from twinledger.mirror.reading.series.past_values import UNKNOWN, read_path, times_of_change
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.trials.answers import Verdict
 from twinledger.mirror.trials.timeline import Role, Write
@@ -182,7 +182,8 @@ class Backtest:
         paths, before, after = self.definition.expression.paths, self._before, self._after
         valued = self.counts.valued
         valued.update([p for p in paths if p not in valued and after.at(p) is not MISSING])
-        self.time_us = time_of_change(paths, before.value, after.value, written, block_time_us)
+        times_us = times_of_change(paths, before.value, after.value, written, block_time_us)
+        self.time_us = deciding.time_of_cause(times_us, block_time_us)
         try:
             return self._decide(
                 planning.Cause(self.twin_id, self.time_us, block_time_us, self.limits, budget)

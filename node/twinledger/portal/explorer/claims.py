@@ -15,6 +15,7 @@ from twinledger.ledger.limits import HOUR_US, SECOND_US
 from twinledger.mirror.approvals import queries as approvals
 from twinledger.mirror.approvals.answers import ApprovalDetail
 from twinledger.mirror.proofs import proving, response_verification
+from twinledger.mirror.proofs.response_verification import VerifiedResponse
 from twinledger.mirror.reading import twins
 from twinledger.mirror.reading.answers import HistoryEntry, Link, RankedTwin, Value
 from twinledger.mirror.reading.contents import ContentDetail
@@ -63,27 +64,15 @@ class Claim(NamedTuple):
 
 def _by(
     visit: Visit,
-    prove: Callable[Concatenate[Mirror, str, Arguments], Awaitable[Proof]],
+    prove: Callable[Concatenate[Mirror, str, Arguments], Awaitable[Proof | VerifiedResponse]],
     *args: Arguments.args,
     **kwargs: Arguments.kwargs,
 ) -> Callable[[], Awaitable[Checked]]:
     async def check() -> Checked:
-        return Checked(await prove(visit.mirror, visit.identity, *args, **kwargs))
-
-    return check
-
-
-def _verified(
-    visit: Visit,
-    vouch: Callable[
-        Concatenate[Mirror, str, Arguments], Awaitable[response_verification.VerifiedResponse]
-    ],
-    *args: Arguments.args,
-    **kwargs: Arguments.kwargs,
-) -> Callable[[], Awaitable[Checked]]:
-    async def check() -> Checked:
-        proof, gap = await vouch(visit.mirror, visit.identity, *args, **kwargs)
-        return Checked(proof, gap=gap)
+        result = await prove(visit.mirror, visit.identity, *args, **kwargs)
+        if isinstance(result, VerifiedResponse):
+            return Checked(result.proof, gap=result.gap)
+        return Checked(result)
 
     return check
 
@@ -107,7 +96,7 @@ def of_value(visit: Visit, twin_id: str, value: Value, model: Vocabulary = PLAIN
     stressed = f"{twin_id}'s {label} {'to' if value.corrected_version else 'as'} {amount}"
     authors = words.authors(value.origin.authors)
     subject = f"{authors} {verb} {stressed} for {words.moment(value.time_us)}."
-    check = _verified(visit, response_verification.for_value, twin_id, value, with_author=True)
+    check = _by(visit, response_verification.for_value, twin_id, value, with_author=True)
     return Claim(subject, f"{twin_id}-{name}", check, stressed, _units([value.unit]))
 
 
@@ -121,7 +110,7 @@ def of_content(visit: Visit, detail: ContentDetail) -> Claim:
     limits = () if detail.refusal else (checked,)
     stem = f"{record.twin_id}-update-{record.number}"
     return Claim(
-        subject, stem, _verified(visit, response_verification.for_content, record), stressed, limits
+        subject, stem, _by(visit, response_verification.for_content, record), stressed, limits
     )
 
 
@@ -132,7 +121,7 @@ def of_link(visit: Visit, link: Link) -> Claim:
     return Claim(
         subject,
         f"{link.source_id}-{link.name}",
-        _verified(visit, response_verification.for_link, link),
+        _by(visit, response_verification.for_link, link),
     )
 
 
@@ -142,16 +131,14 @@ def of_update(visit: Visit, entry: HistoryEntry, subject: str, units_used: Itera
     if entry.update.kind == "update_twin" and any(each.had_value for each in entry.changes):
         limits += ("The values before it, which have their own updates.",)
     stem = f"{entry.update.twin_id}-update-{entry.update.version}"
-    return Claim(
-        subject, stem, _verified(visit, response_verification.for_update, entry), limits=limits
-    )
+    return Claim(subject, stem, _by(visit, response_verification.for_update, entry), limits=limits)
 
 
 def of_request(visit: Visit, command: Command) -> Claim:
     """Returns the claim that a command was sent."""
     subject = f"The request {command.name} to {command.twin_id}, without its answer."
     stem = f"{command.twin_id}-update-{command.number}"
-    return Claim(subject, stem, _verified(visit, response_verification.for_request, command))
+    return Claim(subject, stem, _by(visit, response_verification.for_request, command))
 
 
 def of_twin(visit: Visit, twin_id: str) -> Claim:

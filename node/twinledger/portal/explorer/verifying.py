@@ -34,11 +34,6 @@ async def _open(visit: Visit, claim: Claim) -> None:
     await explain(visit, claim, window.body, is_open=lambda: window.is_open)
 
 
-def dialog(visit: Visit, label: str) -> Tag:
-    """Opens the page's one dialog, and returns its empty body."""
-    return Dialog(visit.overlay, label).body
-
-
 async def explain(
     visit: Visit,
     claim: Claim,

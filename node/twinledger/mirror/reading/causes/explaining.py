@@ -28,7 +28,7 @@ from twinledger.mirror.reading.series.past_values import (
     PastValue,
     keys_holding,
     read_path,
-    time_of_change,
+    times_of_change,
     value_at,
 )
 from twinledger.mirror.reading.sql import rights
@@ -37,7 +37,7 @@ from twinledger.mirror.reading.view import View
 from twinledger.proofs.wording.operations import describe
 from twinledger.twins.operations.registry import observed_at_us
 from twinledger.twins.rules import records
-from twinledger.twins.rules.deciding import NOTICES
+from twinledger.twins.rules.deciding import NOTICES, time_of_cause
 from twinledger.twins.rules.definitions import (
     Definition,
     RuleKind,
@@ -295,7 +295,8 @@ def _inputs(
         if past(last, key).version >= first or key in recorded
     }
     inputs = (RuleInput.of(p, read_path(p, before), read_path(p, after)) for p in paths)
-    return tuple(inputs), time_of_change(paths, before, after, written, block_time_us)
+    times_us = times_of_change(paths, before, after, written, block_time_us)
+    return tuple(inputs), time_of_cause(times_us, block_time_us)
 
 
 def definitions(view: View) -> Callable[[str], Definition]:

@@ -13,7 +13,7 @@ from twinledger.mirror.reading.sql import large_values, sample_values
 from twinledger.mirror.reading.sql.lookups import clamped, of_series
 from twinledger.mirror.reading.view import View
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
-from twinledger.twins.rules.deciding import entry_at, leaf_keys, time_of_cause
+from twinledger.twins.rules.deciding import entry_at, leaf_keys
 from twinledger.twins.rules.evaluating import MISSING
 
 
@@ -72,18 +72,6 @@ def read_path(path: str, value_of: Callable[[str], object]) -> object:
     return value if value is UNKNOWN else entry_at(value, key, path)
 
 
-def time_of_change(
-    paths: Iterable[str],
-    before: Callable[[str], object],
-    after: Callable[[str], object],
-    written: Mapping[str, int],
-    block_time_us: int,
-) -> int:
-    """Returns the time of a firing's cause; `written` has the own times of the keys it wrote."""
-    times_us = times_of_change(paths, before, after, written, block_time_us)
-    return time_of_cause(times_us, block_time_us)
-
-
 def times_of_change(
     paths: Iterable[str],
     before: Callable[[str], object],
@@ -91,7 +79,7 @@ def times_of_change(
     written: Mapping[str, int],
     block_time_us: int,
 ) -> list[int]:
-    """Returns the own time of each path that was written or deleted."""
+    """Returns the own time of each written or deleted path; `written` has the times by key."""
     times_us = []
     for path in paths:
         if (key := holder_of(path, after)) in written:

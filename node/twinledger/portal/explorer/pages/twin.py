@@ -197,7 +197,8 @@ class _TwinPage:
                 history_card.move(wide)
             with narrow:
                 self._proof = Tag("section", "card proof region brief")
-                self._rules = Region("its rules", self._load_rules, self._draw_rules)
+                draw_rules = partial(binding.twin_cards, visit, self._id)
+                self._rules = Region("its rules", self._load_rules, draw_rules)
                 self._around = Region("its surroundings", self._load_around, self._draw_around)
         earliest_us = span.earliest_us if span else words.now_us()
         self._slider = TimeSlider(visit, earliest_us, self.move)
@@ -315,9 +316,6 @@ class _TwinPage:
 
     async def _load_rules(self) -> binding.OfTwin:
         return await self._visit.ask(binding.of_twin, self._id, self._slider.at_us)
-
-    def _draw_rules(self, answer: binding.OfTwin) -> None:
-        binding.twin_cards(self._visit, self._id, answer)
 
     async def _load_around(self) -> twin_cards.Surroundings | None:
         if self._twin is None:

@@ -1,7 +1,7 @@
 """The card of one number or boolean of a twin: its value at the slider's time, and its chart."""
 
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
@@ -30,11 +30,6 @@ _ENOUGH: Final = 10
 _NAMED_MAX: Final = 3
 _MOVES: Final = {"Earlier": (-2, -2), "Zoom out": (-2, 2), "Zoom in": (1, -1), "Later": (2, 2)}
 """How far each button moves the two ends of the period, in quarters of it."""
-
-
-class _Window(NamedTuple):
-    from_us: int | None
-    to_us: int | None
 
 
 def opening_length(needed_us: int | None) -> str:
@@ -133,16 +128,16 @@ class ValueChart:
             claim = claims.of_value(self._visit, self._id, value, self._words)
             verifying.button(self._visit, claim, classes="button slight")
 
-    def _window(self) -> _Window:
+    def _window(self) -> tuple[int | None, int | None]:
         if self._chosen:
-            return _Window(*self._chosen)
+            return self._chosen
         length_us, newest_us = _LENGTHS_US[self._length], self._newest.time_us
         if length_us is None:
-            return _Window(None, None)
+            return None, None
         # The slider may stand in a gap, where the chart would lack the value above it.
         wanted_us = self._value.time_us if self._value else self._at_us or newest_us
         to_us = newest_us + 1 - (newest_us - wanted_us) // length_us * length_us
-        return _Window(to_us - length_us, to_us)
+        return to_us - length_us, to_us
 
     async def _load(self) -> tuple[Plot, Period | None, int | None]:
         ask, key = self._visit.ask, self.key

@@ -16,6 +16,7 @@ from twinledger.mirror.reading import contents
 from twinledger.mirror.reading.answers import TwinDetail
 from twinledger.mirror.reading.contents import ContentDetail
 from twinledger.portal.explorer import claims, elements, verifying, words
+from twinledger.portal.explorer.dialogs import Dialog
 from twinledger.portal.explorer.editing.notes import kind_of
 from twinledger.portal.explorer.elements import Tag, Tone
 from twinledger.portal.explorer.visit import Region, Visit
@@ -106,7 +107,7 @@ async def _ask_holders(visit: Visit, record: Content) -> None:
     def load() -> Awaitable[list[HolderStatus]]:
         return contents.holders(visit.mirror, visit.identity, record.twin_id, record.path)
 
-    with verifying.dialog(visit, "Holders"):
+    with Dialog(visit.overlay, "Holders").body:
         Tag("h2", "title", f"Who holds {operations.content_phrase(record.twin_id, record.path)}")
         answers = Region("their statements", load, _draw_holders, "")
         elements.note(
