@@ -10,7 +10,7 @@ import threading
 import time
 from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import Future
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import partial
@@ -18,7 +18,7 @@ from typing import Final, TypeVar
 
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.past.progress import OnProgress
-from twinledger.mirror.reading.mirror import Mirror
+from twinledger.mirror.reading.mirror import Mirror, end_turn
 from twinledger.mirror.reading.view import View
 
 Answer = TypeVar("Answer")
@@ -107,7 +107,7 @@ class _Job:
                 result.set_exception(error)
 
         ended = asyncio.wrap_future(result, loop=loop)
-        ended.add_done_callback(partial(_end, turn))  # the turn lasts as long as the thread
+        ended.add_done_callback(partial(end_turn, turn))  # the turn lasts as long as the thread
         threading.Thread(target=in_thread, name="job", daemon=True).start()
         return await asyncio.shield(ended)
 
@@ -125,8 +125,3 @@ class _Job:
 
         with mirror.database.reading(TIME_LIMIT_S) as connection:
             return work(View.open(connection, identity, mirror.now_us()), progress)
-
-
-def _end(turn: ExitStack, ended: asyncio.Future[Answer]) -> None:
-    turn.close()
-    ended.exception()  # if the asker has left, asyncio would log its refusal as a fault

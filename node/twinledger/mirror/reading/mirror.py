@@ -127,7 +127,7 @@ class Mirror:
             raise LedgerError(Code.STOPPING, "it is the mirror that stops")
         running = asyncio.get_running_loop().run_in_executor(self._pool, answer)
         # A thread cannot be cancelled, so it keeps its turn even if the asker has left.
-        running.add_done_callback(partial(_end, turn))
+        running.add_done_callback(partial(end_turn, turn))
         return await asyncio.shield(running)
 
     @asynccontextmanager
@@ -153,7 +153,8 @@ class Mirror:
         self._pool.shutdown()
 
 
-def _end(turn: ExitStack, running: asyncio.Future[Any]) -> None:
+def end_turn(turn: ExitStack, running: asyncio.Future[Any]) -> None:
+    """Gives back the turn of work in a thread, once that work is done."""
     turn.close()
     if not running.cancelled():
         running.exception()  # if the asker has left, asyncio would log its refusal as a fault

@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from twinledger.ledger.untrusted import shortened
+from twinledger.mirror.reading.causes.readings import input_paths
 from twinledger.mirror.trials.answers import Trial, TrialOutcome
 from twinledger.mirror.trials.backtest import Counts
-from twinledger.mirror.trials.second_backtest import input_paths
 from twinledger.proofs.wording.operations import describe
 from twinledger.proofs.wording.phrases import moment, plural
 from twinledger.twins.rules.definitions import ActionKind, Definition, RuleKind, Second

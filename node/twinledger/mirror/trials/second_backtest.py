@@ -14,6 +14,7 @@ from twinledger.ledger.receipt import EventKind
 from twinledger.ledger.state import decode_leaf
 from twinledger.ledger.values import to_wire
 from twinledger.mirror.reading.answers import RELATIONSHIP_PREFIX, is_series
+from twinledger.mirror.reading.causes.readings import input_paths
 from twinledger.mirror.reading.series.past_values import UNKNOWN, holder_of, times_of_change
 from twinledger.mirror.reading.sql.periods import Period
 from twinledger.mirror.trials.answers import Verdict
@@ -33,7 +34,7 @@ from twinledger.twins.rules import planning
 from twinledger.twins.rules.deciding import Budget, Read, holds, time_of_cause
 from twinledger.twins.rules.definitions import Definition, RuleKind, Second
 from twinledger.twins.rules.evaluating import MISSING, EvaluationError
-from twinledger.twins.rules.expressions import BEFORE, HAD, RELATED, related_path
+from twinledger.twins.rules.expressions import HAD, RELATED, related_path
 from twinledger.twins.rules.moments import NO_TIME, Arrivals, Moments, at_rest
 from twinledger.twins.rules.progress import Watch
 from twinledger.twins.rules.watching import Watcher, due_us, violation_us
@@ -415,12 +416,6 @@ class SecondBacktest:
         if self._is_in_period(time_us):
             self.counts.in_dead_time += 1
             self.counts.held_back.append((self.twin_id, time_us))
-
-
-def input_paths(rule: Definition) -> list[str]:
-    """Returns the paths on which a rule's decision depends, without those of previous values."""
-    paths, silent = rule.expression.paths, rule.second.silent if rule.second else ()
-    return sorted({*(each.removeprefix(BEFORE) for each in paths), *silent})
 
 
 def _failure(error: LedgerError) -> Judgement:

@@ -169,6 +169,13 @@ def card(title: str = "", aside: str = "", classes: str = "") -> Iterator[Tag]:
         yield section
 
 
+def details(summary: str, classes: str = "", **attributes: Any) -> Tag:
+    """Adds a box that shows only its summary until it is opened."""
+    with Tag("details", classes, **attributes) as box:
+        Tag("summary", text=summary)
+    return box
+
+
 def figure(big: str, caption: str = "") -> Tag:
     """Adds a big number, and returns the caption below it, to which more may be added."""
     with line():

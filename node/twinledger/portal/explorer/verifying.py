@@ -3,8 +3,6 @@
 from collections.abc import Callable
 from typing import Final
 
-from nicegui import ui
-
 from twinledger.client.proofs import Proof
 from twinledger.files import html_verifier
 from twinledger.ledger.catalogue.steps import Step
@@ -121,8 +119,7 @@ def _proven(visit: Visit, claim: Claim, checked: Checked, *, brief: bool) -> Non
     with elements.line():
         for limit in (*proven.not_proven[:stated], *claim.limits):
             elements.note(f"Not proven: {limit[0].lower()}{limit[1:]}")
-    with Tag("details"):
-        Tag("summary", text="What else is not proven, and who signed")
+    with elements.details("What else is not proven, and who signed"):
         with Tag("ul", "note"):
             for limit in proven.not_proven[stated:]:
                 Tag("li", text=limit)
@@ -137,10 +134,6 @@ def _next_steps(visit: Visit, claim: Claim, proof: Proof, *, whole: bool) -> Non
     name = file_name(claim.file_stem, "proof")
     command = Step.VERIFY.command(proof_file=name, chain_id=proof.proven.chain_id.hex())
 
-    def save() -> None:
-        visit.log("export", file=name)
-        ui.download.content(proof.raw, name)
-
     def toggle() -> None:
         steps.set_visibility(not steps.visible)
         opener.set(aria_expanded=steps.visible)
@@ -148,7 +141,7 @@ def _next_steps(visit: Visit, claim: Claim, proof: Proof, *, whole: bool) -> Non
     if not whole:
         elements.note("The file proves more than is visible here; checking it yourself prints all.")
     with elements.line(classes="beside"):
-        elements.button("Save as file", save)
+        elements.button("Save as file", lambda: visit.download(proof.raw, name))
         opener = elements.button("Check it yourself", toggle, aria_expanded=False)
     with elements.line(classes="stack close") as steps:
         with Tag("p", text="Save the file. Give it and the chain id to "):

@@ -130,6 +130,11 @@ class Visit:
         where = {"address": access_log.address_in(scope), "path": scope["path"][:300]}
         access_log.record(action, **who, **where, **fields)
 
+    def download(self, content: bytes, name: str, media_type: str = "") -> None:
+        """Sends a file to the browser, and logs it as an export."""
+        self.log("export", file=name)
+        ui.download.content(content, name, media_type)
+
     def go_to(self, address: str) -> None:
         """Sends the browser to another page, and leaves this one out of its history."""
         target = json.dumps(prefixed(self.request, address))

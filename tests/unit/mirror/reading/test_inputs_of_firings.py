@@ -11,7 +11,7 @@ from tests.support.execution.second_edition_traffic import BODIES, SecondEdition
 from tests.support.mirror.mirrored import Mirrored
 from twinledger.client.wire import from_message
 from twinledger.mirror.reading import rules
-from twinledger.mirror.reading.causes.readings import listed_paths
+from twinledger.mirror.reading.causes.readings import input_paths
 from twinledger.mirror.reading.view import View
 from twinledger.twins.rules.expressions import RELATED
 from twinledger.twins.rules.printing import print_read
@@ -33,7 +33,7 @@ MORE = {
 def telling(body):
     """Returns a `when` whose first action raises each input, after its previous value if any."""
     rule, parts = read_definition(definition(f"edition 2 {body}")), []
-    for path in listed_paths(rule, rule.second):
+    for path in input_paths(rule):
         text = print_read(path)
         earlier = text if path.startswith(RELATED) else print_read(f"before/{path}")
         parts.append(f"has({text}) ? [{earlier}, {text}] : []")

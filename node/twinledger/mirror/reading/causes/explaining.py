@@ -169,7 +169,7 @@ class _Transaction:
             inputs, time_us = _inputs(self.view, paths[:INPUTS_EXPLAINED], earlier)
             rest = (RuleInput(path, known=False) for path in paths[INPUTS_EXPLAINED:])
             return _Why(time_us, (*inputs, *rest), earlier[-1].version)
-        paths = readings.listed_paths(definition, definition.second)
+        paths = readings.input_paths(definition)
         if definition.kind is RuleKind.DERIVE:  # each of its firings sees another state
             reading = self._derived(row, definition.second, paths[:INPUTS_EXPLAINED])
         else:

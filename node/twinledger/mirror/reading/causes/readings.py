@@ -49,9 +49,9 @@ class Reading(NamedTuple):
     by_effect: bool = False
 
 
-def listed_paths(definition: Definition, second: Second) -> list[str]:
+def input_paths(rule: Definition) -> list[str]:
     """Returns the own and the related paths that a condition or a derived value depends on."""
-    paths = (*definition.expression.paths, *second.silent)
+    paths = (*rule.expression.paths, *(rule.second.silent if rule.second else ()))
     return sorted({each.removeprefix(BEFORE) for each in paths})
 
 

@@ -102,8 +102,7 @@ def _certificate(block: BlockSummary, head: tuple[int, tuple[str, ...]] | None) 
     header = block.header
     with elements.card("Certificate"):
         elements.line(signatures_text(block, head))
-        with Tag("details"):
-            Tag("summary", text="Hashes")
+        with elements.details("Hashes"):
             hashes = {
                 "this block": block.hash,
                 "its parent": header.parent_hash,

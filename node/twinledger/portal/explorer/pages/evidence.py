@@ -4,8 +4,6 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final
 
-from nicegui import ui
-
 from twinledger.files import html_verifier
 from twinledger.inputs.times import iso_time
 from twinledger.inputs.zones import local_microseconds
@@ -82,8 +80,7 @@ def _fields(offered: dict[str, str]) -> None:
             for key, words in [*offered.items()][:_OFFERED_MAX]:
                 _tick(words, _VALUE + key, is_ticked=len(offered) <= VALUES_MAX)
     _tick("With its parts, and other directly related twins", "parts", is_ticked=False)
-    with Tag("details", "stack"):
-        Tag("summary", text="More options")
+    with elements.details("More options", "stack"):
         elements.field("Further values, between commas", "values")
         elements.field("Only twins with these relationships, between commas", "relationships")
         forms.select("Largest size", "size", _SIZES, str(KILOBYTES))
@@ -140,13 +137,9 @@ def _sentences(sentences: Sequence[str]) -> None:
 
 def _download(visit: Visit, case: Case, back: Callable[[], None]) -> None:
     name, chain_id = file_name(case.file_stem, "proof"), case.proof.proven.chain_id.hex()
-
-    def save() -> None:
-        visit.log("export", file=name)
-        ui.download.content(case.proof.raw, name)
-
     with elements.line(classes="beside decision"):
         size = f"{-(-len(case.proof.raw) // 1_000):,} KB"
+        save = partial(visit.download, case.proof.raw, name)
         elements.button(f"Download, {size}", save, "button primary")
         elements.button("Back", back)
     with Tag("p", text="The recipient drops the file on "):

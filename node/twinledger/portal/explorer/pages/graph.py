@@ -208,9 +208,7 @@ async def _save(visit: Visit, graph: Graph, form: Format) -> None:
             return formats.written(graph, form)
         return formats.written(queries.with_properties(view.at(graph.height), graph, time_us), form)
 
-    content, name = await visit.ask(written), file_name(graph.file_stem, form)
-    visit.log("export", file=name)
-    ui.download.content(content, name, form.media_type)
+    visit.download(await visit.ask(written), file_name(graph.file_stem, form), form.media_type)
 
 
 def _title(graph: Graph) -> str:

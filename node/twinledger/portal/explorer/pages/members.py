@@ -311,8 +311,7 @@ def _heights(proposal: Proposal) -> None:
                     elements.block_link(height)
         if not proposal.decided_height:
             elements.facts({"open until": words.moment(proposal.expires_at_us)})
-        with Tag("details"):
-            Tag("summary", text="The hash of the plan, which a vote names")
+        with elements.details("The hash of the plan, which a vote names"):
             Tag("pre", text=proposal.plan.hex())
 
 

@@ -157,8 +157,7 @@ def _value(model: Vocabulary, key: str, content: CanonicalValue, unit: str) -> N
         if isinstance(content, list | dict | bytes) or (
             isinstance(content, str) and len(content) > phrases.TEXT_CHARACTERS_MAX
         ):
-            with Tag("details"):
-                Tag("summary", text="as JSON")
+            with elements.details("as JSON"):
                 text = json.dumps(value_to_json(content), ensure_ascii=False)
                 Tag("pre", text=shortened(text, _JSON_MAX))
 

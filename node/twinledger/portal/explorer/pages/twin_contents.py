@@ -240,8 +240,7 @@ def _author_and_audience(visit: Visit, record: Content) -> None:
 def _preview(detail: ContentDetail, *, at_once: bool) -> None:
     """Adds a picture or a PDF. A browser loads neither until it is unfolded and in sight."""
     name, source = detail.record.path.partition("/")[2], _address(detail.record)
-    with Tag("details", "preview", open=at_once):
-        Tag("summary", text="Preview")
+    with elements.details("Preview", "preview", open=at_once):
         if detail.media_type == PDF:
             Tag("iframe", loading="lazy", src=source, title=name)
         else:

@@ -112,13 +112,12 @@ async def show(visit: Visit) -> None:
         for key, title in _VIEWS.items():
             link = elements.link(title, visit.address(show=key, after=None), "chip")
             link.set(aria_current="page" if bool(key) == where.closed else None)
-    with Tag("details", open=replace(where, closed=False) != queries.OPEN or None):
-        Tag("summary", text="Filter")
-        with elements.form("/alarms"):
-            Tag("input", type="hidden", name="show", value=chosen)
-            for parameter, label in _FIELDS.items():
-                elements.field(label, parameter, visit.parameter(parameter))
-            Tag("button", "button", "Show", type="submit")
+    is_filtered = replace(where, closed=False) != queries.OPEN
+    with elements.details("Filter", open=is_filtered or None), elements.form("/alarms"):
+        Tag("input", type="hidden", name="show", value=chosen)
+        for parameter, label in _FIELDS.items():
+            elements.field(label, parameter, visit.parameter(parameter))
+        Tag("button", "button", "Show", type="submit")
     region = Region(
         "alarms",
         lambda: _with_files(visit, visit.ask(_listed, where, _PAGE, after or None, singly=singly)),
@@ -202,8 +201,7 @@ def _source(group: AlarmGroup) -> None:
 
 
 def _how_to_close(visit: Visit, alarm: RaisedAlarm, *, can_close: bool) -> None:
-    with Tag("details"):
-        Tag("summary", text="How to close it")
+    with elements.details("How to close it"):
         if not can_close:
             elements.note("Alarms can be closed once the members have voted for protocol 2.")
             return

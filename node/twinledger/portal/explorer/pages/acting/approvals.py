@@ -198,8 +198,7 @@ def _operations(visit: Visit, approval: ApprovalDetail) -> None:
                 elements.line(f"{capital(approval.sentences[index])}.")
                 if not done and approval.operations[index].HasField("transfer_twin"):
                     elements.line(_POLICY_STAYS, "note")
-                with Tag("details"):
-                    Tag("summary", text="exactly, as JSON")
+                with elements.details("exactly, as JSON"):
                     Tag("pre", text=json.dumps(operation_json(approval.operations[index])))
     following = str(first + _PAGE) if first + _PAGE < total else None
     sentences.more(visit, following, "More changes", "First page", "from")
@@ -287,6 +286,5 @@ def _record(approval: ApprovalDetail) -> None:
                     elements.twin_link(twin_id)
                 if len(approval.twins) > _ON_A_TWIN:
                     elements.text(f" and {len(approval.twins) - _ON_A_TWIN:,} more")
-        with Tag("details"):
-            Tag("summary", text="The hash that an approver signs")
+        with elements.details("The hash that an approver signs"):
             Tag("pre", text=approval.hash.hex())

@@ -9,7 +9,6 @@ from twinledger.mirror.reading.answers import HistoryEntry
 from twinledger.mirror.reading.rules import ExplainedFiring
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, words
-from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.pages import firings, sentences
 from twinledger.portal.explorer.visit import Visit
 from twinledger.proofs.wording.phrases import listing
@@ -84,8 +83,7 @@ def _progress(twin_id: str, version: str, progress: FanOutProgress) -> None:
     elements.line(f"{state}: {progress.done:,} of {total:,}{refused}", tone)
     if not progress.failed:
         return
-    with Tag("details"):
-        Tag("summary", text="Refused twins")
+    with elements.details("Refused twins"):
         for each in progress.refused[:_REFUSED_MAX]:
             with elements.note():
                 elements.twin_link(each.twin_id)
