@@ -70,31 +70,24 @@ _TRANSACTION: Final = select(
 
 
 def of_twin(
-    view: View,
-    twin_id: str,
-    *,
-    until_us: int | None = None,
-    limit: int = 100,
-    after: str | None = None,
+    view: View, twin_id: str, *, limit: int = 100, after: str | None = None
 ) -> Page[HistoryEntry]:
     """Returns a twin's updates, the newest first. A page can be short although more follow.
 
     Args:
         view: The view.
         twin_id: The twin.
-        until_us: Leaves out updates with a later effective time; samples count by their own times.
         limit: The size of the page.
         after: The previous page's `next`.
     """
     check_limit(limit)
-    twin, paging = view.twin(twin_id), Paging.resume(view, after, (twin_id, until_us), int)
+    question = (twin_id, None)  # as it is hashed into the cursors of earlier releases
+    twin, paging = view.twin(twin_id), Paging.resume(view, after, question, int)
     query = _locations().where(_UPDATES.twin_id == twin_id, _UPDATES.height <= paging.view.height)
     if paging.position:
         query = query.where(_UPDATES.version < paging.position[0])
-    examined = limit if until_us is None else PAGE_MAX
-    query = query.where(_may_be_until(view, until_us)).order_by(_UPDATES.version.desc())
-    rows = view.rows(query.limit(examined + 1))
-    updates, last = _first_updates(view, rows, examined, limit, until_us)
+    rows = view.rows(query.order_by(_UPDATES.version.desc()).limit(limit + 1))
+    updates, last = _first_updates(view, rows, limit, limit, until_us=None)
     entries = _entries(view, twin.twin_id, _resumable(view, twin_id, updates))
     return paging.page(entries, last and [last.version])
 
@@ -126,7 +119,10 @@ class Timeline:
 def timeline(
     view: View, twin_id: str, *, until_us: int | None, limit: int, after: str | None = None
 ) -> Timeline:
-    """Returns what `of_twin` does, and in between the changes of the relationships to the twin."""
+    """Returns what `of_twin` does, and in between the changes of the relationships to the twin.
+
+    `until_us` leaves out updates with a later effective time; samples count by their own times.
+    """
     check_limit(limit)
     view.twin(twin_id)
     paging = Paging.resume(view, after, ("timeline", twin_id, until_us), int, int, int)

@@ -83,7 +83,7 @@ def test_a_history_has_sentences_and_the_results_of_increments(database: Databas
     with viewed(database) as view:
         newest = history.of_twin(view, "pump", limit=1).items[0]
         retirement = history.of_twin(view, "meter-1").items[0]
-        early = history.of_twin(view, "pump", until_us=START_US - 3).items
+        early = history.timeline(view, "pump", until_us=START_US - 3, limit=100).page.items
     assert newest.sentence == "added 5 to pump's starts"
     assert newest.changes == (ValueChange("reported/starts", 10, 15, True, False),)
     assert [(c.key, c.new) for c in retirement.changes] == [
