@@ -1,13 +1,13 @@
 """The registered models as one query sees them: their contents, units and display names."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from twinledger.mirror.reading.answers import Value
 from twinledger.mirror.reading.view import View
 from twinledger.twins.models import ModelRecord, describing, model_key
 from twinledger.twins.models.records import CHECKED_PREFIX
-from twinledger.v1.model_pb2 import Model
+from twinledger.v1.model_pb2 import ComplexSchema, Labels, Model
 
 
 class Models(dict[str, Model]):
@@ -66,12 +66,20 @@ def path_label(parts: Mapping[str, describing.Part], path: str) -> str:
 
 
 def _label(parts: Mapping[str, describing.Part], path: str) -> str:
-    """Returns the display name of a content, or of a field of an object."""
-    if path in parts:
-        return describing.plain_label(parts[path].content.labels.display_name)
-    part, keys = describing.part_at(parts, path)
-    if part is None or not (schema := part.quantity_at(keys[:-1]).schema).HasField("complex"):
-        return ""
-    fields = part.model.schemas[schema.complex].object.fields
-    named = (each.labels.display_name for each in fields if each.name == keys[-1])
-    return describing.plain_label(next(named, ()))
+    return describing.plain_label(labels_at(parts, path.split("/")).display_name)
+
+
+def labels_at(parts: Mapping[str, describing.Part], segments: Sequence[str]) -> Labels:
+    """Returns the labels of a content, or of a field of an object."""
+    if part := parts.get("/".join(segments)):
+        return part.content.labels
+    fields = schema_at(parts, "/".join(segments[:-1])).object.fields
+    return next((each.labels for each in fields if each.name == segments[-1]), Labels())
+
+
+def schema_at(parts: Mapping[str, describing.Part], path: str, *keys: str | int) -> ComplexSchema:
+    """Returns the schema at a path and some keys below it; an empty one unless it is complex."""
+    part, inner = describing.part_at(parts, path)
+    if part and (schema := part.quantity_at([*inner, *keys]).schema).HasField("complex"):
+        return part.model.schemas[schema.complex]
+    return ComplexSchema()

@@ -11,10 +11,10 @@ from typing import Final
 
 from twinledger.client.wire import from_message
 from twinledger.ledger.canonical import CanonicalValue
-from twinledger.mirror.reading.models import models_of, path_label
+from twinledger.mirror.reading.models import models_of, path_label, schema_at
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import words
-from twinledger.twins.models.describing import Part, part_at, plain_label, unit_at
+from twinledger.twins.models.describing import Part, plain_label, unit_at
 from twinledger.v1.model_pb2 import ComplexSchema, Quantity
 
 _SECTIONS: Final = ("reported", "desired", "telemetry")
@@ -71,7 +71,7 @@ class Vocabulary:
 
         A text without a display name has none: it says enough itself.
         """
-        return _enum_name(self._schema(_path(key)), content)
+        return _enum_name(schema_at(self.parts, _path(key)), content)
 
     def argument(self, command: str, content: CanonicalValue) -> str:
         """Returns the value that a command carries, as `value` does."""
@@ -83,18 +83,18 @@ class Vocabulary:
 
     def fields(self, key: str) -> dict[str, str]:
         """Returns the display names of an object's fields by their names; each may be empty."""
-        fields = self._schema(_path(key)).object.fields
+        fields = schema_at(self.parts, _path(key)).object.fields
         return {each.name: plain_label(each.labels.display_name) for each in fields}
 
     def choices(self, key: str) -> list[str]:
         """Returns the first values of an enum as `exact` does; none for any other type."""
-        values = self._schema(_path(key)).enum.values
+        values = schema_at(self.parts, _path(key)).enum.values
         first = [self.exact(key, from_message(each.value)) for each in values[:_CHOICES_MAX]]
         return [*first, "…"] if len(values) > _CHOICES_MAX else first
 
     def is_enum(self, key: str) -> bool:
         """Returns whether a key's values are codes, of which a mean or a scale says nothing."""
-        return self._schema(_path(key)).HasField("enum")
+        return schema_at(self.parts, _path(key)).HasField("enum")
 
     def _object(
         self, key: str, content: CanonicalValue, write: Callable[[str, CanonicalValue], str]
@@ -111,10 +111,6 @@ class Vocabulary:
             if name in content
         )
         return f"({', '.join(texts)})"
-
-    def _schema(self, path: str) -> ComplexSchema:
-        part, keys = part_at(self.parts, path)
-        return ComplexSchema() if part is None else _complex(part, part.quantity_at(keys))
 
 
 PLAIN: Final = Vocabulary()

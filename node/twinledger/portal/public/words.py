@@ -14,11 +14,12 @@ from typing import Final, NamedTuple
 
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.escapes import relationship_name, segment_name, twin_name
+from twinledger.mirror.reading.models import labels_at, schema_at
 from twinledger.portal.public.content import PublicTwin, PublicValue, Status
 from twinledger.proofs.wording import phrases, units
 from twinledger.twins.models.describing import part_at
 from twinledger.twins.models.family import short_name
-from twinledger.v1.model_pb2 import ComplexSchema, Labels
+from twinledger.v1.model_pb2 import Labels
 
 MISSING: Final = {
     Status.NOT_RECORDED: "not recorded",
@@ -136,21 +137,24 @@ class Words:
         """Returns `State of health` for ``reported/soh``, and `Box / Length` for a field."""
         segments = key.split("/")[1:]
         names = [
-            self._display_name(self._labels(segments[: end + 1])) or segment_name(segment)
+            self._display_name(labels_at(self.twin.declared, segments[: end + 1]))
+            or segment_name(segment)
             for end, segment in enumerate(segments)
         ]
         return visible(" / ".join(names), _LABEL_MAX + 20)
 
     def field_label(self, key: str, name: str) -> str:
         """Returns the label of an entry of the map at a key."""
-        labels = self._labels([*key.split("/")[1:], name])
+        labels = labels_at(self.twin.declared, [*key.split("/")[1:], name])
         return self._display_name(labels) or visible(name, _LABEL_MAX)
 
     def relationship(self, name: str) -> str:
         """Returns a relationship's display name, or else `Fitted in` for ``fittedIn``."""
         spaced = re.sub(r"(?<=[a-z])(?=[A-Z])|_", " ", name).capitalize()
         own = relationship_name(name)
-        return self._display_name(self._labels([name])) or visible(spaced if own == name else own)
+        return self._display_name(labels_at(self.twin.declared, [name])) or visible(
+            spaced if own == name else own
+        )
 
     def unit(self, key: str, keys: Keys = ()) -> str:
         """Returns the DTDL unit of a value, or of an entry in it; empty if it has none."""
@@ -188,31 +192,18 @@ class Words:
 
     def _is_english(self, key: str) -> bool:
         """Returns whether a value's label is English. A technical name counts as such."""
-        labels = self._labels(key.split("/")[1:])
+        labels = labels_at(self.twin.declared, key.split("/")[1:])
         return not labels.display_name or self._chosen(labels)[0].partition("-")[0] == "en"
 
     def _has_decimal_comma(self, key: str) -> bool:
         """Returns whether a value's label is in a language of the visitor that writes 1,5."""
-        labels = self._labels(key.split("/")[1:])
+        labels = labels_at(self.twin.declared, key.split("/")[1:])
         language = self._chosen(labels)[0].partition("-")[0] if labels.display_name else ""
         own = next((each for each in self.languages if each.partition("-")[0] == language), "")
         return _DECIMAL_COMMA.fullmatch(own) is not None
 
-    def _labels(self, segments: Sequence[str]) -> Labels:
-        """Returns the labels of a content, or of a field of an object."""
-        if part := self.twin.declared.get("/".join(segments)):
-            return part.content.labels
-        fields = self._schema("/".join(segments[:-1]), ()).object.fields
-        return next((each.labels for each in fields if each.name == segments[-1]), Labels())
-
-    def _schema(self, path: str, keys: Keys) -> ComplexSchema:
-        part, inner = part_at(self.twin.declared, path)
-        if part and (schema := part.quantity_at([*inner, *keys]).schema).HasField("complex"):
-            return part.model.schemas[schema.complex]
-        return ComplexSchema()
-
     def _enum_word(self, path: str, keys: Keys, value: CanonicalValue) -> str:
-        for each in self._schema(path, keys).enum.values:
+        for each in schema_at(self.twin.declared, path, *keys).enum.values:
             if each.value.HasField("int_value"):
                 if type(value) is int and value == each.value.int_value:
                     return self._display_name(each.labels) or visible(each.name, _LABEL_MAX)
