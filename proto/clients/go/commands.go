@@ -38,7 +38,7 @@ const (
 
 // Command sends a request to a twin's devices, and returns its number, with which Outcome waits for the answer.
 func (t Twins) Command(ctx context.Context, c Command) (number uint64, _ error) {
-	transaction, err := t.ledger.Sign(SignOptions{}, c)
+	transaction, err := t.ledger.signFitted(ctx, c)
 	if err != nil {
 		return 0, err
 	}

@@ -26,24 +26,23 @@ func (r *Receipt) Before() *Cursor { return r.Cursor().before() }
 // Submit fits operations to their twins' models, signs them, and waits until they are in a block. They
 // succeed or fail together. It returns the errors of Send.
 func (l *Ledger) Submit(ctx context.Context, operations ...Operation) (*Receipt, error) {
-	return l.submit(ctx, false, operations...)
+	t, err := l.signFitted(ctx, operations...)
+	if err != nil {
+		return nil, err
+	}
+	return l.Send(ctx, t)
 }
 
-func (l *Ledger) submit(ctx context.Context, refusesErased bool, operations ...Operation) (*Receipt, error) {
+func (l *Ledger) signFitted(ctx context.Context, operations ...Operation) (*Transaction, error) {
 	t, err := l.draft(SignOptions{Authors: []*Identity{l.identity}}, operations)
-	if err == nil && refusesErased {
-		err = l.private.check(t.values.paths)
-	}
 	if err != nil {
 		return nil, err
 	}
 	drafts := []Result{{Transaction: t}}
 	if l.plan(ctx, drafts); drafts[0].Err != nil {
 		return nil, drafts[0].Err
-	} else if err := drafts[0].Transaction.sign(l.identity); err != nil {
-		return nil, err
 	}
-	return l.Send(ctx, drafts[0].Transaction)
+	return drafts[0].Transaction, drafts[0].Transaction.sign(l.identity)
 }
 
 // Send sends the same bytes to node after node, until one reports that they are in a block.

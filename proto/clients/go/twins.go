@@ -20,7 +20,13 @@ func (t Twins) Create(ctx context.Context, c Create) (*Receipt, error) {
 
 // Update changes a twin's properties. A private path is refused, and so is an erased one unless u is Public.
 func (t Twins) Update(ctx context.Context, u Update) (*Receipt, error) {
-	return t.ledger.submit(ctx, true, u)
+	signed, err := t.ledger.signFitted(ctx, u)
+	if err != nil {
+		return nil, err
+	} else if err := t.ledger.private.check(signed.values.paths); err != nil {
+		return nil, err
+	}
+	return t.ledger.Send(ctx, signed)
 }
 
 // Relate adds a relationship.
