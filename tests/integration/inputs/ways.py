@@ -23,7 +23,7 @@ from tests.integration.connectors.plant import settings_file
 from tests.integration.inputs import forms
 from tests.integration.inputs.forms import InexpressibleError
 from tests.integration.inputs.rows import Row
-from tests.support.cli import commands
+from tests.support.cli import commands, user
 from tests.support.cli.user import WITHIN_S
 from tests.support.clients.drivers import ClientError, running_driver
 from tests.support.clients.values import Native
@@ -215,12 +215,15 @@ def mqtt(site: Site, rows: Rows) -> Refusals:
                 document = f'{{"value": {row.json}, "time": "{row.at}", "unit": "{row.unit}"}}'
                 device.publish(twin, row.text if row.is_text else document)
 
+    def is_delivered() -> bool:
+        return not read_status(loaded.outbox.file).waiting
+
     async def connect() -> Refusals:
         async with connector(loaded, site.mirror.layout) as run:
             await until(lambda: run.subscribed)
             await asyncio.to_thread(publish)
             await run.accepted_until_now(broker)
-            await until(lambda: not read_status(loaded.outbox.file).waiting)
+            await asyncio.to_thread(user.until, is_delivered, "an empty outbox")
         dropped = [each for each in run.problems if each.code not in _MQTT_WARNINGS]
         codes = {each.subject.removeprefix("topic "): each.code for each in dropped}
         codes |= {each.twin: each.error.code for each in read_rejections(loaded.outbox.file)}
