@@ -274,8 +274,8 @@ def _replacement_files(folder: Path, node_id: NodeId) -> dict[str, Path]:
     }
 
 
-def forget_transports(folder: Path, keep: Iterable[bytes]) -> list[Path]:
-    """Deletes the transport keys whose certificate (DER) is not in `keep`; returns their files."""
+def forget_transports(folder: Path, keep: Iterable[bytes]) -> None:
+    """Deletes the transport keys whose certificate (DER) is not in `keep`."""
     retained = set(keep)
     obsolete = [
         path
@@ -284,7 +284,6 @@ def forget_transports(folder: Path, keep: Iterable[bytes]) -> list[Path]:
     ]
     for path in obsolete:
         path.unlink()
-    return obsolete
 
 
 def _new_transport(name: str) -> Credential:

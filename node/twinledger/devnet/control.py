@@ -226,7 +226,7 @@ class Devnet:
                     await operated.take_writes()
                 raise
 
-    async def rolling_restart(self, ready_seconds: float = READY_SECONDS) -> list[NodeEntry]:
+    async def rolling_restart(self) -> list[NodeEntry]:
         """Drains and restarts every node on the ledger, one after the other, and returns them.
 
         Writes continue meanwhile and no client call fails. Stops at the first node that cannot be
@@ -238,8 +238,8 @@ class Devnet:
         nodes = [view.entry for view in _on_ledger(await view_nodes(self.layout))]
         for node in nodes:
             if self.process(node).pid is not None:
-                await self.drain(node, ready_seconds)
-            await self.restart(node.name, ready_seconds)
+                await self.drain(node)
+            await self.restart(node.name)
         return nodes
 
     async def upgrade_protocol(self, views: Sequence[NodeView]) -> list[str]:

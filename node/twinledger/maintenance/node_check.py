@@ -3,7 +3,7 @@
 import ctypes
 import resource
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
@@ -65,7 +65,7 @@ def check_node(
             return
         stack.callback(resources.stores.close)
         yield _keys(resources)
-        yield clock_finding(resources)
+        yield _clock(resources)
         stack.close()  # so that no copy stays behind if the long wait below is ended by a signal
         yield from check_network(resources, wait_s)
 
@@ -128,16 +128,14 @@ def _is_synchronized() -> bool | None:
     return 0 <= state < _TIME_ERROR
 
 
-def clock_finding(
-    resources: Resources, is_synchronized: Callable[[], bool | None] = _is_synchronized
-) -> Finding:
+def _clock(resources: Resources) -> Finding:
     """Compares the clock with the newest block. Only a running node learns its peers' clocks."""
     chain = resources.stores.chain
     behind_us = chain.header(chain.applied_height or 0).time_us - machine_us()
     if behind_us > resources.limits().max_clock_lead_us:
         text = f"It is {behind_us // 1_000_000:,} s behind the newest block. Set it, and run NTP."
         return Finding("clock", Verdict.FAILED, text)
-    if (synchronized := is_synchronized()) is None:
+    if (synchronized := _is_synchronized()) is None:
         return Finding("clock", Verdict.WARNING, "Only Linux tells whether it is synchronized.")
     if not synchronized:
         return Finding("clock", Verdict.WARNING, "The kernel reports no synchronization. Run NTP.")

@@ -318,13 +318,7 @@ def _committed(stores: Stores) -> int:
 
 
 def begin_folder(
-    path: Path,
-    genesis: bytes,
-    node_id: NodeId,
-    recovery: RecoveryFile,
-    old: Survivor | None,
-    *,
-    reserve_bytes: int = RESERVE_BYTES,
+    path: Path, genesis: bytes, node_id: NodeId, recovery: RecoveryFile, old: Survivor | None
 ) -> int:
     """Creates the data folder of a fresh node; returns the last height in its log.
 
@@ -336,24 +330,23 @@ def begin_folder(
         node_id: The fresh node.
         recovery: A complete recovery that names it.
         old: A survivor; with None the log is empty.
-        reserve_bytes: Disk space reserved for when the disk is full.
 
     Raises:
         LedgerError: CONFIG_INVALID; the reason why the recovery is invalid; RECOVERY_OTHER_HISTORY
             if the survivor's history is not the one that the recovery continues.
         StorageFailure: the disk refused.
     """
-    with DataFolder.creating(path, genesis, node_id, reserve_bytes):
-        return 0 if old is None else _inherit(path, old, recovery, reserve_bytes)
+    with DataFolder.creating(path, genesis, node_id, RESERVE_BYTES):
+        return 0 if old is None else _inherit(path, old, recovery)
 
 
-def _inherit(path: Path, old: Survivor, recovery: RecoveryFile, reserve_bytes: int) -> int:
+def _inherit(path: Path, old: Survivor, recovery: RecoveryFile) -> int:
     """Fills an empty data folder from a survivor, and executes it; returns its last height."""
     entries, fork = _inherited_entries(old, recovery), recovery.fork.height
     if old.stores.log.oldest > 1:
         begin_with(path, old.folder.genesis, _snapshot(old, fork))
     with (
-        DataFolder.open(path, min_free_bytes=1, reserve_bytes=reserve_bytes) as folder,
+        DataFolder.open(path, min_free_bytes=1, reserve_bytes=RESERVE_BYTES) as folder,
         closing(folder.open_stores()) as stores,
     ):
         log, last = stores.log, stores.log.last_index()
