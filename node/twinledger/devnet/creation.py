@@ -7,6 +7,7 @@ import socket
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import islice
 from pathlib import Path
 from typing import Final, TypeAlias
 
@@ -187,13 +188,8 @@ def free_ports(count: int) -> list[int]:
     Raises:
         LedgerError: CONFIG_INVALID when the variable names no ports, ADDRESS_IN_USE.
     """
-    ports = _allowed_ports()
-    chosen: list[int] = []
-    for port in _shuffled(ports):
-        if len(chosen) == count:
-            break
-        if port not in _assigned and _is_free(port):
-            chosen.append(port)
+    unassigned = (port for port in _shuffled(_allowed_ports()) if port not in _assigned)
+    chosen = list(islice(filter(_is_free, unassigned), count))
     if len(chosen) < count:
         raise LedgerError(Code.ADDRESS_IN_USE, f"fewer than {count} ports are free on {HOST}")
     _assigned.update(chosen)

@@ -6,9 +6,9 @@ import threading
 from collections.abc import Sequence
 from contextlib import AbstractAsyncContextManager, ExitStack, suppress
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
-from typing import Final, Self
+from typing import Self
 
 from twinledger.arguments.checking import checked
 from twinledger.arguments.forms import Time
@@ -24,6 +24,7 @@ from twinledger.devnet.creation import check_members
 from twinledger.devnet.layout import DEFAULT_IDENTITY, key_path
 from twinledger.files import platform
 from twinledger.inputs.times import microseconds
+from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US
 from twinledger.ledger.names import IdentityName, MemberName
@@ -34,8 +35,6 @@ from twinledger.testing import folder
 from twinledger.testing.nodes import Nodes
 from twinledger.testing.triggers import Advance
 from twinledger.v1.operation_pb2 import Operation
-
-_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 class TestLedger:
@@ -174,7 +173,7 @@ class TestLedger:
     def now(self) -> datetime:
         """The ledger's time, in UTC. It runs like a real clock, and `advance` adds to it."""
         self._running()
-        return _EPOCH + timedelta(microseconds=self._nodes.now_us)
+        return Timestamp(self._nodes.now_us).to_datetime()
 
     @checked
     def advance(

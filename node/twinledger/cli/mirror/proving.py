@@ -15,7 +15,7 @@ from twinledger.cli.mirror.options import Files
 from twinledger.cli.shell.connection import Connection
 from twinledger.client import Code, LedgerError, Proof, Question, TrustedHead, proofs
 from twinledger.client.content.opening import proven_content, with_opened
-from twinledger.files.extras import missing_extra
+from twinledger.files.extras import needing_extra
 
 Ask = Callable[[Question], Proof]
 Answer = Callable[[Question, Ask], Proof]
@@ -68,10 +68,8 @@ def prove_at_any_age(
         if not has_mirror(files):
             address = None if trusted else _address_of(question)  # its files begin at the genesis
             raise _no_mirror(f"{error.detail}; no mirror is in {files.folder}", address) from None
-    try:
+    with needing_extra("mirror"):
         return _from_mirror(request, trusted, connection, files)
-    except ModuleNotFoundError as error:
-        raise missing_extra("mirror", error) from error
 
 
 def has_mirror(files: Files) -> bool:

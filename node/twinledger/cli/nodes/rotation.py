@@ -13,6 +13,7 @@ from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.credentials.certificates import fingerprint
 from twinledger.credentials.node_keys import LOG, WITNESS
+from twinledger.ledger.json_form import record_to_json
 
 if TYPE_CHECKING:
     from twinledger.maintenance.key_rotation import SigningRotation
@@ -107,14 +108,7 @@ def rotate_key(
 def _print_signing_keys(done: "SigningRotation", node_id: str) -> None:
     if wants_json():
         keys = {name.removesuffix(".key"): key.hex() for name, key in done.keys.items()}
-        print_json(
-            {
-                "node_id": node_id,
-                "keys": keys,
-                "height": done.height,
-                "in_use": done.in_use,
-            }
-        )
+        print_json({"node_id": node_id} | record_to_json(done, keys=keys))
         return
     for name, key in done.keys.items():
         click.echo(f"Recorded {name} {key.hex()} in block {done.height}.")

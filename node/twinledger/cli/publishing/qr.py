@@ -10,7 +10,7 @@ from twinledger.cli.shell.completion import complete_twin_id
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
-from twinledger.files.extras import missing_extra
+from twinledger.files.extras import needing_extra
 from twinledger.ledger.escapes import escape_prefix, escape_twin_id
 
 
@@ -56,9 +56,7 @@ def qr(
     """
     if bool(twin_ids) == bool(model) or (prefix and not model):
         raise click.UsageError("name either twins or a --model; --prefix goes with --model")
-    try:
+    with needing_extra("mirror"):
         from twinledger.cli.publishing.printing import print_labels
         from twinledger.cli.publishing.site import Site
-    except ModuleNotFoundError as error:
-        raise missing_extra("mirror", error) from error
     print_labels(Site.open(connection, files), twin_ids, model, prefix, out)

@@ -15,7 +15,7 @@ from typing import Final
 import grpc.aio
 
 from twinledger.client.connection.attempts import Deadline
-from twinledger.client.connection.failures import end_if_cancelled, from_rpc
+from twinledger.client.connection.failures import end_if_cancelled, from_answer
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.proofs import head as head_question
 from twinledger.ledger.errors import Code, LedgerError
@@ -50,7 +50,8 @@ async def detecting_truncation(
     except (grpc.aio.AioRpcError, LedgerError) as error:
         if trust is None:
             raise
-        truncation = await _find_truncation(node, deadline, trust, _code(error, node))
+        code = from_answer(error, node.address).code
+        truncation = await _find_truncation(node, deadline, trust, code)
         if truncation is None:
             raise
         raise LedgerError(truncation.code, f"{node.address}: {truncation.detail}") from error
@@ -81,7 +82,3 @@ async def _claims_later_epoch(node: RemoteNode, deadline: Deadline, trust: Trust
     if not answer.certificate:
         return False
     return epoch_of(head_of(answer.certificate).origin) > trust.consortium.epoch
-
-
-def _code(error: grpc.aio.AioRpcError | LedgerError, node: RemoteNode) -> Code:
-    return error.code if isinstance(error, LedgerError) else from_rpc(error, node.address).code

@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-from datetime import timedelta
-
-from twinledger.ledger.canonical import EPOCH
+from twinledger.ledger.canonical import Timestamp
 
 
 def time_text(time_us: int) -> str:
     """Returns microseconds since 1970 as UTC, or as a bare number beyond the calendar's range."""
-    try:
-        return (EPOCH + timedelta(microseconds=time_us)).isoformat(timespec="milliseconds")
-    except OverflowError:
-        return f"{time_us} us"
+    time = Timestamp(time_us).in_calendar()
+    return time.isoformat(timespec="milliseconds") if time else f"{time_us} us"

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.json_form import value_from_json
-from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.limits import DAY_US, MINUTE_US
 from twinledger.ledger.names import Section, is_rule_version
 from twinledger.proofs.wording.operations import describe, link_phrase, property_phrase
 from twinledger.proofs.wording.phrases import day, listing, moment, name, names, plural, some, value
@@ -18,7 +18,6 @@ from twinledger.v1 import operation_pb2
 _ENTRIES_MAX: Final = 5
 _ALARM_NAMES_MAX: Final = 3
 _TEXT_CHARACTERS_MAX: Final = 240
-_MINUTE_US: Final = 60_000_000
 _TWO_YEARS_DAYS: Final = 731
 
 Facts = dict[str, Any]
@@ -103,7 +102,7 @@ def _noun(entry: Facts) -> str:
 
 def duration(span_us: int) -> str:
     """Returns `10 hours and 15 minutes`, rounded down to two units."""
-    hours, minutes = divmod(span_us // _MINUTE_US, 60)
+    hours, minutes = divmod(span_us // MINUTE_US, 60)
     days, hours = divmod(hours, 24)
     if days >= _TWO_YEARS_DAYS:
         return f"over {plural(days * 2 // _TWO_YEARS_DAYS, 'year')}"

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
-from datetime import datetime
 from typing import Final
 
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
@@ -126,7 +125,7 @@ def _collection(content: list[CanonicalValue] | dict[str, CanonicalValue]) -> st
 
 def day(time_us: int) -> str:
     """Returns the day in UTC, such as `17 December 2026`."""
-    time = _calendar(time_us)
+    time = Timestamp(time_us).in_calendar()
     if time is None:
         return f"a day outside the calendar ({time_us} microseconds from 1970)"
     return f"{time.day} {_MONTHS[time.month - 1]} {time.year}"
@@ -134,12 +133,5 @@ def day(time_us: int) -> str:
 
 def moment(time_us: int) -> str:
     """Returns the day and the second, such as `17 December 2026 at 08:00:07 UTC`."""
-    time = _calendar(time_us)
+    time = Timestamp(time_us).in_calendar()
     return day(time_us) + ("" if time is None else f" at {time:%H:%M:%S} UTC")
-
-
-def _calendar(time_us: int) -> datetime | None:
-    try:
-        return Timestamp(time_us).to_datetime()
-    except OverflowError:
-        return None
