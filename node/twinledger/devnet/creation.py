@@ -140,12 +140,19 @@ def _member_names(count: int) -> list[str]:
 
 def _genesis(path: Path, name: str, nodes: tuple[NodeEntry, ...], protocol: int) -> Genesis:
     """Creates every member's keys and returns the genesis file, signed by all admins."""
-    now_us = time.time_ns() // 1000
     admins = [Identity.generate(f"{node.member}/{DEFAULT_IDENTITY}") for node in nodes]
     members = [_member(path, node, admin) for node, admin in zip(nodes, admins, strict=True)]
-    genesis = Genesis.parse(build(name, now_us, members, protocol=protocol))
     for admin in admins:
         admin.save(key_path(path, admin.name))
+    return signed_genesis(name, members, admins, protocol)
+
+
+def signed_genesis(
+    name: str, members: Sequence[Member], admins: Sequence[Identity], protocol: int
+) -> Genesis:
+    """Returns the genesis file of a ledger that is founded now, signed by these admins."""
+    genesis = Genesis.parse(build(name, time.time_ns() // 1000, members, protocol=protocol))
+    for admin in admins:
         genesis = genesis.signed_by(Signer(IdentityName(admin.name), admin.key))
     return genesis
 

@@ -10,7 +10,7 @@ A backup can stand for a survivor's folder: its working copy is restored from it
 
 import json
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, nullcontext
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -502,11 +502,8 @@ def make_folder(
     if founding.chain_id != recovery.chain_id:
         raise LedgerError(Code.GENESIS_MISMATCH, f"{genesis} is not that of the recovery")
     path = settings.node.data_dir
-    if data is None:
-        height = begin_folder(path, raw, record.node_id, recovery, None)
-    else:
-        with survivor(data, folder) as old:
-            height = begin_folder(path, raw, record.node_id, recovery, old)
+    with survivor(data, folder) if data else nullcontext() as old:
+        height = begin_folder(path, raw, record.node_id, recovery, old)
     write_new_file(folder / "genesis.json", raw)
     write_new_file(folder / RECOVERY_FILE, recovery.raw)
     write_new_file(config, text.encode())

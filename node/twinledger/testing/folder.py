@@ -1,22 +1,18 @@
 """Writes a test ledger's keys, genesis file and data folders."""
 
 import socket
-import time
 from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
 
 from twinledger.consensus import NodeId
-from twinledger.consortium.files.genesis import Genesis, build
 from twinledger.consortium.members import Member
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
-from twinledger.devnet.creation import HOST
+from twinledger.devnet.creation import HOST, signed_genesis
 from twinledger.devnet.layout import DEFAULT_IDENTITY, genesis_path, node_folder
 from twinledger.files import platform
-from twinledger.ledger.names import IdentityName
-from twinledger.ledger.transaction import Signer
 from twinledger.maintenance.joining import NewMember, create_member
 from twinledger.node.configuration import Configuration
 from twinledger.storage.folder.data_folder import DataFolder
@@ -35,11 +31,7 @@ def create(
     """
     reserved = ports.enter_context(ExitStack())
     members = [_member(folder, admin, reserved) for admin in admins]
-    genesis = Genesis.parse(
-        build("test ledger", time.time_ns() // 1000, members, protocol=protocol)
-    )
-    for admin in admins:
-        genesis = genesis.signed_by(Signer(IdentityName(admin.name), admin.key))
+    genesis = signed_genesis("test ledger", members, admins, protocol)
     genesis_path(folder).write_bytes(genesis.raw)
     for member in members:
         node_id = NodeId(member.nodes[0].node_id)

@@ -12,12 +12,12 @@ import click
 from twinledger.cli.mirror.options import (
     DEFAULT_FOLDER,
     KEYS_VARIABLE,
+    devnet_option,
     folder_option,
     logins_option,
     with_variables,
 )
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.options import DIRECTORY
 from twinledger.cli.shell.output import (
     print_fields,
     print_json,
@@ -53,12 +53,7 @@ def file_options(command: Callable[..., Any]) -> Callable[..., Any]:
     @with_variables
     @folder_option
     @logins_option
-    @click.option(
-        "--devnet",
-        type=DIRECTORY,
-        envvar="TWINLEDGER_DEVNET",
-        help="Use the mirror of the trial ledger in this folder. [environment: TWINLEDGER_DEVNET]",
-    )
+    @devnet_option
     @functools.wraps(command)
     def with_path(folder: Path | None, devnet: Path | None, **kwargs: Any) -> Any:
         default = (folder or (devnet or Path()) / DEFAULT_FOLDER) / LOGINS_FILE

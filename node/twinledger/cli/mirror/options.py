@@ -59,6 +59,12 @@ folder_option = click.option(
     help=f"The mirror's folder. [default: {DEFAULT_FOLDER}, here or in a trial ledger]",
 )
 
+devnet_option = click.option(
+    "--devnet",
+    type=DIRECTORY,
+    envvar="TWINLEDGER_DEVNET",
+    help="Use the mirror of the trial ledger in this folder. [environment: TWINLEDGER_DEVNET]",
+)
 logins_option = click.option(
     "--logins", type=FILE, help="The file of logins. [default: logins.json in the mirror's folder]"
 )

@@ -7,9 +7,13 @@ from typing import Any, Final
 
 import click
 
-from twinledger.cli.mirror.options import DEFAULT_FOLDER, folder_option, with_variables
+from twinledger.cli.mirror.options import (
+    DEFAULT_FOLDER,
+    devnet_option,
+    folder_option,
+    with_variables,
+)
 from twinledger.cli.shell.examples import ExampledGroup
-from twinledger.cli.shell.options import DIRECTORY
 from twinledger.cli.shell.output import print_answer, print_json, print_table, wants_json
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.catalogue.steps import Step
@@ -36,12 +40,7 @@ def _folder_options(command: Callable[..., Any]) -> Callable[..., Any]:
 
     @with_variables
     @folder_option
-    @click.option(
-        "--devnet",
-        type=DIRECTORY,
-        envvar="TWINLEDGER_DEVNET",
-        help="Use the mirror of the trial ledger in this folder. [environment: TWINLEDGER_DEVNET]",
-    )
+    @devnet_option
     @functools.wraps(command)
     def with_folder(folder: Path | None, devnet: Path | None, **kwargs: Any) -> Any:
         return command(folder=folder or (devnet or Path()) / DEFAULT_FOLDER, **kwargs)

@@ -8,7 +8,7 @@ wrong record in the chain is reported.
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from itertools import islice
 from pathlib import Path
@@ -202,7 +202,7 @@ class _Audit:
         replay = self._start_replay(genesis, anchor, kept_heights, checks)
         if replay is None:
             return None
-        try:
+        with closing(replay):
             if chain is not None:
                 self._watch_journals(replay, applied)
             self._execute(replay, self._entries(log, anchor, state), applied)
@@ -212,8 +212,6 @@ class _Audit:
             if replay.height >= applied:  # an older state would ask for what is rightly destroyed
                 content = ContentAudit(replay.chain, genesis.chain_id, self.findings, self.notes)
                 content.run(self._node_id, self.settings)
-        finally:
-            replay.close()
         return replay
 
     def _watch_journals(self, replay: Replay, applied: int) -> None:
@@ -339,11 +337,9 @@ class _Audit:
         book = self._open_store("heads", MOVE_HEADS)
         if book is None:
             return
-        try:
+        with closing(book):
             for finding in head_faults(book, chain, chain_id, min(applied, replay.height)):
                 self.findings.add(finding)
-        finally:
-            book.close()
 
     def _receipts_from(self, chain: View) -> int:
         """Returns the oldest height with receipts as the node records it, and checks it."""

@@ -1,7 +1,7 @@
 """Compares two chains record by record, in key order, and their journals block by block."""
 
 from collections.abc import Iterable, Iterator
-from functools import partial
+from dataclasses import replace
 from itertools import starmap
 from typing import Final
 
@@ -36,7 +36,16 @@ def differences(
     Raises:
         StorageFailure: the disk cannot be read.
     """
-    stored, named = _Cursor(actual), partial(_named, written, tolerance.start)
+    stored = _Cursor(actual)
+
+    def named(key: bytes, value: bytes, problem: str) -> Finding:
+        finding = _finding(key, value, problem)
+        if key[:1] != _STATE:
+            return finding
+        height = written.get(key[1:])
+        written_at = tolerance.start if height is None else int.from_bytes(height, "big")
+        return replace(finding, height=written_at)
+
     for key, value in expected.scan(b"", _BEYOND_EVERY_KEY):
         yield from stored.unreadable()
         yield from _surplus(stored.below(key), tolerance)
@@ -49,7 +58,7 @@ def differences(
             yield named(key, value, _MISSING)
         else:
             first, end = _range(value, record)
-            yield named(key, value, _DIFFERS, first, end)
+            yield replace(named(key, value, _DIFFERS), first=first, end=end)
     yield from _surplus(stored.below(_BEYOND_EVERY_KEY), tolerance)
     yield from stored.unreadable()
 
@@ -144,27 +153,9 @@ def _unreadable_after(key: bytes, error: LedgerError) -> Finding:
     return Finding(None, "chain", "what follows", f"cannot be read: {error.detail}", key)
 
 
-def _named(
-    written: View,
-    start: int,
-    key: bytes,
-    value: bytes,
-    problem: str,
-    first: int | None = None,
-    end: int | None = None,
-) -> Finding:
-    if key[:1] != _STATE:
-        return _finding(key, value, problem, first, end)
-    height = written.get(key[1:])
-    written_at = start if height is None else int.from_bytes(height, "big")
-    return Finding(written_at, "chain", name_record(key, value).words, problem, key, first, end)
-
-
-def _finding(
-    key: bytes, value: bytes, problem: str, first: int | None = None, end: int | None = None
-) -> Finding:
+def _finding(key: bytes, value: bytes, problem: str) -> Finding:
     named = name_record(key, value)
-    return Finding(named.height, "chain", named.words, problem, key, first, end)
+    return Finding(named.height, "chain", named.words, problem, key)
 
 
 def _range(expected: bytes, actual: bytes) -> tuple[int, int]:
