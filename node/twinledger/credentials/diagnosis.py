@@ -72,7 +72,8 @@ def explain(
     if not handshake.answered:
         return None
     if expected is None:
-        return None if handshake.certificate is None else _tls_required(address)
+        detail = f"{address} speaks TLS, and this side plaintext"
+        return None if handshake.certificate is None else LedgerError(Code.TLS_REQUIRED, detail)
     if handshake.certificate is None:
         detail = f"{address} speaks plaintext, and this side TLS"
         return LedgerError(Code.TLS_MISSING, detail)
@@ -92,10 +93,6 @@ async def diagnose(
     """Tries a handshake and returns the TLS error that it reveals, or None if TLS is fine."""
     handshake = await asyncio.to_thread(probe, address, expected, own)
     return explain(address, expected, handshake, describe, own)
-
-
-def _tls_required(address: str) -> LedgerError:
-    return LedgerError(Code.TLS_REQUIRED, f"{address} speaks TLS, and this side plaintext")
 
 
 def _context(own: Credential | None) -> ssl.SSLContext:

@@ -8,6 +8,7 @@ folder starts with an empty log and catches up from its peers.
 A backup can stand for a survivor's folder: its working copy is restored from it and executed.
 """
 
+import itertools
 import json
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, nullcontext
@@ -373,21 +374,15 @@ def _inherited_entries(old: Survivor, recovery: RecoveryFile) -> Iterator[Entry]
         # Its last blocks may be ones that the earlier recovery cut off, and nothing here can tell.
         detail = f"the folder is from before the recovery into epoch {recovery.epoch - 1}"
         raise LedgerError(Code.RECOVERY_OTHER_HISTORY, detail)
-    opening = None
+    opening = []
     if applied >= fork:
         if header_hash(old.stores.chain.header_bytes(fork)) != recovery.fork.header_hash:
             raise LedgerError(Code.RECOVERY_OTHER_HISTORY, f"its block at height {fork} differs")
         judge(recovery, old.consortium_at(fork), recovery.chain_id)
         old.check_unused(recovery.members)
         configuration = configuration_of(old.configuration_at(fork), recovery)
-        opening = _opening(old, fork, configuration)
-    return _chained(old, min(fork, applied), opening)
-
-
-def _chained(old: Survivor, last: int, opening: Entry | None) -> Iterator[Entry]:
-    yield from log_entries(old.stores, old.stores.log.oldest - 1, last)
-    if opening is not None:
-        yield opening
+        opening = [_opening(old, fork, configuration)]
+    return itertools.chain(log_entries(old.stores, log.oldest - 1, min(fork, applied)), opening)
 
 
 def _opening(old: Survivor, fork: int, configuration: Configuration) -> Entry:

@@ -99,7 +99,8 @@ def damages(folder: Path, opened: Path) -> Iterator[Damage]:
     yield from _of_a_snapshot(folder)
     for path in sorted(opened.iterdir()):
         if paths.is_file(path) and path.stat().st_size and path.name not in _NO_DATA:
-            yield _file_damage(path.name)
+            flip = _flip_file(".", path.name)
+            yield Damage(path.name, "a byte flipped", flip, ADVICE.get(path.name, ""))
 
 
 def _of_a_snapshot(folder: Path) -> Iterator[Damage]:
@@ -110,10 +111,6 @@ def _of_a_snapshot(folder: Path) -> Iterator[Damage]:
             if any(_filled(folder / snapshot, name)):
                 flip = _flip_file(str(snapshot), name)
                 yield Damage(f"{target} of a snapshot", "a byte flipped", flip)
-
-
-def _file_damage(name: str) -> Damage:
-    return Damage(name, "a byte flipped", _flip_file(".", name), ADVICE.get(name, ""))
 
 
 def _record(store: str, kind: bytes, key: bytes) -> str:

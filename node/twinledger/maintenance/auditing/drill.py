@@ -50,17 +50,13 @@ def drill_folder(folder: Path, *, scratch: Path | None = None) -> Iterator[Exerc
     """
     folder = folder.resolve()
     with held(folder), work_folder(folder, scratch) as work:
-        yield from _drill(folder, work)
-
-
-def _drill(folder: Path, work: Path) -> Iterator[Exercise]:
-    opened, damaged = work / "opened", work / "damaged"
-    copy_folder(folder, opened)
-    for damage in damages(folder, opened):
-        copy_folder(folder, damaged)
-        damage.do(damaged)
-        yield exercise(damage, damaged, work / "started")
-        shutil.rmtree(damaged)
+        opened, damaged = work / "opened", work / "damaged"
+        copy_folder(folder, opened)
+        for damage in damages(folder, opened):
+            copy_folder(folder, damaged)
+            damage.do(damaged)
+            yield exercise(damage, damaged, work / "started")
+            shutil.rmtree(damaged)
 
 
 def exercise(damage: Damage, damaged: Path, started: Path) -> Exercise:

@@ -53,8 +53,8 @@ class Replay:
         Raises:
             StorageFailure: the disk refused.
         """
-        database = _new_database(folder / "expected")
-        written = _new_database(folder / "written")
+        database = open_database(folder / "expected", create=True)
+        written = open_database(folder / "written", create=True)
         chain = ChainStore(database, NoBodies(), kept_heights, 0)
         replay = cls(genesis, chain, database, written, checks)
         replay._apply(genesis_block(genesis))
@@ -80,7 +80,7 @@ class Replay:
         database = open_database(folder / "expected")
         chain = ChainStore(database, NoBodies(), kept_heights, 0)
         chain.resume()
-        written = _new_database(folder / "written")
+        written = open_database(folder / "written", create=True)
         return cls(genesis, chain, database, written, checks, files.manifest.height)
 
     @property
@@ -133,7 +133,3 @@ class Replay:
         self.latest_expiry_us = max([self.latest_expiry_us, *execution.expiries])
         if self.applied is not None:
             self.applied(execution)
-
-
-def _new_database(path: Path) -> Database:
-    return open_database(path, create=True)

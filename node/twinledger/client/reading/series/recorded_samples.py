@@ -39,9 +39,6 @@ from twinledger.v1 import twin_service_pb2 as pb
 class _MismatchError(LedgerError):
     """The pages of a history do not add up to the totals."""
 
-    def __init__(self, detail: str) -> None:
-        super().__init__(Code.ANSWER_UNPROVEN, detail)
-
 
 async def read_samples(
     session: Session,
@@ -273,7 +270,8 @@ class _Reading:
         series, hour_us = hour
         nodes = ", ".join(sorted(node.address for node in self.sources))
         samples = f"the samples of {series} in the hour {hour_text(hour_us)}"
-        return _MismatchError(f"{samples}, from {nodes}, are not those that were recorded")
+        detail = f"{samples}, from {nodes}, are not those that were recorded"
+        return _MismatchError(Code.ANSWER_UNPROVEN, detail)
 
     def _pruned(self, error: LedgerError, version: int) -> LedgerError:
         series, hour_us = min(key for key, it in self._hours.items() if it.last_version >= version)
