@@ -9,7 +9,7 @@ from twinledger.client import operations
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.models import Models
-from twinledger.client.plans.consequences.rule_rights import lineage
+from twinledger.client.plans.consequences.rulebook import Rulebook
 from twinledger.client.plans.consequences.terms import sale_warning
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.twin_rules import following
@@ -178,7 +178,7 @@ class AccessControl:
         if model != fleet_name(model):
             models = Models(self._writer, self._reads)
             records = await models.resolve(model, timeout_seconds=timeout_seconds)
-            wanted = lineage(model, {key: each.model.extends for key, each in records.items()})
+            wanted = Rulebook({}, {key: it.model for key, it in records.items()}).fleet_names(model)
         return tuple(each for each in rules if not model or each.model in wanted)
 
     async def sign_off(

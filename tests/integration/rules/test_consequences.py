@@ -1,13 +1,16 @@
 """Steps that break something together are warned of at the last one, whatever their order."""
 
 from collections.abc import Callable, Iterator
+from functools import partial
 from itertools import count, permutations
+from unittest.mock import Mock
 
 import pytest
 
 from tests.support.execution.ruling import adopted, definition
 from twinledger.client import Effect, Permission, Rejected, Role, SyncLedger
 from twinledger.client import operations as ops
+from twinledger.client.plans.consequences import survey
 from twinledger.client.plans.consequences.lookout import Lookout
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.canonical import Timestamp
@@ -20,6 +23,7 @@ STAFF, MAKER = "member:utility:operator", "member:maker:operator"
 WITHIN = "require reported.pressure <= related(feeds).reported.limit"
 CLOSE = "when reported.pressure > 9 then set reported.limit = 0"
 NUMBERS = count()
+LOOKOUT = "twinledger.client.plans.consequences.lookout"
 
 
 @pytest.fixture(scope="module")
@@ -65,6 +69,18 @@ class Plant:
 
     def accept(self):
         self.ledger.submit(*adopted(definition(self.rule, self.pump, self.scope)))
+
+    def offer(self):
+        """Adds the rule as another member's, and returns the operation that accepts it."""
+        self.cluster.client("maker/admin").rules.add(
+            f"rule {self.pump} for {self.scope} {self.rule}"
+        )
+        self.ledger.catch_up()
+        return ops.accept_rule(f"maker/{self.pump}", 1)
+
+    def newcomer(self, role=Role.OPERATOR):
+        """Returns a client that has written nothing yet."""
+        return self.cluster.client(self.cluster.admit(f"utility/n{next(NUMBERS)}", role).name)
 
     def relate(self):
         self.ledger.twins.relate(self.pump, "feeds", self.pipe)
@@ -113,9 +129,9 @@ class Plant:
     def dismiss(self):
         self.ledger.submit(ops.revoke_identity(self.device))
 
-    def register(self, version, unit):
+    def register(self, version, unit, kind="Property"):
         name = f"dtmi:utility:{self.pump};{version}"
-        part = {"@type": ["Property", "Pressure"], "name": "pressure", "schema": "double"}
+        part = {"@type": [kind, "Pressure"], "name": "pressure", "schema": "double"}
         head = {"@context": "dtmi:dtdl:context;2", "@id": name, "@type": "Interface"}
         self.ledger.models.add({**head, "contents": [{**part, "unit": unit}]})
         return name
@@ -204,8 +220,115 @@ def test_a_rule_that_has_its_grant_is_not_said_to_fail(cluster, ledger):
 def test_a_stream_that_concerns_no_rule_reads_nothing(cluster, ledger, monkeypatch):
     plant = Plant(cluster, ledger, WITHIN)
     plant.accept()
+    monkeypatch.setattr(f"{LOOKOUT}._SLOW_SECONDS", 10**6)
+    ledger.submit(*(ops.create_twin(f"{plant.pump}-{each}") for each in range(16)))
     plant.ease()  # learns that nothing is related to the pipe
-    monkeypatch.setattr("twinledger.client.plans.consequences.lookout.STREAM_AGE_SECONDS", 10**6)
+    monkeypatch.setattr(f"{LOOKOUT}.STREAM_AGE_SECONDS", 10**6)
     monkeypatch.setattr(Lookout, "_compare", None)
     plant.lower()
     ledger.twins.update(plant.pipe, set={"colour": "red"})
+
+
+def codes(findings):
+    return [each.code for each in findings if each.weight is Weight.WARN]
+
+
+def test_a_slow_writer_is_told_of_what_others_have_just_added(cluster, ledger, findings_of):
+    for first, last in permutations([Plant.accept, Plant.relate]):
+        first(plant := Plant(cluster, ledger, WITHIN))
+        person = plant.newcomer()
+        assert not findings_of(person.twins.update, plant.pipe, set={"limit": 9})
+        last(plant)
+        person.catch_up()
+        findings = findings_of(person.twins.update, plant.pipe, set={"limit": 5})
+        assert codes(findings) == ["RULE_BLOCKS_TWIN"]
+
+
+def test_a_slow_writer_is_told_when_not_all_was_examined(cluster, ledger, findings_of, monkeypatch):
+    plant = Plant(cluster, ledger, WITHIN)
+    plant.relate()
+    plant.accept()
+    update = partial(plant.newcomer().twins.update, plant.pipe, set={"limit": 9})
+    for name, value in (("_READERS_MAX", 0), ("compare", Mock(side_effect=TimeoutError))):
+        with monkeypatch.context() as patch:
+            patch.setattr(survey, name, value)
+            assert [each.code for each in findings_of(update)] == ["NOT_CHECKED"]
+
+
+def test_a_fleet_grant_counts_in_its_own_transaction(cluster, ledger, findings_of):
+    plant = Plant(cluster, ledger, CLOSE)
+    acceptance, rule = plant.offer(), ops.rule(MAKER, [WRITE])
+    assert codes(findings_of(ledger.plan, acceptance)) == ["RULE_NEEDS_GRANTS"]
+    for order in permutations([acceptance, ops.put_fleet_rule(plant.pump, rule)]):
+        assert not findings_of(ledger.plan, *order)
+    grant = ops.put_fleet_rule("Novel", rule)
+    assert codes(findings_of(ledger.plan, grant)) == ["FLEET_IS_EMPTY"]
+    assert not findings_of(ledger.plan, grant, ops.create_twin("novel", model="Novel"))
+
+
+def test_a_grant_on_one_relationship_serves_only_its_target(cluster, ledger, findings_of):
+    plant = Plant(cluster, ledger, f"edition 1 {ON_PIPE}")  # the second needs no grant to read
+    pump, spare = plant.pump, f"{plant.pipe}-b"
+    ledger.submit(
+        ops.create_twin(spare),
+        ops.relate(pump, "feeds", plant.pipe),
+        ops.put_rule(pump, ops.rule(MAKER, [READ], path=f"relationship/feeds/{plant.pipe}")),
+        ops.put_rule(pump, ops.rule(MAKER, [READ], path="reported")),
+        *(ops.put_rule(each, ops.rule(MAKER, [WRITE])) for each in (plant.pipe, spare)),
+    )
+    assert not codes(findings_of(ledger.submit, plant.offer()))
+    firing = ops.update_twin(pump, set={"pressure": 10})
+    assert [each.failed for each in ledger.simulate(firing).receipt.firings] == [False]
+    swap = ops.unrelate(pump, "feeds", plant.pipe), ops.relate(pump, "feeds", spare)
+    assert codes(findings_of(ledger.submit, *swap)) == ["RULE_LACKS_RIGHT"]
+    assert [each.failed for each in ledger.simulate(firing).receipt.firings] == [True]
+
+
+def test_sound_everyday_writes_under_anothers_rule_have_no_finding(cluster, ledger, findings_of):
+    plant = Plant(cluster, ledger, f"{ON_PIPE} set reported.shut = true")
+    grants = (ops.put_rule(it, ops.rule(MAKER, [READ, WRITE])) for it in (plant.pump, plant.pipe))
+    ledger.submit(plant.offer(), *grants)
+    operator = plant.newcomer()  # who may not see those grants
+    assert not findings_of(operator.twins.relate, plant.pump, "feeds", plant.pipe)
+    assert not findings_of(operator.twins.create, "granted-next", model=plant.pump)
+
+
+def test_only_a_grant_that_would_help_is_advised(cluster, ledger, findings_of):
+    plant = Plant(cluster, ledger, ON_PIPE.replace("> 9", "> related(feeds).reported.limit"))
+    plant.relate()
+    plant.accept()
+    whole, exact = (
+        findings_of(ledger.plan, ops.put_rule(plant.pipe, rule))[0]
+        for path in ("", "reported/limit")
+        for rule in [ops.rule(STAFF, [WRITE], path=path, effect=Effect.REVOKE)]
+    )
+    assert "read write" in whole  # since it replaces any earlier grant
+    assert "No grant helps" in exact
+
+
+def test_a_change_of_access_names_the_device_that_it_stops_unasked(findings_of):
+    with TestLedger(["utility", "maker"]) as cluster:  # which has no rules
+        ledger, devices = cluster.client(), "member:maker:device"
+        model = Plant(cluster, ledger).register(1, "bar", "Telemetry")
+        ledger.submit(
+            ops.create_twin("own"),
+            ops.create_twin("of-fleet", model=model),
+            ops.put_rule("own", ops.rule(devices, [WRITE])),
+            ops.put_fleet_rule(model, ops.rule(devices, [WRITE])),
+        )
+        sample = {"pressure": [(Timestamp(10**15), 1.0)]}
+        device = cluster.client(cluster.admit("maker/probe", Role.DEVICE).name)
+        device.submit(ops.record("own", sample), ops.record("of-fleet", sample))
+        ledger.catch_up()
+        revocation = partial(ops.rule, permissions=[WRITE], effect=Effect.REVOKE)
+        for change, stopped in (
+            (ops.put_rule("own", ops.rule(devices, [READ])), ["own"]),
+            (ops.delete_rule("own", devices), ["own"]),
+            (ops.put_rule("own", revocation("member:maker")), ["own"]),
+            (ops.delete_fleet_rule(model, devices), ["of-fleet"]),
+            (ops.put_fleet_rule(model, revocation("everyone")), ["of-fleet"]),
+            (ops.put_rule("own", revocation("identity:maker/probe")), []),
+            (ops.put_rule("own", revocation(MAKER)), []),
+        ):
+            findings = [(it.code, it.fields["twin"]) for it in findings_of(ledger.plan, change)]
+            assert findings == [("WRITER_LOCKED_OUT", each) for each in stopped], change

@@ -26,14 +26,13 @@ if TYPE_CHECKING:
     from twinledger.client.plans.consequences import rulebook
     from twinledger.client.reading import model_records, twin_rules
     from twinledger.client.records import rules as rule_records
-    from twinledger.twins.rules import definitions as definitions_module
     from twinledger.twins.rules import expressions, well_formed
+    from twinledger.twins.rules.definitions import Definition
 else:
     rulebook = deferred("twinledger.client.plans.consequences.rulebook")
     model_records = deferred("twinledger.client.reading.model_records")
     twin_rules = deferred("twinledger.client.reading.twin_rules")
     rule_records = deferred("twinledger.client.records.rules")
-    definitions_module = deferred("twinledger.twins.rules.definitions")
     expressions = deferred("twinledger.twins.rules.expressions")
     well_formed = deferred("twinledger.twins.rules.well_formed")
 
@@ -260,23 +259,13 @@ async def all_rules(reads: Reads, timeout_seconds: float | None) -> "list[rule_r
             return rules
 
 
-def read_along(definition: "definitions_module.Definition") -> set[str]:
+def read_along(definition: "Definition") -> set[str]:
     """Returns the relationships whose only target a rule reads."""
     return {
         expressions.related_path(each)[0]
         for each in definition.paths
         if each.startswith(expressions.RELATED)
     }
-
-
-def acting_along(definition: "definitions_module.Definition") -> set[str]:
-    """Returns the relationships on whose only target a rule acts."""
-    actions = (
-        it
-        for it in definition.actions
-        if it.kind is not definitions_module.ActionKind.CREATE and not it.each
-    )
-    return {each.relationship for each in actions} - {""}
 
 
 def harmless(name: str) -> str:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from twinledger.client.operations import Operation
-from twinledger.client.plans.consequences.rule_rights import Links, lineage
+from twinledger.client.plans.consequences.rule_rights import Links
 from twinledger.client.plans.consequences.rulebook import Rulebook, Standing
 from twinledger.client.wire import batch_values, from_message
 from twinledger.consortium.identities import IdentityRecord
@@ -49,6 +49,7 @@ class TwinState:
     writers: Mapping[str, str] = field(default_factory=dict)
     links: Links = field(default_factory=dict)
     contents: Sequence[Content] = ()
+    is_new: bool = False
     is_retired: bool = False
     hides_parts: bool = False
     hides_policy: bool = False
@@ -81,7 +82,7 @@ class Excerpt:
 
     def access(self, twin: Standing) -> Access:
         """Returns what decides on access to a twin."""
-        names = lineage(twin.model, self.book.ancestry(twin.model))
+        names = self.book.fleet_names(twin.model)
         fleet = {name: it for name, it in self.fleets.get(twin.owner, {}).items() if name in names}
         policy = self.twins[twin.id].policy if twin.id else NO_POLICY
         return Access(MemberName(twin.owner), policy.with_fleet(fleet, self.now_us), self.now_us)
@@ -110,7 +111,7 @@ def _apply(excerpt: Excerpt, kind: str, body: Any, member: str) -> None:
     elif kind == "create_twin":
         excerpt.expected.add(Standing("", member, body.model))
         standing = Standing(body.twin_id, member, body.model)
-        excerpt.twins[body.twin_id] = TwinState(standing, body.model)
+        excerpt.twins[body.twin_id] = TwinState(standing, body.model, is_new=True)
     elif kind in ("put_fleet_rule", "delete_fleet_rule") and member in excerpt.fleets:
         fleet, name = excerpt.fleets[member], fleet_name(body.model)
         excerpt.fleets[member] = {**fleet, name: _policy(fleet.get(name, NO_POLICY), kind, body)}

@@ -5,26 +5,28 @@ out. A fault has the same sentence in every state, so that two states can be com
 """
 
 from collections.abc import Callable, Collection, Iterator
-from functools import cache, partial
+from functools import cache, partial, reduce
+from operator import or_
 from typing import Final
 
 from twinledger import rule_text
-from twinledger.client.plans.consequences.cache import acting_along, harmless, read_along
+from twinledger.client.plans.consequences import rule_rights
+from twinledger.client.plans.consequences.cache import harmless, read_along
 from twinledger.client.plans.consequences.excerpt import Excerpt, TwinState
-from twinledger.client.plans.consequences.needed_parties import can_sign
-from twinledger.client.plans.consequences.rule_rights import MissingRight, lacking, uses_of
+from twinledger.client.plans.consequences.needed_parties import ended, missing_parties
 from twinledger.client.reading.best_effort import some
 from twinledger.client.records.rules import RuleVersion
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.json_form import to_json
 from twinledger.ledger.roles import Role
 from twinledger.rule_text.coverage import left_out, omission
 from twinledger.rule_text.model_types import TwinModel
 from twinledger.twins.access import Access, signed_enough
 from twinledger.twins.access_rules import Permission, in_force
 from twinledger.twins.rules.deciding import Budget, acting_identity, entry_at, leaf_keys
-from twinledger.twins.rules.definitions import overlap
+from twinledger.twins.rules.definitions import ActionKind, overlap
 from twinledger.twins.rules.evaluating import MAX_STEPS, MISSING, EvaluationError
 from twinledger.twins.rules.expressions import RELATED, related_path
 from twinledger.twins.rules.moments import at_rest
@@ -33,6 +35,7 @@ from twinledger.twins.rules.well_formed import read_definition
 
 LACKS_RIGHT: Final = "RULE_LACKS_RIGHT"
 _NO_TARGET: Final = "RULE_LACKS_TARGET"
+_ASK_AN_ADMIN: Final = "You may not see all of that twin's policy, so have an admin check that"
 _MISFIT: Final = "RULE_MISFITS_MODEL"
 
 
@@ -42,7 +45,7 @@ def faults(excerpt: Excerpt, running: Collection[tuple[str, str]]) -> Iterator[F
     A target or a related value that is merely absent counts only for the `running` pairs of a rule
     and a twin. The others are still being set up.
     """
-    book = excerpt.book
+    book, gone = excerpt.book, ended(excerpt.identities.values(), excerpt.now_us)
     model_of = cache(lambda it: TwinModel(it, book.models) if it in book.models else None)
     yield from _omissions(excerpt)
     for future in sorted(excerpt.expected):
@@ -55,8 +58,8 @@ def faults(excerpt: Excerpt, running: Collection[tuple[str, str]]) -> Iterator[F
             bound = _Bound(excerpt, rule, twin)
             yield from bound.misfits(model_of)
             yield from bound.obstacles(is_running=(rule.id, twin_id) in running)
-        yield from _of_sign_offs(excerpt, twin)
-        yield from _of_writers(excerpt, twin)
+        yield from _of_sign_offs(excerpt, twin, gone)
+        yield from _of_writers(excerpt, twin, gone)
 
 
 def effect_of_lack(rule: RuleVersion, permissions: Permission) -> str:
@@ -94,7 +97,9 @@ class _Bound:
         is_tested = twin.is_written or not twin.relinked.isdisjoint(self._condition_reads)
         if rule.kind == "require" and is_tested:
             return  # the ledger rejects this very transaction, and says why
-        rights = lacking(rule.id, rule.definition, twin.standing.id, twin.links, self._access)
+        rights = rule_rights.lacking(
+            rule.id, rule.definition, twin.standing.id, twin.links, self._access
+        )
         yield from map(self._of_right, rights)
         if rule.kind == "require" and self._condition_reads and self._is_false(is_running):
             yield self._finding(
@@ -106,7 +111,9 @@ class _Bound:
 
     def _of_relationship(self, name: str, *, is_running: bool) -> Iterator[str]:
         rule, twin, fan_out = self._rule, self._twin, self._definition.fan_out
-        acts, reads = name in acting_along(self._definition), name in read_along(self._definition)
+        actions = (it for it in self._definition.actions if it.kind is not ActionKind.CREATE)
+        acts = any(it.relationship == name and not it.each for it in actions)
+        reads = name in read_along(self._definition)
         ids, fails = twin.targets(name), f"will fail whenever it fires on {self._id}"
         if len(ids) > 1 and (acts or reads):
             if name in self._condition_reads:
@@ -134,7 +141,7 @@ class _Bound:
             elif (maker := self._twin.links[name, target.standing.id]) not in (owner, member):
                 yield f"{fails} {its} was related by {harmless(maker)}. Relate it anew as the owner"
 
-    def _of_right(self, right: MissingRight) -> Finding:
+    def _of_right(self, right: rule_rights.MissingRight) -> Finding:
         rule, permission = self._rule, str(right.permission.name).lower()
         finding = partial(self._finding, twin=right.twin_id, path=right.path, permission=permission)
         twin_id, member = harmless(right.twin_id), harmless(right.relater or rule.member)
@@ -145,20 +152,23 @@ class _Bound:
             return finding(LACKS_RIGHT, text)
         access, caller = self._excerpt.access(twin.standing), acting_identity(f"{member}/@")
         revocation = access.decide(caller, right.permission, right.path).rule
-        # A hidden grant may decide, except against a revocation of this very path.
-        if twin.hides_policy and not (revocation and revocation.path == right.path):
-            text = f"{rule.id} needs {need}. You may not see all of that twin's policy, so have"
-            return finding(LACKS_RIGHT, f"{text} an admin check that it has it.", Weight.NOTE)
+        is_revoked = revocation and revocation.path == right.path  # which beats every grant
+        if (twin.is_new or twin.hides_policy) and not is_revoked:
+            advice = "The new twin does not grant it yet" if twin.is_new else _ASK_AN_ADMIN
+            return finding(LACKS_RIGHT, f"{rule.id} needs {need}. {advice}.", Weight.NOTE)
         if right.relater:
             text += f", since {member} made the relationship and may not read that"
-        grant = Step.GRANT_ACCESS.inline(
-            twin=twin_id,
-            subject=f"member:{member}:operator",
-            permission=permission,
-            path=right.path,
-        )
-        text += f". It will {effect_of_lack(rule, right.permission)}. To grant it to that member's"
-        return finding(LACKS_RIGHT, f"{text} operators and rules: {grant}")
+        text += f". It will {effect_of_lack(rule, right.permission)}."
+        if is_revoked:
+            return finding(LACKS_RIGHT, f"{text} No grant helps while that path is revoked.")
+        # A grant replaces the earlier one, so it must have all that the rule needs there.
+        needs = rule_rights.needs_of(rule.definition) if not right.relater else ()
+        part = right.path, twin is not self._twin
+        alike = (it.permission for it in needs if (it.path, bool(it.relationship)) == part)
+        words, to = to_json(reduce(or_, alike, right.permission)), f"member:{member}:operator"
+        step = Step.GRANT_ACCESS.inline(twin=twin_id, subject=to, permission=words, path=right.path)
+        text += f" To grant it to that member's operators and rules: {step}"
+        return finding(LACKS_RIGHT, text)
 
     def _is_false(self, is_running: bool) -> bool:
         budget, now_us = Budget(MAX_STEPS), self._excerpt.now_us
@@ -192,7 +202,7 @@ class _Bound:
             yield self._finding(_MISFIT, f"{text}: {problem}", model=model)
             return
         own = rule.definition.model or twin.stored_model
-        for name, _, path in uses_of(rule.definition):
+        for name, _, path in rule_rights.uses_of(rule.definition):
             for each in self._targets(name) if name else [twin]:
                 declared = source.target_id(name) if name and (source := model_of(own)) else ""
                 meant, actual = declared or each.stored_model if name else own, each.standing.model
@@ -234,27 +244,27 @@ def _omissions(excerpt: Excerpt) -> Iterator[Finding]:
                 yield Finding("RULE_OMITS_MODEL", text, rule=rule.id, model=" ".join(omitted))
 
 
-def _of_sign_offs(excerpt: Excerpt, twin: TwinState) -> Iterator[Finding]:
-    is_able = partial(can_sign, excerpt.members, excerpt.identities, excerpt.now_us)
+def _of_sign_offs(excerpt: Excerpt, twin: TwinState, gone: set[str]) -> Iterator[Finding]:
     for each in twin.policy.sign_offs if excerpt.members else ():
-        gone = [party.text for party in each.parties if not is_able(party)]
-        if in_force(each, excerpt.now_us) and len(each.parties) - len(gone) < each.required:
+        lost = missing_parties(each.parties, each.required, excerpt.members, gone)
+        if lost and in_force(each, excerpt.now_us):
             where = harmless(twin.standing.id) + f" at {each.path}" * bool(each.path)
-            text = f"The sign-off of {where} cannot be met, nor lifted: {some(gone)} cannot sign."
+            text = f"The sign-off of {where} cannot be met, nor lifted: {some(lost)} cannot sign."
             yield Finding("SIGN_OFF_UNMEETABLE", text, twin=twin.standing.id, path=each.path)
 
 
-def _of_writers(excerpt: Excerpt, twin: TwinState) -> Iterator[Finding]:
+def _of_writers(excerpt: Excerpt, twin: TwinState, gone: set[str]) -> Iterator[Finding]:
     """Yields the devices that may not go on recording. A person would see the refusal."""
     access, twin_id = excerpt.access(twin.standing), twin.standing.id
     for path, name in () if twin.hides_policy else twin.writers.items():
         device = excerpt.identities.get(name)
-        if device is None or device.revoked or device.role is not Role.DEVICE:
+        if device is None or name in gone or device.role is not Role.DEVICE:
             continue
         is_enough = all(
             signed_enough(it, [device]) for it in access.sign_offs(Permission.WRITE, path)
         )
         if not (is_enough and access.decide(device, Permission.WRITE, path).allowed):
             text = harmless(f"The device {name} records {path} of {twin_id}")
-            text += f", and will be refused: it needs {'a grant' if is_enough else 'a sign-off'}."
+            reason = "may not write there" if is_enough else "needs a sign-off"
+            text += f", and will be refused: it {reason}."
             yield Finding("WRITER_LOCKED_OUT", text, twin=twin_id, path=path, identity=name)

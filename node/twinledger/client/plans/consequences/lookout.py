@@ -1,6 +1,13 @@
-"""Decides which transactions are examined for warnings, and bounds what that costs."""
+"""Decides which transactions are examined for warnings, and bounds what that costs.
+
+Everyday writes are a *stream* if they come fast or are samples. A stream trusts what was read in
+the last minute, and has a budget of reads. Everything else is compared with the present state.
+"""
 
 import asyncio
+import math
+import time
+from collections import deque
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
@@ -18,7 +25,7 @@ from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.receipt import EventKind
 from twinledger.twins.models.records import CHECKED_PREFIX
-from twinledger.v1.access_pb2 import EFFECT_REVOKE
+from twinledger.v1.access_pb2 import EFFECT_REVOKE, PERMISSION_WRITE
 from twinledger.v1.rule_pb2 import AcceptRule
 
 if TYPE_CHECKING:
@@ -34,8 +41,11 @@ _PIPELINE_AGE_SECONDS: Final = 1.0
 """How old the rules may be for a change in `submit_many`. A single call reads them anew."""
 _STREAM_SECONDS_MAX: Final = 2.0
 _CHANGE_SECONDS_MAX: Final = 20.0
+_SLOW_OPERATIONS: Final = 16
+_SLOW_SECONDS: Final = 8.0
+"""A writer is slow while it has sent at most that many operations in this time."""
 
-_IN_STREAMS: Final = frozenset(
+_EVERYDAY: Final = frozenset(
     {"create_twin", "update_twin", "record", "put_content", "relate", "unrelate", "retire_twin"}
 )
 _ENDING_RULES: Final = frozenset({"migrate_twin", "transfer_twin", "accept_rule"})
@@ -43,10 +53,9 @@ _WITHOUT_RULES: Final = _ENDING_RULES.union(
     {"add_rule", "put_sign_off", "delete_sign_off", "put_fleet_rule"}
 )
 """The changes that have consequences also on a ledger without rules."""
-_CHANGES: Final = (
-    _WITHOUT_RULES
-    | {"disable_rule", "end_rule", "register_model", "delete_access_rule", "delete_fleet_rule"}
-    | {"revoke_access", "remove_member"}
+_RESTRICTING: Final = frozenset({"revoke_access", "delete_access_rule", "delete_fleet_rule"})
+_CHANGES: Final = _WITHOUT_RULES.union(
+    _RESTRICTING, {"disable_rule", "end_rule", "register_model", "remove_member"}
 )
 _RULE_EVENTS: Final = (EventKind.RULE_ACCEPTED, EventKind.RULE_DISABLED)
 _TWIN_EVENTS: Final = (
@@ -62,14 +71,9 @@ class Lookout:
     """Warns about the transactions of one client."""
 
     def __init__(self, session: Session) -> None:
-        reads = PlainReads(session)
         self._session = session
-        self._cache = RuleCache(session, reads)
-
-    @property
-    def cache(self) -> RuleCache:
-        """The rules that it has read. It outdates them when this client changes one."""
-        return self._cache
+        self.cache: RuleCache = RuleCache(session, PlainReads(session))
+        self._sent_at = deque([-math.inf], _SLOW_OPERATIONS + 1)
 
     async def before(
         self,
@@ -79,44 +83,59 @@ class Lookout:
         *,
         pipelined: bool = False,
         refuses: bool = True,
+        dry_run: bool = False,
     ) -> list[Finding]:
         """Returns the findings about a member's transaction. A read that fails stops nothing.
 
         Raises:
             LedgerError: if it `refuses`, as `governance.examine` does.
         """
-        if self._is_idle(operations):
+        is_thorough = dry_run or (not pipelined and self._is_slow(operations))
+        if not is_thorough and self._is_idle(operations):
             return []
-        cache, kinds = self._cache, {*map(_kind_of, operations)}
+        cache, kinds = self.cache, {*map(_kind_of, operations)}
         findings: list[Finding] = []
         if not kinds.isdisjoint(GOVERNING) or "remove_member" in kinds:
             findings = await examine(self._session, operations, timeout_seconds, refuses=refuses)
-        age, seconds = _PIPELINE_AGE_SECONDS if pipelined else 0.0, _CHANGE_SECONDS_MAX
-        if in_stream := kinds.isdisjoint(_CHANGES):
-            age, seconds = STREAM_AGE_SECONDS, _STREAM_SECONDS_MAX
-            if kinds.isdisjoint(_IN_STREAMS) and "put_access_rule" not in kinds:
-                return findings
+        is_change = not kinds.isdisjoint(_CHANGES)
+        if not (is_change or kinds & _EVERYDAY or "put_access_rule" in kinds):
+            return findings
+        in_stream, is_patient = not (is_change or is_thorough), is_change or dry_run
+        age = STREAM_AGE_SECONDS if in_stream else _PIPELINE_AGE_SECONDS * pipelined
+        may_lock_out = not (in_stream or pipelined) and any(map(_may_lock_out, operations))
+        notes_failure = bool(kinds & _ENDING_RULES) or (dry_run and cache.has_rules)
+        seconds = min(_CHANGE_SECONDS_MAX, self._session.seconds(timeout_seconds))
+        brief = min(seconds, _STREAM_SECONDS_MAX)
         try:
-            async with asyncio.timeout(min(seconds, self._session.seconds(timeout_seconds))):
+            async with asyncio.timeout(brief if in_stream else seconds):
                 if not (in_stream and cache.is_fresh(age)):
-                    await cache.refresh(age)
-                if cache.has_rules or kinds & _WITHOUT_RULES:
+                    async with asyncio.timeout(None if is_patient else brief):
+                        await cache.refresh(age)
+                notes_failure = not in_stream
+                if cache.has_rules or kinds & _WITHOUT_RULES or may_lock_out:
                     findings += await self._compare(operations, member, in_stream=in_stream)
                 if kinds & cache.unseen_kinds:
                     findings += await new_data.unseen(cache, operations, self._session.time.now_us)
         except (LedgerError, TimeoutError) as error:
             # Any other error is about the transaction or its sender, and the ledger will report it.
-            is_unanswered = not isinstance(error, LedgerError) or error.code in RETRYABLE
-            if is_unanswered and kinds & _ENDING_RULES:
+            if notes_failure and (not isinstance(error, LedgerError) or error.code in RETRYABLE):
                 findings.append(Finding(UNCHECKED, _NO_ANSWER, Weight.NOTE))
             cache.give_up()
+        if not is_patient:  # or each write of an operator, who sees few grants, would get a note
+            findings = [it for it in findings if it.weight is Weight.WARN or it.code == UNCHECKED]
         return [*dict.fromkeys(findings)]
+
+    def _is_slow(self, operations: Sequence[Operation]) -> bool:
+        """Counts a write, and returns whether it belongs to no stream."""
+        now = time.monotonic()
+        self._sent_at += (counted := [now for it in operations if not it.HasField("record")])
+        return bool(counted) and self._sent_at[0] < now - _SLOW_SECONDS
 
     def _is_idle(self, operations: Sequence[Operation]) -> bool:
         """Returns whether a write of a stream concerns no rule. Each of them pays for this."""
-        cache = self._cache
+        cache = self.cache
         for each in operations:
-            if (kind := each.WhichOneof("kind")) not in _IN_STREAMS:
+            if (kind := each.WhichOneof("kind")) not in _EVERYDAY:
                 return False
             if cache.rules and (kind in cache.unseen_kinds or self._concerns(each, kind)):
                 return False
@@ -124,7 +143,7 @@ class Lookout:
 
     def _concerns(self, operation: Operation, kind: str) -> bool:
         """Returns whether an operation may change what works, without reading anything."""
-        cache = self._cache
+        cache = self.cache
         match kind:
             case "update_twin" | "record":
                 return bool(cache.related_names) and self._may_be_read(operation, kind)
@@ -136,7 +155,8 @@ class Lookout:
             case "retire_twin":
                 return bool(cache.following)
             case "put_access_rule":  # a grant replaces the earlier one, which may have been wider
-                return not operation.put_access_rule.rule.subject.endswith(":device")
+                subject = operation.put_access_rule.rule.subject
+                return _may_lock_out(operation) or not subject.endswith(":device")
         return kind in _CHANGES
 
     def _may_be_read(self, operation: Operation, kind: str) -> bool:
@@ -144,17 +164,17 @@ class Lookout:
         body, is_record = getattr(operation, kind), kind == "record"
         for each in body.batches[:] if is_record else body.changes[:]:
             path = each.series if is_record else each.path
-            if path.partition("/")[0] in self._cache.related_names:
-                return body.twin_id not in self._cache.unreached
+            if path.partition("/")[0] in self.cache.related_names:
+                return body.twin_id not in self.cache.unreached
         return False
 
     async def _compare(
         self, operations: Sequence[Operation], member: str, *, in_stream: bool
     ) -> list[Finding]:
         """In a stream, the first new twin of a model stands for the others."""
-        cache, concerned, findings = self._cache, [], list[Finding]()
+        cache, concerned, findings = self.cache, [], list[Finding]()
         if not in_stream:
-            cache.creating.clear()
+            cache.unreached, cache.creating = set(), {}
         for each in (it for it in operations if self._concerns(it, _kind_of(it))):
             cache.unreached.discard(each.relate.target_id)
             known = cache.creating.get((member, each.create_twin.model))
@@ -176,22 +196,28 @@ class Lookout:
         """Forgets what a transaction has outdated, and warns of each rule that failed after it."""
         for event in receipt.events:
             if event.kind in _RULE_EVENTS:
-                self._cache.expire()
+                self.cache.expire()
             elif event.kind in _TWIN_EVENTS:
-                self._cache.writing.pop(event.subject, None)
+                self.cache.writing.pop(event.subject, None)
         if receipt.firings:
             warn(firings.failures(receipt.firings, simulated=simulated), may_raise=simulated)
 
     async def after_firings(self, receipt: TransactionReceipt) -> None:
         """Warns of the actions on each related twin that a transaction has only begun."""
-        texts = await firings.unfinished(self._session, receipt, self._cache.fanning_out)
+        texts = await firings.unfinished(self._session, receipt, self.cache.fanning_out)
         warn(texts, may_raise=False)
 
     async def of_acceptance(self, member: str, rule: "rule_records.RuleRecord") -> list[Finding]:
         """Returns the findings for a member that accepts a version, or has accepted it."""
-        await self._cache.refresh(0.0)
+        await self.cache.refresh(0.0)
         acceptance = Operation(accept_rule=AcceptRule(rule=rule.name, version=rule.version))
         return [*dict.fromkeys(await self._compare([acceptance], member, in_stream=False))]
+
+
+def _may_lock_out(operation: Operation) -> bool:
+    if (kind := _kind_of(operation)) == "put_access_rule":
+        return PERMISSION_WRITE not in operation.put_access_rule.rule.permissions
+    return kind in _RESTRICTING
 
 
 def _kind_of(operation: Operation) -> str:

@@ -6,10 +6,11 @@ can admit somebody for it. The reads are one node's word, so they work while not
 """
 
 import asyncio
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import aclosing, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Final
 
 from twinledger.client.connection.nodes import RemoteNode
@@ -66,13 +67,8 @@ class Losses:
     def warnings(self) -> list[Finding]:
         """Returns a finding for each kind of loss."""
         name, warnings = self.name, []
-        for twins, advice in (
-            (
-                self.sign_offs,
-                "Have its parties lift or change it first (docs/operations/access.md)",
-            ),
-            (self.of_others, "Tell its owner"),
-        ):
+        lift = "Have its parties lift or change it first (docs/operations/access.md)"
+        for twins, advice in ((self.sign_offs, lift), (self.of_others, "Tell its owner")):
             if twins:
                 text = f"Without {name} the sign-off of {some(twins)} cannot be met, nor lifted:"
                 text += f" what it guards is frozen until it expires, if ever. {advice}."
@@ -227,30 +223,29 @@ class _Search:
 
     async def _is_lost(self, parties: Sequence[Subject], required: int) -> bool:
         """Returns whether enough of the parties can sign now, but too few afterwards."""
-        going = {
-            it for it in parties if not self._leaving.isdisjoint((_member_of(it), it.identity))
-        }
-        members, now_us = (
-            [it.name for it in self._now.consortium.members],
-            self._session.time.now_us,
-        )
-        for each in parties if going else ():
+        if all(self._leaving.isdisjoint((_member_of(it), it.identity)) for it in parties):
+            return False
+        members, known = [it.name for it in self._now.consortium.members], self._identities
+        for each in parties:
             if each.identity and _member_of(each) in members:
-                await read_identity(self._reads, each.identity, self._identities)
-        before = [it for it in parties if going and can_sign(members, self._identities, now_us, it)]
-        return len(set(before) - going) < required <= len(before)
+                await read_identity(self._reads, each.identity, known)
+        gone = ended((known.get(it.identity or "") for it in parties), self._session.time.now_us)
+        missing = partial(missing_parties, parties, required, members)
+        return not missing(gone) and bool(missing(gone | self._leaving))
 
 
-def can_sign(
-    members: Collection[str],
-    known: Mapping[str, IdentityRecord | None],
-    now_us: int,
-    party: Subject,
-) -> bool:
-    """Returns whether a party can sign. An identity that does not exist may still be admitted."""
-    record = known.get(party.identity or "")
-    has_ended = record is not None and (record.revoked or 0 < record.valid_until_us <= now_us)
-    return _member_of(party) in members and not has_ended
+def missing_parties(
+    parties: Sequence[Subject], required: int, members: Collection[str], gone: set[str]
+) -> list[str]:
+    """Returns the parties that cannot sign, if too few are left without some who are `gone`."""
+    left = {*members} - gone
+    missing = [it.text for it in parties if _member_of(it) not in left or it.identity in gone]
+    return missing if len(parties) - len(missing) < required else []
+
+
+def ended(records: Iterable[IdentityRecord | None], now_us: int) -> set[str]:
+    """Returns those that are revoked or expired. One that does not exist may still be admitted."""
+    return {it.identity for it in records if it and (it.revoked or 0 < it.valid_until_us <= now_us)}
 
 
 async def read_identity(

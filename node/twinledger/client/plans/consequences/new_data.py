@@ -12,8 +12,6 @@ from twinledger.client.plans.consequences.cache import RuleCache
 from twinledger.client.records.rules import RuleRecord
 from twinledger.inputs.findings import Finding
 from twinledger.twins.rules.definitions import overlap
-from twinledger.v1.content_pb2 import PutContent
-from twinledger.v1.telemetry_pb2 import Record
 
 _TWINS_READ_MAX: Final = 32
 """How many twins one transaction may cause to be read."""
@@ -42,18 +40,16 @@ class _Span(NamedTuple):
 
 async def unseen(cache: RuleCache, operations: Sequence[Operation], now_us: int) -> list[Finding]:
     """Returns the warnings for a transaction."""
-    puts = [each.put_content for each in operations if each.HasField("put_content")]
-    records = [each.record for each in operations if each.HasField("record")]
-    warnings = await _of_private_values(cache, puts) + await _of_late_samples(
-        cache, records, now_us
-    )
-    return warnings + await _of_samples(cache, records, now_us)
+    warnings, spans = await _of_private_values(cache, operations), _spans(operations)
+    if cache.on_durations:
+        warnings += await _of_samples(cache, spans, now_us, of_durations=True)
+    return warnings + await _of_samples(cache, spans, now_us, of_durations=False)
 
 
-async def _of_private_values(cache: RuleCache, puts: Sequence[PutContent]) -> list[Finding]:
+async def _of_private_values(cache: RuleCache, operations: Sequence[Operation]) -> list[Finding]:
     """Returns a warning for each rule that reads a property which gets a private value."""
     warnings, reads_left = [], _TWINS_READ_MAX
-    for put in puts:
+    for put in (each.put_content for each in operations if each.HasField("put_content")):
         rules = [rule for rule, path in cache.on_properties if overlap(put.path, path)]
         writing = cache.writing.get(put.twin_id)
         if rules and not (writing and writing.is_whole) and reads_left:
@@ -67,69 +63,46 @@ async def _of_private_values(cache: RuleCache, puts: Sequence[PutContent]) -> li
     return warnings
 
 
-async def _of_samples(cache: RuleCache, records: Sequence[Record], now_us: int) -> list[Finding]:
-    """Returns a warning for each rule that will not see some of a transaction's samples."""
-    warnings: dict[tuple[str, str], str] = {}
-    reads_left = _TWINS_READ_MAX
-    for (twin_id, series), (count, _, newest_us) in _spans(records).items():
-        rules = _reading(cache.on_series, twin_id, series)
+async def _of_samples(
+    cache: RuleCache, spans: Mapping[tuple[str, str], _Span], now_us: int, *, of_durations: bool
+) -> list[Finding]:
+    """Returns a warning for each rule that will miss samples, or whose duration gets late ones.
+
+    The call for durations comes first, since the other notes what was sent.
+    """
+    texts, reads_left = dict[tuple[str, str], str](), _TWINS_READ_MAX
+    for (twin_id, series), (count, oldest_us, newest_us) in spans.items():
+        rules = _reading(cache.on_durations if of_durations else cache.on_series, twin_id, series)
+        time_us, skips_some = (oldest_us, False) if of_durations else (newest_us, count > 1)
         writing = cache.writing.get(twin_id)
-        if writing is None:
-            is_doubtful = count > 1 or newest_us < now_us - _RECENT_US
+        if writing is None or (of_durations and not writing.is_whole):
+            is_doubtful = skips_some or time_us < now_us - _RECENT_US
         else:
-            sent_us = writing.sent_us.get(series, newest_us)
-            is_doubtful = writing.latest_us.get(series, newest_us) <= newest_us < sent_us
-        is_news = any((each.id, series) not in warnings for each in rules)
-        if is_doubtful and is_news and reads_left:
+            sent_us = writing.sent_us.get(series, time_us)
+            is_doubtful = writing.latest_us.get(series, time_us) <= time_us < sent_us
+        if is_doubtful and reads_left and any((it.id, series) not in texts for it in rules):
             reads_left -= 1
-            writing = await cache.start_writing(twin_id, is_whole=False)
+            writing = await cache.start_writing(twin_id, is_whole=of_durations)
         if writing is None:
             continue
-        is_backdated = newest_us < writing.latest_us.get(series, newest_us)
-        for rule in rules:
-            if rule.id in writing.rules and (count > 1 or is_backdated):
-                warnings[rule.id, series] = _unseen_text(rule, series, is_backdated=is_backdated)
-        writing.sent_us[series] = max(newest_us, writing.sent_us.get(series, newest_us))
-    advice = _SECOND_EDITION if warnings and await cache.has_second_edition() else ""
-    return _findings(warnings, advice)
-
-
-async def _of_late_samples(
-    cache: RuleCache, records: Sequence[Record], now_us: int
-) -> list[Finding]:
-    """Returns a warning for each rule with a duration that gets samples older than the latest.
-
-    `_of_samples` must follow, since it notes what was sent.
-    """
-    warnings: dict[tuple[str, str], str] = {}
-    reads_left = _TWINS_READ_MAX
-    for (twin_id, series), span in _spans(records).items() if cache.on_durations else ():
-        rules = _reading(cache.on_durations, twin_id, series)
-        writing, oldest_us = cache.writing.get(twin_id), span.oldest_us
-        if writing is None or not writing.is_whole:
-            is_doubtful = oldest_us < now_us - _RECENT_US
-        else:
-            sent_us = writing.sent_us.get(series, oldest_us)
-            is_doubtful = writing.latest_us.get(series, oldest_us) <= oldest_us < sent_us
-        if is_doubtful and reads_left and any((it.id, series) not in warnings for it in rules):
-            reads_left -= 1
-            writing = await cache.start_writing(twin_id, is_whole=True)
-        if writing and oldest_us < writing.latest_us.get(series, oldest_us):
-            for rule in (each for each in rules if each.id in writing.rules):
-                warnings[rule.id, series] = _LATE.format(rule=rule.id, series=series)
-    return _findings(warnings, "")
-
-
-def _findings(texts: Mapping[tuple[str, str], str], advice: str) -> list[Finding]:
+        is_late = time_us < writing.latest_us.get(series, time_us)
+        for rule in rules if skips_some or is_late else ():
+            if rule.id in writing.rules and of_durations:
+                texts[rule.id, series] = _LATE.format(rule=rule.id, series=series)
+            elif rule.id in writing.rules:
+                texts[rule.id, series] = _unseen_text(rule, series, is_backdated=is_late)
+        if not of_durations:
+            writing.sent_us[series] = max(time_us, writing.sent_us.get(series, time_us))
+    has_advice = bool(texts) and not of_durations and await cache.has_second_edition()
     return [
-        Finding(_CODE, text + advice, rule=rule_id, path=f"telemetry/{series}")
-        for (rule_id, series), text in texts.items()
+        Finding(_CODE, text + _SECOND_EDITION * has_advice, rule=rule, path=f"telemetry/{series}")
+        for (rule, series), text in texts.items()
     ]
 
 
-def _spans(records: Sequence[Record]) -> dict[tuple[str, str], _Span]:
+def _spans(operations: Sequence[Operation]) -> dict[tuple[str, str], _Span]:
     spans: dict[tuple[str, str], _Span] = {}
-    for record in records:
+    for record in (each.record for each in operations):
         for batch in record.batches:
             if times_us := batch.times_us:
                 key, first_us, last_us = (record.twin_id, batch.series), times_us[0], times_us[-1]

@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Collection, Iterable
-from functools import partial
 
 from twinledger import rule_text
 from twinledger.client.plans.consequences.cache import all_rules
@@ -25,7 +24,6 @@ async def check(
     timeout_seconds: float | None,
     *,
     others: Iterable[RuleRecord] | None = None,
-    twin_model: str | None = None,
     members: Collection[str] | None = None,
     default_edition: int | None = None,
 ) -> Checked:
@@ -36,7 +34,6 @@ async def check(
         text: The rule.
         timeout_seconds: The timeout of each read.
         others: The rules that count as its copies for other models; by default all that are added.
-        twin_model: For a rule for one twin, the model that the twin is about to get.
         members: The consortium's members, if the rule's parties are to be checked.
         default_edition: As in `check_rule`. None is right for the text of a stored version.
 
@@ -54,10 +51,15 @@ async def check(
         twins = await sampled_twins(reads, parsed, "", timeout_seconds)
     if others is None and (is_second or parsed.model.startswith(CHECKED_PREFIX)):
         others = await all_rules(reads, timeout_seconds)
-    if twin_model is None:
-        twin_model = twins[0].model if parsed.twin_id else ""
+    twin_model = twins[0].model if parsed.twin_id else ""
     needed: dict[str, Model] = {}
-    read_models = partial(_read_models, reads, needed, timeout_seconds)
+
+    async def read_models(model_ids: Iterable[str]) -> None:
+        for model_id in model_ids:
+            if model_id.startswith(CHECKED_PREFIX) and model_id not in needed:
+                records = await resolve(reads, model_id, timeout_seconds)
+                needed.update({key: each.model for key, each in records.items()})
+
     await read_models(sorted({twin_model, *rule_text.models_named(parsed)}))
     await read_models(rule_text.further_models(parsed, needed, twin_model, parents))
     return await asyncio.to_thread(
@@ -78,13 +80,3 @@ async def check(
 def as_findings(version: str, problems: Iterable[Problem]) -> list[Finding]:
     """Returns a warning for each of a version's problems or pitfalls."""
     return [Finding("RULE_PITFALL", f"{version}: {it.message}", rule=version) for it in problems]
-
-
-async def _read_models(
-    reads: Reads, known: dict[str, Model], timeout_seconds: float | None, model_ids: Iterable[str]
-) -> None:
-    """Adds models to the known ones, with all that they need."""
-    for model_id in model_ids:
-        if model_id.startswith(CHECKED_PREFIX) and model_id not in known:
-            records = await resolve(reads, model_id, timeout_seconds)
-            known.update({key: each.model for key, each in records.items()})

@@ -17,7 +17,6 @@ from twinledger.ledger.frozen import frozen
 from twinledger.ledger.names import MemberName
 from twinledger.twins.access import Access
 from twinledger.twins.access_rules import COMMANDS, EVENTS, RELATIONSHIPS, FleetRule, Permission
-from twinledger.twins.fleets import fleet_name
 from twinledger.twins.models.family import family
 from twinledger.twins.policy import NO_POLICY, Policy
 from twinledger.twins.rules.deciding import acting_identity
@@ -234,13 +233,3 @@ def fleet_of(rules: Iterable[FleetRule]) -> dict[str, Policy]:
     for rule in rules:
         fleet[rule.model] = fleet.get(rule.model, NO_POLICY).with_rule(rule)
     return fleet
-
-
-def lineage(model: str, parents: Mapping[str, Iterable[str]]) -> set[str]:
-    """Returns the names under which fleet rules cover a model, given what each model extends."""
-    reached, unread = set[str](), [model]
-    while unread:
-        if (model_id := unread.pop()) not in reached:
-            reached.add(model_id)
-            unread += parents.get(model_id, ())
-    return set(map(fleet_name, reached))

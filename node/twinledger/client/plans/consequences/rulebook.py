@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 from twinledger.client.operations import Operation
 from twinledger.client.records.rules import RuleRecord, RuleVersion
 from twinledger.ledger.transaction import TransactionId
+from twinledger.twins.fleets import fleet_name
 from twinledger.twins.models import read_model
 from twinledger.twins.models.family import family
 from twinledger.twins.records import Origin
@@ -75,6 +76,10 @@ class Rulebook:
                 parents[model_id] = self.models[model_id].extends
                 wanted += parents[model_id]
         return parents
+
+    def fleet_names(self, model: str) -> set[str]:
+        """Returns the names under which fleet rules cover a model or a label."""
+        return {fleet_name(each) for each in (model, *self.ancestry(model))}
 
     def is_for(self, rule: RuleVersion, twin_id: str, model: str) -> bool:
         """Returns whether a twin with this id and model is in a rule's scope."""

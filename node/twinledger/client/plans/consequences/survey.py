@@ -11,6 +11,7 @@ from twinledger.client.plans.consequences.cache import UNCHECKED, RuleCache
 from twinledger.client.plans.consequences.comparison import compare, rebound
 from twinledger.client.plans.consequences.excerpt import Excerpt, TwinState, twin_of
 from twinledger.client.plans.consequences.needed_parties import read_identity
+from twinledger.client.plans.consequences.rule_rights import sampled_ids
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import some
 from twinledger.client.reading.twin_lists import model_parents
@@ -30,7 +31,8 @@ _TARGETS_MAX: Final = 3
 """How many targets of one relationship stand for all of them."""
 _RULES_MAX: Final = 10
 """For so many rules, a change of fleet rules is tried on their own twins."""
-_IDENTITIES_MAX: Final = 32
+_READERS_MAX: Final = 50
+"""So many twins that read a changed value are examined. Each has values of its own."""
 
 
 class Survey:
@@ -41,6 +43,8 @@ class Survey:
         self._in_stream = in_stream
         self._before = Excerpt(session.time.now_us, cache.book())
         self._asked: set[str] = set()
+        self._governed: set[str] = set()
+        """The twins whose owner, model or policy may change."""
         self._findings: list[Finding] = []
 
     async def findings(
@@ -54,7 +58,7 @@ class Survey:
             await self._read_for(kind, getattr(each, kind))
         accepted = before.after(operations, member).book.accepted_in(operations)
         for rule in accepted:
-            await self._read_sample(rule.definition, with_sources=False)
+            await self._read_twins(await sampled_ids(cache.reads, rule.definition, member))
         has_approvals = bool(accepted) and await cache.has_second_edition()
         approvals = await open_approvals.newest(session, operations) if has_approvals else None
         await self._read_twins(approvals.twin_ids if approvals else ())
@@ -66,7 +70,8 @@ class Survey:
         for rule in accepted:  # one that is accepted again is examined as if it were new
             if rule.id in (each.id for each in before.book.accepted_by(member)):
                 before.book.apply(Operation(disable_rule=DisableRule(rule=rule.name)), member)
-        return findings + await asyncio.to_thread(compare, before, after, member) + self._findings
+        findings += await asyncio.to_thread(compare, before, after, member)
+        return findings + await self._of_labels(operations, after) + self._findings
 
     async def _read_for(self, kind: str, body: Any) -> None:
         cache, twin_id = self._cache, twin_of(body)
@@ -76,55 +81,60 @@ class Survey:
                 versions = (await cache.reads.rule_page(request, None)).versions
                 self._before.book.rules |= {each.id: each for each in versions}
             case "put_fleet_rule" | "delete_fleet_rule":
-                await self._read_fleet(body.model, is_put=kind == "put_fleet_rule")
+                await self._read_fleet(body.model)
             case "relate" | "unrelate":
                 await self._read_twins([twin_id, body.target_id])
             case "update_twin" | "record" | "retire_twin":
-                if sources := await self._sources(twin_id):
+                wants_all = not (self._in_stream or kind == "retire_twin")
+                if sources := await self._sources(twin_id, wants_all=wants_all):
                     await self._read_twins([twin_id, *sources])
             case _ if twin_id and kind != "create_twin":
-                await self._read_twins([twin_id, *await self._sources(twin_id)])
+                await self._read_governed(twin_id)
 
-    async def _read_fleet(self, model: str, *, is_put: bool) -> None:
+    async def _read_governed(self, twin_id: str) -> None:
+        self._governed.add(twin_id)
+        await self._read_twins([twin_id, *await self._sources(twin_id)])
+
+    async def _of_labels(self, operations: Sequence[Operation], after: Excerpt) -> list[Finding]:
+        """Returns a warning for each fleet rule with a free label that no twin has."""
+        member, findings = self._member, []
+        used = {it.standing.model for it in after.twins.values() if it.standing.owner == member}
+        for model in sorted({each.put_fleet_rule.model for each in operations} - {"", *used}):
+            if after.fleets and not model.startswith(CHECKED_PREFIX):
+                text = f"No twin of {member} has the free label {some([model])}, so this applies"
+                text += " to none now."
+                if meant := mistaken_for(model, await model_parents(self._cache.reads)):
+                    text += f" For the twins of a registered model, name its id: {some(meant)}"
+                findings.append(Finding("FLEET_IS_EMPTY", text, model=model))
+        return findings
+
+    async def _read_fleet(self, model: str) -> None:
         cache, book, name = self._cache, self._before.book, fleet_name(model)
-        scope, is_label = RuleDefinition(model=name), not model.startswith(CHECKED_PREFIX)
-        if not (is_label or cache.has_rules) or not await cache.has_second_edition():
-            return
-        scope.second.subtypes = not is_label
-        if not await self._read_sample(scope, with_sources=True) and is_label and is_put:
-            text = f"No twin of {self._member} has the free label {some([model])}, so this applies"
-            text += " to none now."
-            if meant := mistaken_for(model, await model_parents(cache.reads)):
-                text += f" For the twins of a registered model, name its id: {some(meant)}"
-            self._findings.append(Finding("FLEET_IS_EMPTY", text, model=model))
+        scope = RuleDefinition(model=name)
+        scope.second.subtypes = model.startswith(CHECKED_PREFIX)
+        for twin_id in await sampled_ids(cache.reads, scope, self._member):
+            await self._read_governed(twin_id)
         scopes = [each.definition for each in book.accepted_by(self._member)]
         await cache.read_models(book, (each.model for each in scopes))
-        covered = [
-            it
-            for it in scopes
-            if it.twin_id or name in rule_rights.lineage(it.model, book.ancestry(it.model))
-        ]
+        covered = [it for it in scopes if it.twin_id or name in book.fleet_names(it.model)]
         for each in covered[:_RULES_MAX]:
-            await self._read_sample(each, with_sources=False)
+            await self._read_twins(await sampled_ids(cache.reads, each, self._member))
 
-    async def _read_sample(self, scope: RuleDefinition, *, with_sources: bool) -> list[str]:
-        ids = await rule_rights.sampled_ids(self._cache.reads, scope, self._member)
-        for each in ids:
-            await self._read_twins([each, *(await self._sources(each) if with_sources else ())])
-        return ids
-
-    async def _sources(self, twin_id: str) -> list[str]:
+    async def _sources(self, twin_id: str, *, wants_all: bool = False) -> list[str]:
         """Returns the first few twins from which a rule may read this one, or act on it."""
         cache, sources = self._cache, []
         if cache.following and self._may_read():
-            names, most = sorted(cache.following), rule_rights.SAMPLED_TWINS + 1
+            names = sorted(cache.following)
+            most = _READERS_MAX + 1 if wants_all else rule_rights.SAMPLED_TWINS
             with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
-                request = twin_requests.trace(twin_id, Direction.UPSTREAM, 1, names, most)
+                request = twin_requests.trace(twin_id, Direction.UPSTREAM, 1, names, most + 1)
                 reached = (await cache.reads.trace(request, None)).twins
                 sources = [each.id for each in reached if each.id != twin_id]
-            if not sources and self._in_stream:
+            if not sources:
                 cache.unreached.add(twin_id)
-        return sources
+            elif sources[_READERS_MAX:]:
+                self._note_cut(f"{_READERS_MAX} of the twins that are related to {twin_id}")
+        return sources[:_READERS_MAX]
 
     async def _read_twins(self, twin_ids: Iterable[str]) -> None:
         cache = self._cache
@@ -153,9 +163,12 @@ class Survey:
             self._cache.stream_reads_left -= 1
             return self._cache.stream_reads_left >= 0
         if len(self._before.twins) >= _TWINS_MAX:
-            text = f"The consequences were examined for only {_TWINS_MAX:,} twins."
-            self._findings.append(Finding(UNCHECKED, text, Weight.NOTE))
+            self._note_cut(f"{_TWINS_MAX:,} twins")
         return len(self._before.twins) < _TWINS_MAX
+
+    def _note_cut(self, examined: str) -> None:
+        text = f"The consequences were examined for only {examined}."
+        self._findings.append(Finding(UNCHECKED, text, Weight.NOTE))
 
     async def _read_surroundings(self, operations: Sequence[Operation]) -> None:
         """Reads the targets, models, fleet rules and identities that decide about the twins."""
@@ -186,17 +199,23 @@ class Survey:
         await self._read_signers(operations, after)
 
     async def _read_signers(self, operations: Sequence[Operation], after: Excerpt) -> None:
-        """Leaves out the writers of a twin whose access rules change: to stop them is the aim."""
+        """Leaves out a writer that a change of access names: to stop it is the aim."""
         reads, before, names = self._cache.reads, self._before, set[str]()
-        for each in operations:
-            moved = each.transfer_twin.twin_id or each.migrate_twin.twin_id
-            if twin := after.twins.get(moved or each.put_sign_off.twin_id):
-                names.update(twin.writers.values())
-                parties = [party for it in twin.policy.sign_offs for party in it.parties]
-                names.update(party.identity for party in parties if party.identity)
-                if parties and not before.members:
-                    agreed = await reads.consortium(None, allow_uncertified=True)
-                    before.members = {it.name for it in agreed.consortium.members}
-        for name in sorted(names)[:_IDENTITIES_MAX]:
+        policies = [it.policy for twin_id, it in after.twins.items() if twin_id in self._governed]
+        subjects = {*map(_subject_of, operations)}
+        for twin_id, twin in before.twins.items():
+            writers = twin.writers.items() if twin_id in self._governed else ()
+            twin.writers = {path: it for path, it in writers if f"identity:{it}" not in subjects}
+            names.update(twin.writers.values())
+        if parties := [party for it in policies for each in it.sign_offs for party in each.parties]:
+            names.update(party.identity for party in parties if party.identity)
+            agreed = await reads.consortium(None, allow_uncertified=True)
+            before.members = {it.name for it in agreed.consortium.members}
+        for name in sorted(names)[:_TWINS_MAX]:
             with suppress_codes(Code.ACCESS_DENIED, Code.MEMBER_NOT_FOUND):
                 await read_identity(reads, name, before.identities)
+
+
+def _subject_of(change: Operation) -> str:
+    put = change.put_access_rule.rule.subject or change.put_fleet_rule.rule.subject
+    return put or change.delete_access_rule.subject or change.delete_fleet_rule.subject
