@@ -77,6 +77,20 @@ def to_message(value: Value) -> value_pb2.Value:
     return values.to_wire(_canonical(value, MAX_DEPTH))
 
 
+def fill_scalar(message: value_pb2.Value, value: Any) -> bool:
+    """Writes an ordinary number or text into a message, faster than `to_message`; else False."""
+    kind = type(value)
+    if kind is float and math.isfinite(value):
+        message.double_value = value
+    elif kind is int and abs(value) < 2**63:
+        message.int_value = value
+    elif kind is str and value.isascii():
+        message.string_value = value
+    else:
+        return False
+    return True
+
+
 def from_message(message: value_pb2.Value) -> PropertyValue:
     """Converts a protobuf message to its value.
 

@@ -31,8 +31,8 @@ from twinledger.client.delivery.loads import (
 )
 from twinledger.client.ledger import writer_of
 from twinledger.client.plans.plan import Plan
-from twinledger.client.plans.times import SERIES
 from twinledger.client.samples import check_not_ahead, checked_samples
+from twinledger.client.sending.disclosure import SERIES
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.connectors.fitting import fitted, model_to_fit
 from twinledger.connectors.history import settled_height

@@ -26,8 +26,10 @@ from scripts.benchmark.parts.updates import TWINS, append, update_us, use_newest
 from scripts.benchmark.speed import growth
 from scripts.benchmark.speed.workloads import KINDS
 from scripts.benchmark.systems import ledger
+from scripts.benchmark.targets.plant import Plant
 from scripts.benchmark.targets.turns import end_turn
 from twinledger.client.operations import create_twin
+from twinledger.connectors import Outbox
 from twinledger.devnet.control import Devnet
 
 Named = dict[str, float]
@@ -152,6 +154,19 @@ async def _workload(name: str, in_flight: int, folder: Path, scale: Scale) -> Na
         return _named(figures, servers)
 
 
+async def _plant(folder: Path, scale: Scale) -> Named:
+    """Writes in turns, and returns the figures of the last. It needs release 1.1.0 or later."""
+    async with ledger.consortium(folder / "ledger") as nodes:
+        client, servers, layout = nodes.client, nodes.servers, nodes.devnet.layout
+        admin = layout.identity(f"{layout.default_member}/admin")
+        async with Outbox(folder / "outbox", profile=layout.profile, identity=admin) as outbox:
+            plant = Plant(client, outbox, folder, scale.factor)
+            await plant.create()
+            for _ in range(_TURNS - 1):
+                end_turn(await plant.rates(), (servers.leader, *servers.followers))
+            return await plant.rates()
+
+
 async def _foreign(folder: Path, scale: Scale) -> Named:
     """Writes once to each twin, one at a time, through another member's node."""
     async with ledger.consortium(folder) as nodes:
@@ -245,6 +260,7 @@ PROBES: Final = {
     "growth": Probe(_live(_growth), ((_FEW_TWINS, 0), (_MANY_TWINS, 0)), is_long=True),
     "reads": Probe(_live(_reads)),
     "list": Probe(_live(_list), is_long=True),
+    "plant": Probe(_live(_plant), turns=_TURNS),
     "foreign": Probe(_live(_foreign)),
     "idle": Probe(_live(_idle), ((KEYS, 0),)),
     **{

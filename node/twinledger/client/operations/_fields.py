@@ -5,7 +5,7 @@ from decimal import Decimal
 from typing import Final, TypeAlias
 
 from twinledger.arguments.forms import Time
-from twinledger.client.wire import Value, stated_microseconds, to_message
+from twinledger.client.wire import Value, fill_scalar, stated_microseconds, to_message
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.names import Section
 from twinledger.v1 import operation_pb2, value_pb2
@@ -30,8 +30,11 @@ def property_changes(
         Change(path=it, section=operation_pb2.SECTION_REPORTED, delete=True) for it in delete
     ]
     for path, value in reported.items() if reported else ():
-        message = value_message(value, "set", path)
-        changes.append(Change(path=path, section=operation_pb2.SECTION_REPORTED, set=message))
+        change = Change()
+        change.path, change.section = path, operation_pb2.SECTION_REPORTED
+        if not fill_scalar(change.set, value):
+            change.set.CopyFrom(value_message(value, "set", path))
+        changes.append(change)
     for path, value in increment.items() if increment else ():
         message = value_message(value, "increment", path)
         changes.append(Change(path=path, section=operation_pb2.SECTION_REPORTED, increment=message))

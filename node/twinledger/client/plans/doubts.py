@@ -4,6 +4,7 @@ What is surely wrong, ``sending.guards`` refuses.
 """
 
 from collections.abc import Iterable, Iterator
+from functools import lru_cache
 from typing import Final
 
 from twinledger.client.operations import Operation
@@ -20,13 +21,14 @@ _DEGREES: Final = {
     **dict.fromkeys(("longitude", "lon", "lng"), ("longitude", LONGITUDE_MAX)),
 }
 """The names that a mirror's map reads as degrees. They may hold another notation, such as NMEA."""
+_WITH_TIMES: Final = frozenset({"timestamp_value", "list_value", "map_value"})
 _WARNINGS_MAX: Final = 8
 
 
 def doubts(operations: Iterable[Operation], now_us: int) -> list[Finding]:
     """Returns the first few warnings, each once. They quote no value, so a stream repeats them."""
-    texts = (text for each in operations for text in _of_operation(each, now_us))
-    return [*dict.fromkeys(texts)][:_WARNINGS_MAX]
+    texts = [text for each in operations for text in _of_operation(each, now_us)]
+    return texts and [*dict.fromkeys(texts)][:_WARNINGS_MAX]
 
 
 def _of_operation(operation: Operation, now_us: int) -> Iterator[Finding]:
@@ -37,8 +39,9 @@ def _of_operation(operation: Operation, now_us: int) -> Iterator[Finding]:
     elif time_us in EARLY_1970_US and not stated_times([operation]):  # else `times` warns
         yield Finding("TIME_DOUBTFUL", f"The observation is dated in 1970. {WRONG_UNIT}")
     for name, value in named_values(operation):
-        yield from _of_value(name, value)
-    for batch in operation.record.batches:
+        if _degrees(name) or value.WhichOneof("kind") in _WITH_TIMES:
+            yield from _of_value(name, value)
+    for batch in operation.record.batches[:] if operation.HasField("record") else ():
         yield from _of_numbers(batch.series, batch.doubles or batch.ints)
 
 
@@ -57,8 +60,13 @@ def _of_value(name: str, value: Value) -> Iterator[Finding]:
                 yield from _of_value(f"{name}/{entry.key}", entry.value)
 
 
+@lru_cache(4096)
+def _degrees(name: str) -> tuple[str, int] | None:
+    return _DEGREES.get(name.rpartition("/")[2].lower())
+
+
 def _of_numbers(name: str, numbers: Iterable[float]) -> Iterator[Finding]:
-    if degrees := _DEGREES.get(name.rpartition("/")[2].lower()):
+    if degrees := _degrees(name):
         kind, most = degrees
         if any(abs(each) > most for each in numbers):
             text = (

@@ -19,6 +19,14 @@ from twinledger.v1.value_pb2 import Value
 WITH_CHANGES: Final = frozenset({"create_twin", "update_twin", "migrate_twin"})
 WITH_VALUES: Final = WITH_CHANGES | {"record", "relate", "send_command", "answer_command"}
 """The kinds of operations whose values a model describes."""
+_WHOLLY: Final = {
+    "double": "double_value",
+    "string": "string_value",
+    "boolean": "bool_value",
+    "long": "int_value",
+}
+"""The types that take every value of one kind."""
+_SCALARS: Final = frozenset(_WHOLLY.values())
 
 
 def fits(operation: Operation, model: ResolvedModel) -> bool:
@@ -26,12 +34,14 @@ def fits(operation: Operation, model: ResolvedModel) -> bool:
     try:
         for slot, path, message in _values(operation):
             value_type, kind = _type_of(model, slot, path), message.WhichOneof("kind")
-            if value_type and kind and (kind, value_type.text) != ("double_value", "double"):
-                stored = value_type.conform(from_message(message))
+            if value_type and kind and _WHOLLY.get(value_type.text) != kind:
+                stored = value_type.conform(
+                    getattr(message, kind) if kind in _SCALARS else from_message(message)
+                )
                 # The ledger widens an int to a double, but not that of a relationship.
                 if slot is Slot.RELATIONSHIP and to_message(stored) != message:
                     return False
-        for batch in operation.record.batches if operation.HasField("record") else ():
+        for batch in operation.record.batches[:] if operation.HasField("record") else ():
             value_type = _type_of(model, Slot.SERIES, batch.series)
             if value_type and not (batch.doubles and value_type.text == "double"):
                 numbers = (batch.doubles or batch.ints) if value_type.text in NUMERIC else ()

@@ -105,7 +105,9 @@ class Forms:
 
     def _is_ahead(self, operation: Operation) -> bool:
         latest_us = self._session.time.now_us + SAMPLE_LEAD_US_MAX
-        return any(it.times_us and it.times_us[-1] > latest_us for it in operation.record.batches)
+        return any(
+            it.times_us and it.times_us[-1] > latest_us for it in operation.record.batches[:]
+        )
 
     def _may_be_thorough(self) -> bool:
         now = time.monotonic()

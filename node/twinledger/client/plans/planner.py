@@ -12,7 +12,7 @@ from twinledger.client.plans.doubts import doubts
 from twinledger.client.plans.forms import Forms
 from twinledger.client.plans.labels import Labels
 from twinledger.client.plans.plan import Plan, stopped
-from twinledger.client.plans.rehearsing.history_guard import HistoryGuard
+from twinledger.client.plans.rehearsing.history_guard import HistoryGuard, has_samples
 from twinledger.client.plans.time_checks import TimeChecks
 from twinledger.client.plans.twin_models import TwinModels
 from twinledger.client.reading.verified_reads import Reads
@@ -63,14 +63,18 @@ class Planner:
         """
         meant, member = tuple(operations), authors[0].member if authors else self._member
         plan = Plan(meant, (), tuple(authors), current_consent().public, None, meant)
-        check_operations(meant, self._session.time.now_us)
+        if dry_run:  # otherwise it is checked when it is signed
+            check_operations(meant, self._session.time.now_us)
         try:
             findings = await self.of_values(meant, seconds, dry_run=dry_run)
             if twin_ids := (await self.forms.doubts([meant], seconds, is_thorough=is_thorough))[0]:
+                check_operations(meant, self._session.time.now_us)
                 plan = await self.refit(plan, twin_ids, seconds, refuses=refuses_misfits)
             if plan.refusal is None:
                 findings += await self.consequences(plan.operations, seconds, member)
-                if error := await self.history.refusal([plan.operations], seconds, member):
+                if has_samples(meant) and (
+                    error := await self.history.refusal([plan.operations], seconds, member)
+                ):
                     plan = stopped(plan, error)
         except BaseException:
             self.forget(meant)
@@ -104,11 +108,18 @@ class Planner:
         self, operations: Sequence[Operation], seconds: float | None, *, dry_run: bool = False
     ) -> list[Finding]:
         """Returns the findings about times, positions and labels."""
-        return [
-            *doubts(operations, self._session.time.now_us),
-            *await self._labels.warnings(operations, seconds),
-            *(await self.time_checks.warnings(operations, seconds, dry_run=dry_run)).values(),
-        ]
+        findings, has_times, has_labels = list[Finding](), False, False
+        for each in operations:
+            kind = each.WhichOneof("kind")
+            has_times |= kind != "update_twin" or each.update_twin.HasField("observed_at_us")
+            has_labels |= kind in ("create_twin", "register_model")
+        findings += doubts(operations, self._session.time.now_us if has_times else 0)
+        if has_labels:
+            findings += await self._labels.warnings(operations, seconds)
+        if has_times:
+            late = await self.time_checks.warnings(operations, seconds, dry_run=dry_run)
+            findings += late.values()
+        return findings
 
     async def consequences(
         self, operations: Sequence[Operation], seconds: float | None, member: str = ""

@@ -16,7 +16,6 @@ from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
 from twinledger.client.plans.times import (
     BOTH_COUNT,
-    SERIES,
     TwinKey,
     guarded_parts,
     replaced_times,
@@ -28,6 +27,7 @@ from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.twins import Twin
+from twinledger.client.sending.disclosure import SERIES
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.deferred import deferred

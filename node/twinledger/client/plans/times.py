@@ -6,6 +6,7 @@ from itertools import pairwise
 from typing import Final, TypeAlias
 
 from twinledger.client.operations import Operation
+from twinledger.client.sending.disclosure import SERIES
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.limits import DAY_US
@@ -14,7 +15,6 @@ from twinledger.twins.operations.exposure import path_of
 TwinKey: TypeAlias = tuple[str, str]
 """A twin's id, and a path that begins with its section."""
 
-SERIES: Final = "telemetry/"
 BOTH_COUNT: Final = "A second sample for a time replaces nothing: both stay, and both count."
 EARLY_1970_US: Final = range(10**8, 365 * DAY_US)
 """As microseconds: Unix times since 1973 in seconds or milliseconds, and 20270301080000."""
@@ -28,12 +28,12 @@ def stated_times(operations: Iterable[Operation]) -> dict[TwinKey, list[int]]:
     for operation in operations:
         kind = operation.WhichOneof("kind") or ""
         if kind == "record":
-            for batch in operation.record.batches:
+            for batch in operation.record.batches[:]:
                 if batch.times_us:
                     part = operation.record.twin_id, SERIES + batch.series
                     times.setdefault(part, []).extend(batch.times_us[:])
         elif kind in _DATED and (message := getattr(operation, kind)).HasField("observed_at_us"):
-            changes = getattr(message, "changes", ())
+            changes = getattr(message, "changes", ())[:]
             paths = [path_of(each) for each in changes if not each.HasField("increment")]
             for path in [message.path] if kind == "put_content" else paths:
                 times.setdefault((message.twin_id, path), []).append(message.observed_at_us)

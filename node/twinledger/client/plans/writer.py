@@ -66,11 +66,11 @@ class Writer:
     sender: Sender
     refuses_misfits: bool = False
 
-    async def commit(
+    def commit(
         self, operation: Operation, seconds: float | None, authors: Sequence[Identity] = ()
-    ) -> TransactionReceipt:
+    ) -> Awaitable[TransactionReceipt]:
         """Does what `commit_all` does, for a single operation."""
-        return await self.commit_all([operation], seconds, authors)
+        return self.commit_all([operation], seconds, authors)
 
     async def commit_all(
         self,

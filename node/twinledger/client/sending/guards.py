@@ -53,9 +53,11 @@ def named_values(operation: Operation) -> list[tuple[str, Value]]:
     """
     match kind := operation.WhichOneof("kind") or "":
         case "create_twin" | "update_twin" | "migrate_twin":
-            return [(each.path, each.set) for each in getattr(operation, kind).changes]
+            return [(each.path, each.set) for each in getattr(operation, kind).changes[:]]
         case "record":
-            return [(each.series, it) for each in operation.record.batches for it in each.values]
+            return [
+                (each.series, it) for each in operation.record.batches[:] for it in each.values[:]
+            ]
         case "send_command" | "raise_event":
             return [(getattr(operation, kind).name, getattr(operation, kind).value)]
         case "relate":

@@ -9,7 +9,8 @@ from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.comparison import ended_and_started
 from twinledger.client.plans.consequences.rulebook import Standing
 from twinledger.client.plans.labels import label_warning, labels_of
-from twinledger.client.plans.times import SERIES, replaced_times, stated_times, time_warning
+from twinledger.client.plans.times import replaced_times, stated_times, time_warning
+from twinledger.client.sending.disclosure import SERIES
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.mirror.reading import details, rules
