@@ -332,3 +332,15 @@ def test_a_change_of_access_names_the_device_that_it_stops_unasked(findings_of):
         ):
             findings = [(it.code, it.fields["twin"]) for it in findings_of(ledger.plan, change)]
             assert findings == [("WRITER_LOCKED_OUT", each) for each in stopped], change
+
+
+def test_a_dry_run_amid_a_stream_gets_the_present_state(cluster, ledger, findings_of, monkeypatch):
+    monkeypatch.setattr(Lookout, "_is_slow", lambda *_: False)
+    plant = Plant(cluster, ledger, WITHIN)
+    plant.accept()
+    plant.ease()  # learns that nothing is related to the pipe
+    plant.newcomer().twins.relate(plant.pump, "feeds", plant.pipe)
+    ledger.catch_up()
+    for trial in (ledger.simulate, ledger.plan):
+        findings = findings_of(trial, ops.update_twin(plant.pipe, set={"limit": 5}))
+        assert codes(findings) == ["RULE_BLOCKS_TWIN"]

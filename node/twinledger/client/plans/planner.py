@@ -71,7 +71,9 @@ class Planner:
                 check_operations(meant, self._session.time.now_us)
                 plan = await self.refit(plan, twin_ids, seconds, refuses=refuses_misfits)
             if plan.refusal is None:
-                findings += await self.consequences(plan.operations, seconds, member)
+                findings += await self.consequences(
+                    plan.operations, seconds, member, dry_run=dry_run
+                )
                 if has_samples(meant) and (
                     error := await self.history.refusal([plan.operations], seconds, member)
                 ):
@@ -122,11 +124,17 @@ class Planner:
         return findings
 
     async def consequences(
-        self, operations: Sequence[Operation], seconds: float | None, member: str = ""
+        self,
+        operations: Sequence[Operation],
+        seconds: float | None,
+        member: str = "",
+        *,
+        dry_run: bool = False,
     ) -> list[Finding]:
         """Returns what a member's transaction does to rules, sign-offs and writers."""
-        member = member or self._member
-        return await self.lookout.before(operations, member, seconds) if member else []
+        if not (member := member or self._member):
+            return []
+        return await self.lookout.before(operations, member, seconds, dry_run=dry_run)
 
     async def of_bodies(
         self, bodies: Sequence[TransactionBody], seconds: float | None, *, pipelined: bool = False
