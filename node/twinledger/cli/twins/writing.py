@@ -45,6 +45,7 @@ from twinledger.client import (
 )
 from twinledger.client.ledger import planner_of, writer_of
 from twinledger.client.sending.consent import consenting
+from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import Slot
 from twinledger.inputs.values import read_sample
 from twinledger.ledger.deferred import deferred
@@ -135,8 +136,13 @@ async def _unknown_member_warnings(ledger: Ledger, operation: Operation) -> list
         return []
     state = await ledger.consortium(allow_uncertified=True)
     members = [member.name for member in state.consortium.members]
+    known = f"The members: {', '.join(members)}."
     return [
-        f"There is no member {name}, so this applies to nobody. The members: {', '.join(members)}."
+        Finding(
+            "NO_SUCH_MEMBER",
+            f"There is no member {name}, so this applies to nobody. {known}",
+            member=name,
+        )
         for name in sorted(filter(None, named))
         if name not in members
     ]
