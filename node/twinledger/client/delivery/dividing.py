@@ -25,7 +25,8 @@ ABOUT_SAMPLES: Final = frozenset(
     {Code.MODEL_VIOLATION, Code.BAD_SAMPLE_TIME, Code.RULE_VIOLATED, Code.RULE_TOO_COSTLY}
 )
 """The rejections that a single sample can cause. All others concern a series or a twin."""
-_ALWAYS_HALVED: Final = (Code.RULE_TOO_COSTLY, Code.VALUE_IS_LATE)
+_ALWAYS_HALVED: Final = (Code.RULE_TOO_COSTLY, Code.VALUE_IS_LATE, Code.BAD_VALUE)
+"""BAD_VALUE is a plan's refusal of a position, so its search puts nothing into a block."""
 SEARCH_STEPS_MAX: Final = 48
 """How often a series is halved in one flush. Every rejected half stays in a block, and if the model
 lacks the series, the search would otherwise go on to each of its samples."""

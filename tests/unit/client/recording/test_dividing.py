@@ -133,3 +133,7 @@ def test_a_sample_that_a_rule_rejects_pauses_nothing_and_its_twin_stays_together
     turns.note_rejected(own[0], is_by_rule=True)
     assert turns.paused() == set()
     assert [each for each in turns.begin_round(own) if each.rows] == [(own, True)]
+
+
+def test_a_position_outside_the_globe_does_not_take_its_propertys_other_values_along():
+    assert Divider().halves(["pos/coordinates"] * 3, Code.BAD_VALUE) == [[0], [1, 2]]
