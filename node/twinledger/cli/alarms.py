@@ -13,8 +13,7 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.lazy_group import LazyCommand, LazyGroup
 from twinledger.cli.shell.output import print_json, print_sentence, wants_json, warnings_json
 from twinledger.client import ClosedAlarms, Ledger
-from twinledger.client.alarms import closing
-from twinledger.client.ledger import writer_of
+from twinledger.client.internal.writing import closing, writer_of
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.escapes import escape_path, escape_twin_id
 from twinledger.ledger.json_form import to_json

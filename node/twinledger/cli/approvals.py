@@ -36,10 +36,10 @@ from twinledger.client import (
     RuleRecord,
     proofs,
 )
-from twinledger.client.approvals.asker import buyers_by_admin
-from twinledger.client.connection.warning import warn
-from twinledger.client.plans.consequences.terms import coming_with
-from twinledger.client.records.approvals import SIGNATURES_MISSING
+from twinledger.client.internal.connection import warn
+from twinledger.client.internal.governing import coming_with
+from twinledger.client.internal.reading import SIGNATURES_MISSING
+from twinledger.client.internal.writing import buyers_by_admin
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, suppress_codes

@@ -168,7 +168,7 @@ def _add_metrics(command: click.Command) -> None:
     import asyncio
 
     from twinledger.cli.shell.connection import find_caller, find_target
-    from twinledger.client.connection.nodes import endpoints_named, endpoints_of
+    from twinledger.client.internal.connection import endpoints_named, endpoints_of
     from twinledger.maintenance.node_status import ask_status
 
     show: Any = command.callback

@@ -29,9 +29,8 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.cli.shell.proving import proof_options, write_proof
 from twinledger.client import AddedModels, InvalidDocuments, Ledger, proofs
-from twinledger.client.connection.warning import warn
-from twinledger.client.ledger import writer_of
-from twinledger.client.models import read_documents, read_models, registrations
+from twinledger.client.internal.connection import warn
+from twinledger.client.internal.writing import read_documents, read_models, registrations, writer_of
 from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, parse
 from twinledger.dtdl.problems import PROBLEMS_MAX, Problem
 from twinledger.dtdl.python_source import FIRST_LINE, python_source

@@ -14,23 +14,13 @@ from typing import Annotated, Any, ClassVar, Final, TypeAlias
 
 from twinledger.arguments.checking import checked_fields
 from twinledger.arguments.forms import READ_LATER, Time
-from twinledger.client.wire import (
-    SECONDS_OR_MILLISECONDS,
-    PropertyValue,
-    Value,
-    from_message,
-    stated_microseconds,
-    to_message,
-)
+from twinledger.client.wire import PropertyValue, Value, from_message, to_message
+from twinledger.inputs.times import SECONDS_OR_MILLISECONDS, stated_microseconds
 from twinledger.ledger.canonical import Timestamp, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import value_to_json
 from twinledger.ledger.limits import HOUR_US
-from twinledger.twins.records import (
-    SAMPLE_BYTES_MAX,
-    SAMPLE_LEAD_US_MAX,
-    SAMPLE_MAGNITUDE_MAX,
-)
+from twinledger.twins.records import SAMPLE_BYTES_MAX, SAMPLE_LEAD_US_MAX, SAMPLE_MAGNITUDE_MAX
 from twinledger.twins.series.totals import CALENDAR_END_US
 from twinledger.v1 import telemetry_pb2
 

@@ -18,7 +18,7 @@ from google.protobuf.message import Message
 
 from twinledger.arguments.forms import UNCHECKED
 from twinledger.inputs.digits import fits_double
-from twinledger.inputs.times import microseconds
+from twinledger.inputs.times import microseconds, stated_microseconds
 from twinledger.ledger import values
 from twinledger.ledger.canonical import MAX_DEPTH, CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
@@ -37,26 +37,9 @@ _Plain: TypeAlias = (
 PAGE_SIZE: Final = 500
 """The items that the SDK asks for in one page of any list."""
 
-SECONDS_OR_MILLISECONDS: Final = range(10**9, 10**13)
-"""The years from 2001 to 2286 in those units; as microseconds, the first months of 1970."""
 
 _READING: Final = Limits(max_value_depth=MAX_DEPTH)
 """A reader accepts any depth that a consortium's limit could have allowed."""
-
-
-def stated_microseconds(time: datetime | Timestamp | int) -> int:
-    """Converts a time that will be signed, where a wrong unit would stay in the history for ever.
-
-    Raises:
-        LedgerError: as `microseconds`; BAD_REQUEST for what looks like seconds or milliseconds.
-    """
-    if type(time) is int and time in SECONDS_OR_MILLISECONDS:
-        detail = (
-            f"the time {time} would be in 1970: give a datetime with a zone, or microseconds"
-            " instead of seconds or milliseconds"
-        )
-        raise LedgerError(Code.BAD_REQUEST, detail)
-    return microseconds(time)
 
 
 def check_stated_times(operation: operation_pb2.Operation) -> None:

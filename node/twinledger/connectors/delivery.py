@@ -14,26 +14,29 @@ from contextlib import suppress
 from functools import lru_cache, partial
 from typing import Any, Final, Protocol, TypeVar
 
-from twinledger.client import Expired, Ledger, Rejected, SignedTransaction
-from twinledger.client.connection.warning import redirected
-from twinledger.client.delivery.courier import Courier
-from twinledger.client.delivery.dividing import is_violation
-from twinledger.client.delivery.journal import Ending, commit, conclude
-from twinledger.client.delivery.loads import (
+from twinledger.client import Expired, Ledger, Plan, Rejected, SignedTransaction
+from twinledger.client.internal.connection import redirected
+from twinledger.client.internal.writing import (
     PER_BLOCK,
+    SERIES,
     Batch,
     Change,
+    Cost,
+    Courier,
+    Ending,
     Load,
+    Room,
     Run,
+    check_not_ahead,
+    checked_samples,
+    commit,
+    conclude,
+    is_violation,
     packed,
     stretches,
     times_of,
+    writer_of,
 )
-from twinledger.client.ledger import writer_of
-from twinledger.client.plans.plan import Plan
-from twinledger.client.samples import check_not_ahead, checked_samples
-from twinledger.client.sending.disclosure import SERIES
-from twinledger.client.sending.packing import Cost, Room
 from twinledger.connectors.fitting import fitted, model_to_fit
 from twinledger.connectors.history import settled_height
 from twinledger.connectors.problems import Problems

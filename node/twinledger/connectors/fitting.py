@@ -7,8 +7,8 @@ import json
 from collections.abc import Sequence
 from typing import Final
 
-from twinledger.client.ledger import Ledger, planner_of
-from twinledger.client.plans.twin_models import TwinModels
+from twinledger.client import Ledger
+from twinledger.client.internal.writing import TwinModels, planner_of
 from twinledger.connectors.readings import Kind, Row
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.units import converted

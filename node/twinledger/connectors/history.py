@@ -6,9 +6,7 @@ That history is proven to be complete.
 from contextlib import aclosing
 
 from twinledger.client import Expired, Ledger, SignedTransaction, TwinUpdate, Wait
-from twinledger.client.delivery.outcomes import settle
-from twinledger.client.ledger import writer_of
-from twinledger.client.sending.sender import receipt_of
+from twinledger.client.internal.writing import receipt_of, settle, writer_of
 from twinledger.connectors.store import Pending
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 

@@ -11,7 +11,7 @@ from prometheus_client import CONTENT_TYPE_LATEST, generate_latest
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.client.internal.connection import cancel_and_wait
 from twinledger.connectors.outbox import Outbox
 from twinledger.metrics.plain_http import Answer, listening_socket, serve
 

@@ -15,9 +15,8 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple, Self, TypeVar
 
 from twinledger.client import Identity, Profile, PropertyValue, Value, connect
-from twinledger.client.connection.failures import RETRYABLE, cancel_and_wait
-from twinledger.client.sending.consent import consenting
-from twinledger.client.wire import from_message, to_message
+from twinledger.client.internal.connection import RETRYABLE, cancel_and_wait
+from twinledger.client.internal.writing import consenting, from_message, to_message
 from twinledger.connectors.delivery import LEDGER, Delivery
 from twinledger.connectors.problems import Problem, Problems, log_problem
 from twinledger.connectors.readings import VALUE_BYTES_MAX, Answer, Reading, Row

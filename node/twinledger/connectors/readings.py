@@ -8,8 +8,7 @@ from typing import Any, Final, NamedTuple
 from twinledger.arguments.checking import checked_fields
 from twinledger.arguments.forms import Time
 from twinledger.client import Value, operations
-from twinledger.client.samples import sample_of
-from twinledger.client.wire import from_message, to_message
+from twinledger.client.internal.writing import from_message, sample_of, to_message
 from twinledger.ledger import names
 from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.errors import Code, LedgerError

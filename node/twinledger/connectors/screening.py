@@ -7,7 +7,7 @@ from contextlib import aclosing
 from typing import Final
 
 from twinledger.client import Ledger, Permission, Section, Twin
-from twinledger.client.content.private_paths import overlap
+from twinledger.client.internal.reading import overlap
 from twinledger.connectors.readings import Kind, Row
 from twinledger.ledger.errors import Code, LedgerError
 

@@ -20,7 +20,7 @@ from rich.console import Console
 from rich.text import Text
 
 from twinledger.client import Identity, Ledger, Operation, connect
-from twinledger.client.connection.read_tokens import bearer_token
+from twinledger.client.internal.connection import bearer_token
 from twinledger.client.operations import admit_identity
 from twinledger.devnet.control import STOP_SECONDS, Devnet
 from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from twinledger.client.records.consortium import ConsortiumState
+from twinledger.client import ConsortiumState
 from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, NodeEntry
 from twinledger.devnet.process import NodeProcess, running_nodes
 from twinledger.devnet.status import NodeView

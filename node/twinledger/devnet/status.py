@@ -9,12 +9,15 @@ from typing import Any, Final
 
 import grpc.aio
 
-from twinledger.client.connection.failures import from_rpc
-from twinledger.client.connection.nodes import Endpoint, RemoteNode, endpoints_of
-from twinledger.client.connection.read_tokens import ReadTokens
-from twinledger.client.reading.single_node import read_consortium, read_status
-from twinledger.client.records.chain import NodeRole, NodeStatus
-from twinledger.client.records.consortium import ConsortiumState
+from twinledger.client import ConsortiumState, NodeRole, NodeStatus
+from twinledger.client.internal.connection import (
+    Endpoint,
+    ReadTokens,
+    RemoteNode,
+    endpoints_of,
+    from_rpc,
+)
+from twinledger.client.internal.reading import read_consortium, read_status
 from twinledger.credentials.profile import Profile
 from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, NodeEntry
 from twinledger.devnet.process import NodeProcess

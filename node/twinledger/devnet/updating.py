@@ -10,8 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from twinledger.client import connect
-from twinledger.client.records.consortium import ConsortiumState
+from twinledger.client import ConsortiumState, connect
 from twinledger.devnet.following import as_on_ledger, newest_state, with_running_nodes
 from twinledger.devnet.layout import Layout, profile_path
 from twinledger.devnet.status import NodeView

@@ -5,7 +5,7 @@ from contextlib import AsyncExitStack
 from typing import Final
 
 from twinledger.client import Ledger, connect, operations
-from twinledger.client.governing.upgrades import FILLER_BLOCKS, ask_readiness, fill_blocks
+from twinledger.client.internal.governing import FILLER_BLOCKS, ask_readiness, fill_blocks
 from twinledger.consortium.governance.changes import ChangeProtocol
 from twinledger.consortium.governance.proposals import Status
 from twinledger.consortium.governance.protocol import NEWEST_VERSION

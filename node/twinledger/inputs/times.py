@@ -13,6 +13,8 @@ from twinledger.ledger.errors import Code, LedgerError
 WALL_EPOCH: Final = datetime(1970, 1, 1)  # noqa: DTZ001 - for times as a clock shows them
 MICROSECOND: Final = timedelta(microseconds=1)
 UNITS_NS: Final = {"s": 10**9, "ms": 10**6, "us": 1000, "ns": 1}
+SECONDS_OR_MILLISECONDS: Final = range(10**9, 10**13)
+"""The years from 2001 to 2286 in those units; as microseconds, the first months of 1970."""
 _COARSE_FRACTION: Final = re.compile(r"(?<![0-9]{2}:[0-9]{2}:[0-9]{2})(?<![0-9]{6})[.,][0-9]")
 _MILLISECONDS: Final = re.compile(r"\.[0-9]{3}[Z+-]")
 
@@ -102,6 +104,21 @@ def microseconds(time: datetime | Timestamp | int) -> int:
         detail = f"{time.isoformat()} has no time zone; give it one, as datetime.now(UTC) does"
         raise LedgerError(Code.BAD_VALUE, detail)
     return (time - EPOCH) // MICROSECOND
+
+
+def stated_microseconds(time: datetime | Timestamp | int) -> int:
+    """Converts a time that will be signed, where a wrong unit would stay in the history for ever.
+
+    Raises:
+        LedgerError: as `microseconds`; BAD_REQUEST for what looks like seconds or milliseconds.
+    """
+    if type(time) is int and time in SECONDS_OR_MILLISECONDS:
+        detail = (
+            f"the time {time} would be in 1970: give a datetime with a zone, or microseconds"
+            " instead of seconds or milliseconds"
+        )
+        raise LedgerError(Code.BAD_REQUEST, detail)
+    return microseconds(time)
 
 
 def parse_time(text: str) -> tuple[int, bool]:

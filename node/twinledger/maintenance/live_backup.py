@@ -8,16 +8,18 @@ from typing import Final
 import grpc
 
 from twinledger.client import Identity, Profile
-from twinledger.client.connection.attempts import Deadline
-from twinledger.client.connection.failures import RETRYABLE, end_if_cancelled, from_rpc
-from twinledger.client.connection.nodes import (
+from twinledger.client.internal.connection import (
+    RETRYABLE,
+    Deadline,
     Endpoint,
     Nodes,
+    ReadTokens,
     RemoteNode,
+    end_if_cancelled,
     endpoints_named,
     endpoints_of,
+    from_rpc,
 )
-from twinledger.client.connection.read_tokens import ReadTokens
 from twinledger.consortium.files.genesis import chain_id as chain_id_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.maintenance.backup_folder import BackupFolder, backup_invalid

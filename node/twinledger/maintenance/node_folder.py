@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TypeAlias
 
-from twinledger.client.connection.nodes import Endpoint
+from twinledger.client.internal.connection import Endpoint
 from twinledger.consortium.files.genesis import Genesis
 from twinledger.consortium.members import Node
 from twinledger.credentials.node_keys import check_public_keys, public_transports

@@ -6,10 +6,16 @@ from collections.abc import Sequence
 from typing import Final
 
 from twinledger.client import Identity, NodeStatus, Profile
-from twinledger.client.connection.attempts import Attempts, Deadline
-from twinledger.client.connection.nodes import Endpoint, Nodes, RemoteNode, endpoints_of
-from twinledger.client.connection.read_tokens import ReadTokens
-from twinledger.client.reading.single_node import ask_consortium, read_status
+from twinledger.client.internal.connection import (
+    Attempts,
+    Deadline,
+    Endpoint,
+    Nodes,
+    ReadTokens,
+    RemoteNode,
+    endpoints_of,
+)
+from twinledger.client.internal.reading import ask_consortium, read_status
 from twinledger.ledger import names
 from twinledger.ledger.errors import LedgerError
 

@@ -5,7 +5,7 @@ from typing import Final
 
 from prometheus_client.core import GaugeMetricFamily, Metric
 
-from twinledger.client.records.chain import NodeRole, NodeStatus
+from twinledger.client import NodeRole, NodeStatus
 from twinledger.ledger.untrusted import from_node
 from twinledger.metrics.gauges import LABEL_LENGTH_MAX, gauge, labelled
 

@@ -21,7 +21,7 @@ from prometheus_client import CONTENT_TYPE_LATEST, ProcessCollector, generate_la
 from prometheus_client.core import Metric
 from prometheus_client.registry import Collector
 
-from twinledger.client.records.chain import NodeStatus
+from twinledger.client import NodeStatus
 from twinledger.ledger.names import host_and_port
 from twinledger.metrics.gauges import gauge
 from twinledger.metrics.node_gauges import node_gauges

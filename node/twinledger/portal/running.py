@@ -13,7 +13,7 @@ from typing import Final, NoReturn
 from fastapi import FastAPI
 from fastapi.responses import PlainTextResponse
 
-from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.client.internal.connection import cancel_and_wait
 from twinledger.ledger.deferred import import_deferred
 from twinledger.ledger.errors import LedgerError
 from twinledger.metrics import plain_http

@@ -13,9 +13,8 @@ from typing import Self
 from twinledger.arguments.checking import checked
 from twinledger.arguments.forms import Time
 from twinledger.client import Identity, Ledger, Rejected, Role, SyncLedger, connect, connect_sync
-from twinledger.client.blocking.loop_thread import LoopThread
-from twinledger.client.connecting import TEST_LEDGERS
-from twinledger.client.ledger import sender_of
+from twinledger.client.internal.connection import TEST_LEDGERS, LoopThread
+from twinledger.client.internal.writing import sender_of
 from twinledger.client.operations import withdraw
 from twinledger.consortium.governance.protocol import KNOWN_VERSIONS
 from twinledger.consortium.identities import find_identity

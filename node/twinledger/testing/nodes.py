@@ -6,9 +6,13 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Final
 
-from twinledger.client.connection.failures import cancel_and_wait
-from twinledger.client.connection.ledger_time import LedgerTime
-from twinledger.client.connection.session import TIMEOUT_SECONDS, SeenHeight, Session
+from twinledger.client.internal.connection import (
+    TIMEOUT_SECONDS,
+    LedgerTime,
+    SeenHeight,
+    Session,
+    cancel_and_wait,
+)
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.node.configuration import Configuration
 from twinledger.node.running import RunningNode, await_calls

@@ -24,14 +24,11 @@ from twinledger.cli.shell.connection import Connection, connection_options, writ
 from twinledger.cli.shell.examples import ExampledGroup
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_json, wants_json
-from twinledger.client import Ledger, TransactionReceipt
-from twinledger.client.governing.review import Review, review
-from twinledger.client.governing.upgrades import suggest_height
-from twinledger.client.ledger import session_of
+from twinledger.client import ConsortiumState, Ledger, TransactionReceipt
+from twinledger.client.internal.connection import session_of
+from twinledger.client.internal.governing import Review, check_removal, review, suggest_height
+from twinledger.client.internal.writing import request
 from twinledger.client.operations import propose as propose_operation
-from twinledger.client.plans.consequences.governance import check_removal
-from twinledger.client.records.consortium import ConsortiumState
-from twinledger.client.wire import request
 from twinledger.consortium.governance.changes import (
     AdmitMember,
     Change,

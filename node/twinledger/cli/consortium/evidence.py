@@ -18,14 +18,10 @@ from twinledger.cli.shell.output import (
     wants_json,
 )
 from twinledger.client import Ledger, ListedEvidence, TransactionReceipt
-from twinledger.client.connection.warning import warn
-from twinledger.client.governing.removals import answering_nodes
-from twinledger.client.governing.risks import certifying_warnings
-from twinledger.client.ledger import session_of
+from twinledger.client.internal.connection import session_of, warn
+from twinledger.client.internal.governing import answering_nodes, certifying_warnings
+from twinledger.client.internal.reading import best_effort, check_for_chain, read_consortium
 from twinledger.client.operations import submit_evidence
-from twinledger.client.reading.best_effort import best_effort
-from twinledger.client.reading.single_node import read_consortium
-from twinledger.client.records.evidence import check_for_chain
 from twinledger.files.text import as_written
 from twinledger.files.user_files import read_file, write_new_file
 from twinledger.ledger.errors import Code, LedgerError

@@ -22,11 +22,10 @@ from twinledger.cli.shell.output import (
     wants_json,
 )
 from twinledger.client import IdentityRecord, Ledger, TransactionReceipt, operations
-from twinledger.client.connection.warning import warn
-from twinledger.client.identities import endorsement_for
-from twinledger.client.ledger import session_of, writer_of
-from twinledger.client.plans.consequences.needed_parties import check_revocation, settled
-from twinledger.client.reading.single_node import read_consortium
+from twinledger.client.internal.connection import session_of, warn
+from twinledger.client.internal.governing import check_revocation, endorsement_for, settled
+from twinledger.client.internal.reading import read_consortium
+from twinledger.client.internal.writing import writer_of
 from twinledger.consortium.governance.protocol import GENESIS_PROTOCOL
 from twinledger.credentials.external.key import ExternalKey
 from twinledger.inputs.findings import Finding

@@ -22,8 +22,8 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.cli.shell.passphrases import ask_passphrase
 from twinledger.client import Identity
-from twinledger.client.connection.warning import warn
-from twinledger.client.node_addresses import node_faults
+from twinledger.client.internal.connection import warn
+from twinledger.client.internal.governing import node_faults
 from twinledger.consortium.recovery.file import RecoveryFile
 from twinledger.consortium.recovery.judging import double_signers
 from twinledger.consortium.recovery.statement import SignedStatement, StatedHead

@@ -16,10 +16,9 @@ from twinledger.cli.shell.output import (
     wants_json,
     warnings_json,
 )
-from twinledger.client import TransactionReceipt
-from twinledger.client.connection.warning import warn
-from twinledger.client.governing.risks import namespace_holders, plan_warnings
-from twinledger.client.records.consortium import ConsortiumState
+from twinledger.client import ConsortiumState, TransactionReceipt
+from twinledger.client.internal.connection import warn
+from twinledger.client.internal.governing import namespace_holders, plan_warnings
 from twinledger.consensus import NodeId
 from twinledger.consortium.files.join_file import JoinFile
 from twinledger.consortium.governance.changes import (

@@ -7,8 +7,7 @@ import click
 from twinledger.cli.consortium.rendering import plan_json, print_plan, way_back_lines
 from twinledger.cli.consortium.upgrading import readiness_json, readiness_text
 from twinledger.cli.shell.output import print_warnings
-from twinledger.client.governing.review import Review
-from twinledger.client.governing.risks import plan_warnings
+from twinledger.client.internal.governing import Review, plan_warnings
 
 
 def review_json(review: Review) -> dict[str, Any]:

@@ -9,7 +9,7 @@ from twinledger.cli.shell.connection import Connection, writing_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_answer, spinner
 from twinledger.client import Ledger
-from twinledger.client.governing.upgrades import (
+from twinledger.client.internal.governing import (
     FILLER_BLOCKS,
     Readiness,
     ask_readiness,

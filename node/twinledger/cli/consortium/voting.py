@@ -34,17 +34,20 @@ from twinledger.cli.shell.output import (
     wants_json,
     warnings_json,
 )
-from twinledger.client import Ledger, TransactionReceipt, operations
-from twinledger.client.connection.warning import warn
-from twinledger.client.governing.moves import check_move
-from twinledger.client.governing.removals import answering_nodes, replaced_content_warnings
-from twinledger.client.governing.review import check_approval, proposal_to_vote_on, review
-from twinledger.client.ledger import session_of
-from twinledger.client.node_addresses import node_faults
-from twinledger.client.plans.consequences.governance import with_join_file, with_node_changed
-from twinledger.client.reading.best_effort import best_effort
-from twinledger.client.reading.single_node import read_consortium
-from twinledger.client.records.consortium import ConsortiumState
+from twinledger.client import ConsortiumState, Ledger, TransactionReceipt, operations
+from twinledger.client.internal.connection import session_of, warn
+from twinledger.client.internal.governing import (
+    answering_nodes,
+    check_approval,
+    check_move,
+    node_faults,
+    proposal_to_vote_on,
+    replaced_content_warnings,
+    review,
+    with_join_file,
+    with_node_changed,
+)
+from twinledger.client.internal.reading import best_effort, read_consortium
 from twinledger.consensus import NodeId
 from twinledger.consortium.governance.proposals import HEIGHT_PASSED, Proposal, Status
 from twinledger.consortium.members import Consortium

@@ -24,8 +24,8 @@ from twinledger.client import (
     TransactionReceipt,
     Twin,
 )
-from twinledger.client.content.contents import erasing, sharing, unsharing
-from twinledger.client.content.private_paths import is_within
+from twinledger.client.internal.reading import is_within
+from twinledger.client.internal.writing import erasing, sharing, unsharing
 from twinledger.inputs.findings import findings
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.escapes import escape_path

@@ -3,7 +3,7 @@
 import asyncio
 import time
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from twinledger.cli.content.rendering import content_name
 from twinledger.cli.shell.advice import next_command
@@ -17,17 +17,12 @@ from twinledger.client import (
     Subject,
     TwinPolicy,
 )
+from twinledger.client.internal import governing
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.catalogue.steps import Step
-from twinledger.ledger.deferred import deferred
 from twinledger.ledger.names import IdentityName
 from twinledger.twins.content.rights import holders_of
-
-if TYPE_CHECKING:
-    from twinledger.client.plans.consequences import rule_rights
-else:
-    rule_rights = deferred("twinledger.client.plans.consequences.rule_rights")
 
 _SEARCH_SECONDS: Final = 5.0
 """How long a warning about a policy may hold up a command."""
@@ -96,7 +91,7 @@ async def _admits(
             each.allowed for each in explanation.decisions if each.permission is Permission.READ
         )
     anybody = IdentityRecord(IdentityName(f"{reader.member}/*"), b"", reader.role or Role.OPERATOR)
-    access = rule_rights.access_of(policy, time.time_ns() // 1000)
+    access = governing.access_of(policy, time.time_ns() // 1000)
     return access.decide(anybody, Permission.READ, path).allowed
 
 

@@ -14,7 +14,7 @@ from twinledger.cli.shell.options import FILE, FilesArgument
 from twinledger.cli.shell.output import print_json, progress_bar, wants_json, warnings_json
 from twinledger.cli.shell.table_options import table_options
 from twinledger.client import ImportPlan, ImportResult, LedgerError
-from twinledger.client.importing.plan import OnConflict
+from twinledger.client.internal.writing import OnConflict
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural

@@ -11,7 +11,7 @@ from twinledger.cli.mirror.options import DEFAULT_DATABASE, Files, require_mirro
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.output import print_warnings, wants_json
-from twinledger.client.connection.warning import warn
+from twinledger.client.internal.connection import warn
 from twinledger.inputs.findings import findings
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError

@@ -14,7 +14,7 @@ import click
 from twinledger.cli.mirror.options import Files
 from twinledger.cli.shell.connection import Connection
 from twinledger.client import Code, LedgerError, Proof, Question, TrustedHead, proofs
-from twinledger.client.content.opening import proven_content, with_opened
+from twinledger.client.internal.reading import proven_content, with_opened
 from twinledger.files.extras import needing_extra
 
 Ask = Callable[[Question], Proof]

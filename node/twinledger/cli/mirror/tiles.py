@@ -9,7 +9,7 @@ from twinledger.cli.shell.connection import Connection, connection_options
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_json, wants_json
 from twinledger.client import Ledger
-from twinledger.client.connection.read_tokens import bearer_token
+from twinledger.client.internal.connection import bearer_token
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.heads.checkpoint import head_of, origin_of
 from twinledger.ledger.heads.cosignature import verifier_key

@@ -15,7 +15,7 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE, SECONDS
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text, wants_json
 from twinledger.client import NodeStatus
-from twinledger.client.connection.nodes import endpoints_named, endpoints_of
+from twinledger.client.internal.connection import endpoints_named, endpoints_of
 from twinledger.ledger.catalogue.steps import fill_in
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import to_json

@@ -34,9 +34,8 @@ from twinledger.client import (
     TransactionReceipt,
     operations,
 )
-from twinledger.client.connection.warning import warn
-from twinledger.client.plans.consequences.terms import commitments
-from twinledger.client.rules import rule_addition
+from twinledger.client.internal.connection import warn
+from twinledger.client.internal.governing import commitments, rule_addition
 from twinledger.inputs.findings import Finding, findings
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError

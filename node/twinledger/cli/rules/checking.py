@@ -14,8 +14,8 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_json, print_table, wants_json
 from twinledger.client import InvalidDocuments
-from twinledger.client.models import read_documents
-from twinledger.client.rules import read_rule_file
+from twinledger.client.internal.governing import read_rule_file
+from twinledger.client.internal.writing import read_documents
 from twinledger.dtdl.parser import parse
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError

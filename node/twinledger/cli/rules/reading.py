@@ -21,10 +21,15 @@ from twinledger.cli.shell.output import (
     wants_json,
 )
 from twinledger.client import Ledger, RuleRecord, TwinRule
-from twinledger.client.plans.consequences.firings import REFUSED_TWINS
-from twinledger.client.plans.consequences.rule_rights import Need, implied_rights, needs_of
-from twinledger.client.plans.consequences.terms import coming_with, commitments
-from twinledger.client.records.rules import RuleVersion
+from twinledger.client.internal.governing import (
+    REFUSED_TWINS,
+    Need,
+    coming_with,
+    commitments,
+    implied_rights,
+    needs_of,
+)
+from twinledger.client.internal.reading import RuleVersion
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.escapes import escape_twin_id
 from twinledger.ledger.untrusted import printable

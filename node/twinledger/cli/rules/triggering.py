@@ -9,7 +9,7 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import print_json, print_sentence, wants_json, warnings_json
 from twinledger.cli.shell.rendering import event_lines
 from twinledger.client import FanOutProgress
-from twinledger.client.plans.consequences.firings import REFUSED_TWINS
+from twinledger.client.internal.governing import REFUSED_TWINS
 from twinledger.ledger.json_form import to_json
 from twinledger.proofs.wording.phrases import plural
 

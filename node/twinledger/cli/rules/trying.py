@@ -15,7 +15,7 @@ from twinledger.cli.shell.connection import Connection
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE
 from twinledger.cli.shell.output import print_json, wants_json
-from twinledger.client.rules import read_rule_file
+from twinledger.client.internal.governing import read_rule_file
 from twinledger.ledger.escapes import escape_twin_id, with_own_names
 from twinledger.ledger.untrusted import printable
 from twinledger.mirror.reading.paging import PAGE_MAX

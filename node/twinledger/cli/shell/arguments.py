@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import click
 
-from twinledger.client.wire import PropertyValue
+from twinledger.client import PropertyValue
 from twinledger.inputs.durations import WAIT, read_duration
 from twinledger.inputs.times import ARGUMENT, block_time, read_time
 from twinledger.inputs.values import read_value

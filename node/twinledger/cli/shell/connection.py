@@ -34,7 +34,7 @@ from twinledger.client import (
     TransactionReceipt,
     connect,
 )
-from twinledger.client.connection.failures import NO_ANSWER
+from twinledger.client.internal.connection import NO_ANSWER
 from twinledger.credentials.external.key import ExternalKey
 from twinledger.credentials.key_files import AskPassphrase
 from twinledger.devnet.layout import DEFAULT_IDENTITY, Layout, profile_path

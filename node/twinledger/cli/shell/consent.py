@@ -7,7 +7,7 @@ from typing import Any, Final
 import click
 
 from twinledger.cli.shell.options import Command
-from twinledger.client.sending.consent import consenting
+from twinledger.client.internal.writing import consenting
 
 public_option: Final = click.option(
     "--public",

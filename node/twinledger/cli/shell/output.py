@@ -10,7 +10,7 @@ from typing import Any, Final
 import click
 
 from twinledger.cli.shell.advice import completed
-from twinledger.client.connection.warning import redirected
+from twinledger.client.internal.connection import redirected
 from twinledger.inputs.findings import Finding, reported
 from twinledger.ledger.escapes import path_name, relationship_name, with_own_names
 from twinledger.ledger.json_form import to_json

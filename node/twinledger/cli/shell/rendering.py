@@ -17,7 +17,7 @@ from twinledger.client import (
     PropertyValue,
     TransactionReceipt,
 )
-from twinledger.client.reading.best_effort import some
+from twinledger.client.internal.reading import some
 from twinledger.inputs.findings import Finding
 from twinledger.ledger import json_form
 from twinledger.ledger.deferred import deferred

@@ -17,8 +17,8 @@ from functools import cached_property
 from pathlib import Path
 from typing import Final
 
-from twinledger.client.samples import Samples, sample_of
-from twinledger.client.wire import PropertyValue
+from twinledger.client import PropertyValue, Samples
+from twinledger.client.internal.writing import sample_of
 from twinledger.exchange.records import Gaps, Loss, Note, Refusal, SampleRun
 from twinledger.exchange.tables import times, values
 from twinledger.exchange.tables.cells import (

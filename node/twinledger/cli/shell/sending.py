@@ -23,11 +23,8 @@ from twinledger.client import (
     SignedTransaction,
     TransactionStatus,
 )
-from twinledger.client.connection.failures import cancel_and_wait
-from twinledger.client.ledger import sender_of, session_of, with_sender
-from twinledger.client.sending.asking import not_approvable
-from twinledger.client.sending.sender import Sender
-from twinledger.client.sending.signing import Draft
+from twinledger.client.internal.connection import cancel_and_wait, session_of
+from twinledger.client.internal.writing import Draft, Sender, not_approvable, sender_of, with_sender
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.proofs.wording.phrases import plural
 

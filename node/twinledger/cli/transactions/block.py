@@ -11,7 +11,7 @@ from twinledger.cli.shell.options import full_option
 from twinledger.cli.shell.output import print_fields, print_json, print_table, time_text, wants_json
 from twinledger.cli.shell.rendering import operations_text, outcome_text
 from twinledger.client import Block, Ledger, Operation
-from twinledger.client.records.chain import body_of
+from twinledger.client.internal.reading import body_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, to_json
 from twinledger.ledger.untrusted import printable

@@ -15,7 +15,7 @@ from twinledger.cli.transactions.lines import Line, groups_of
 from twinledger.cli.transactions.report import print_failure
 from twinledger.cli.transactions.screening import Screening
 from twinledger.client import Ledger, LedgerError, Operation, Rejected, Simulation
-from twinledger.client.connection.failures import RETRYABLE, rejected
+from twinledger.client.internal.connection import RETRYABLE, rejected
 from twinledger.ledger.json_form import to_json
 
 _CREATIONS_BYTES_MAX: Final = 32 * 2**20

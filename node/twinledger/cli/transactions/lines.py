@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 import click
 
 from twinledger.client import Code, LedgerError, Operation, operations
-from twinledger.client.connection.warning import warn
+from twinledger.client.internal.connection import warn
 from twinledger.files import platform
 from twinledger.files.text import LineSplitter
 from twinledger.inputs.digits import digit_warnings, doubtful_numerals

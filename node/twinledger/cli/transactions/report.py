@@ -21,8 +21,7 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.cli.shell.rendering import read_warnings
 from twinledger.cli.transactions.lines import Line
-from twinledger.client import LedgerError, OutcomeUnknown, TransactionResult
-from twinledger.client.sending.transactions import SignedTransaction
+from twinledger.client import LedgerError, OutcomeUnknown, SignedTransaction, TransactionResult
 
 
 class Report:

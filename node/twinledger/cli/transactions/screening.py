@@ -9,13 +9,23 @@ from typing import Final
 
 from twinledger.cli.transactions.lines import errors_in_line, groups_of
 from twinledger.client import Code, Ledger, LedgerError, Operation
-from twinledger.client.content.private_paths import TWINS_MAX, overlap
-from twinledger.client.ledger import WINDOW, planner_of, sender_of, session_of
-from twinledger.client.plans.rehearsing.history_guard import has_acceptance, old_series, stop
-from twinledger.client.plans.rehearsing.rehearsal import Rehearsal
-from twinledger.client.sending.consent import OLD_US, current_consent
-from twinledger.client.sending.disclosure import SERIES, PlainValues, TwinPath
-from twinledger.client.sending.guards import check_operations
+from twinledger.client.internal.connection import session_of
+from twinledger.client.internal.reading import TWINS_MAX, overlap
+from twinledger.client.internal.writing import (
+    OLD_US,
+    SERIES,
+    WINDOW,
+    PlainValues,
+    Rehearsal,
+    TwinPath,
+    check_operations,
+    current_consent,
+    has_acceptance,
+    old_series,
+    planner_of,
+    sender_of,
+    stop,
+)
 from twinledger.ledger import names
 from twinledger.ledger.limits import Limits
 from twinledger.ledger.untrusted import excerpt

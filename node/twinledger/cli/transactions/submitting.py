@@ -22,20 +22,22 @@ from twinledger.client import (
     LedgerError,
     Operation,
     Proof,
+    SignedTransaction,
     Stage,
     TransactionReceipt,
     TransactionStatus,
     Wait,
     proofs,
 )
-from twinledger.client.connection.failures import NoEffect
-from twinledger.client.connection.ledger_time import LedgerTime
-from twinledger.client.delivery.pipeline import Pipeline, results_of
-from twinledger.client.ledger import writer_of
-from twinledger.client.sending.guards import check_operations
-from twinledger.client.sending.sender import receipt_of
-from twinledger.client.sending.signing import sign_transaction
-from twinledger.client.sending.transactions import SignedTransaction
+from twinledger.client.internal.connection import LedgerTime, NoEffect
+from twinledger.client.internal.writing import (
+    Pipeline,
+    check_operations,
+    receipt_of,
+    results_of,
+    sign_transaction,
+    writer_of,
+)
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.trees.signed_group import TRANSACTIONS_MAX
 

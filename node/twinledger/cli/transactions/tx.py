@@ -29,8 +29,7 @@ from twinledger.cli.transactions.lines import only_transaction
 from twinledger.cli.transactions.report import Report
 from twinledger.cli.transactions.submitting import sign_line, submit_lines, submit_with_receipt
 from twinledger.client import Identity, Wait, proofs
-from twinledger.client.ledger import WINDOW
-from twinledger.client.sending.consent import consenting
+from twinledger.client.internal.writing import WINDOW, consenting
 from twinledger.v1 import transaction_pb2
 
 _ID_BYTES = 32

@@ -37,10 +37,9 @@ from twinledger.client import (
     TransactionReceipt,
     operations,
 )
-from twinledger.client.connection.warning import warn
-from twinledger.client.ledger import session_of
-from twinledger.client.plans.consequences.terms import sale_warning
-from twinledger.client.reading.twin_rules import following
+from twinledger.client.internal.connection import session_of, warn
+from twinledger.client.internal.governing import sale_warning
+from twinledger.client.internal.reading import following
 from twinledger.ledger.escapes import escape_key, with_own_names
 from twinledger.ledger.json_form import record_to_json, to_json
 from twinledger.proofs.wording.phrases import listing

@@ -30,9 +30,8 @@ from twinledger.cli.twins.model_values import Fitter
 from twinledger.cli.twins.sample_types import fitted_file
 from twinledger.cli.twins.writing import NEGATIVE_VALUES, value_argument
 from twinledger.client import Corrected, Ledger, SampleChange, Samples, Timestamp
-from twinledger.client.correcting.corrector import SeriesCorrector, Wanted
-from twinledger.client.ledger import writer_of
-from twinledger.client.records.receipts import possible_notices, without_notices
+from twinledger.client.internal.reading import possible_notices, without_notices
+from twinledger.client.internal.writing import SeriesCorrector, Wanted, writer_of
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.escapes import escape_path, path_name, twin_name
 from twinledger.ledger.json_form import to_json

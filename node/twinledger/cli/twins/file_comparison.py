@@ -6,12 +6,8 @@ from typing import NamedTuple
 
 from twinledger.cli.shell.sample_files import SampleFile
 from twinledger.client import Ledger, PropertyValue, SampleChange, Samples, Timestamp
-from twinledger.client.connection.warning import redirected
-from twinledger.client.reading.series.corrected_hours import (
-    FormerSamples,
-    former_samples,
-    sample_identity,
-)
+from twinledger.client.internal.connection import redirected
+from twinledger.client.internal.reading import FormerSamples, former_samples, sample_identity
 from twinledger.exchange.tables.cells import value_label
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.wording.phrases import plural

@@ -4,14 +4,9 @@ import math
 from collections.abc import Iterable, Mapping
 from typing import Any, Final, TypeAlias
 
-from twinledger.client import (
-    Code,
-    Ledger,
-    PropertyValue,
-    Twin,
-)
-from twinledger.client.connection.warning import warn
-from twinledger.client.ledger import planner_of
+from twinledger.client import Code, Ledger, PropertyValue, Twin
+from twinledger.client.internal.connection import warn
+from twinledger.client.internal.writing import planner_of
 from twinledger.inputs.digits import digit_warnings, numerals_in
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.values import read_sample, read_value

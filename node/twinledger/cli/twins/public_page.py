@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from twinledger.cli.mirror.options import DEFAULT_FOLDER, FOLDER_VARIABLE
 from twinledger.cli.shell.connection import Target
 from twinledger.client import Ledger, LedgerError
-from twinledger.client.connection.warning import warn
+from twinledger.client.internal.connection import warn
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.escapes import twin_name
 from twinledger.ledger.names import TwinId

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 from twinledger.cli.shell.sample_files import SampleFile, SampleSource
 from twinledger.client import Ledger, PropertyValue, Samples
-from twinledger.client.connection.warning import warn
-from twinledger.client.ledger import planner_of
+from twinledger.client.internal.connection import warn
+from twinledger.client.internal.writing import planner_of
 from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS
 from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import ResolvedModel, Slot

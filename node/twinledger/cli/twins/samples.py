@@ -25,12 +25,7 @@ from twinledger.cli.shell.output import (
     wants_json,
     warnings_json,
 )
-from twinledger.cli.shell.sample_files import (
-    SampleFile,
-    SampleSource,
-    read_source,
-    sample_lines,
-)
+from twinledger.cli.shell.sample_files import SampleFile, SampleSource, read_source, sample_lines
 from twinledger.cli.shell.table_options import series_options
 from twinledger.cli.twins.corrections import correct_series, print_corrected
 from twinledger.cli.twins.file_comparison import compared, conflict_error, recorded_before
@@ -50,15 +45,22 @@ from twinledger.client import (
     TransactionReceipt,
     operations,
 )
-from twinledger.client.correcting.corrector import Wanted
-from twinledger.client.delivery.dividing import refused_row
-from twinledger.client.delivery.loads import operations_of, pack
-from twinledger.client.delivery.recording import readings
-from twinledger.client.ledger import planner_of, session_of
-from twinledger.client.reading.series.corrected_hours import FormerSamples
-from twinledger.client.reading.twin_rules import in_order_for_rules
-from twinledger.client.records.receipts import possible_notices, without_notices
-from twinledger.client.samples import check_not_ahead
+from twinledger.client.internal.connection import session_of
+from twinledger.client.internal.reading import (
+    FormerSamples,
+    in_order_for_rules,
+    possible_notices,
+    without_notices,
+)
+from twinledger.client.internal.writing import (
+    Wanted,
+    check_not_ahead,
+    operations_of,
+    pack,
+    planner_of,
+    readings,
+    refused_row,
+)
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.inputs.digits import digit_warnings, loses_digits, numerals_in
 from twinledger.inputs.findings import Finding

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from twinledger import client
 from twinledger.cli.content.arguments import holder_options, private_arguments, require_public
 from twinledger.cli.content.rendering import reader_lines
 from twinledger.cli.content.warnings import put_warnings
@@ -30,10 +31,7 @@ from twinledger.cli.shell.options import Command, expected_version_option
 from twinledger.cli.shell.output import print_warnings, wants_json
 from twinledger.cli.shell.rendering import fleet_notes, read_warnings
 from twinledger.cli.shell.sending import Sending
-from twinledger.cli.twins.model_values import (
-    Fitter,
-    Values,
-)
+from twinledger.cli.twins.model_values import Fitter, Values
 from twinledger.client import (
     Ledger,
     LedgerError,
@@ -43,8 +41,8 @@ from twinledger.client import (
     TransactionReceipt,
     operations,
 )
-from twinledger.client.ledger import planner_of, writer_of
-from twinledger.client.sending.consent import consenting
+from twinledger.client.internal import writing
+from twinledger.client.internal.writing import consenting, planner_of, writer_of
 from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import Slot
 from twinledger.inputs.values import read_sample
@@ -55,10 +53,8 @@ from twinledger.ledger.names import Section, member_of
 
 if TYPE_CHECKING:
     from twinledger.cli.twins import public_page
-    from twinledger.client import migrating
 else:
     public_page = deferred("twinledger.cli.twins.public_page")
-    migrating = deferred("twinledger.client.migrating")
 
 NEGATIVE_VALUES: Final = {"ignore_unknown_options": True}
 _VALUED: Final = ("values", "desired")
@@ -461,13 +457,13 @@ def migrate(*, dry_run: bool, connection: Connection, **typed: Any) -> None:
             desired=desired,
         )
         writer = writer_of(ledger)
-        migration = migrating.Migration.of(writer, update, typed["model"], typed["unrelate"], None)
+        migration = writing.Migration.of(writer, update, typed["model"], typed["unrelate"], None)
         with consenting(typed["public"]):
             return await migration.run(lambda it: submit_or_simulate(ledger, it, dry_run=dry_run))
 
     try:
         print_result(connection.run(send), [])
-    except migrating.DoesNotFit as error:
+    except client.DoesNotFit as error:
         if not wants_json():
             raise
         click.echo(json.dumps({**error_json(error), "misfits": to_json(error.misfits)}), err=True)

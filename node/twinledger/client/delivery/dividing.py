@@ -12,7 +12,7 @@ from datetime import datetime
 from itertools import accumulate, chain, pairwise
 from typing import Final, TypeAlias
 
-from twinledger.client.wire import stated_microseconds
+from twinledger.inputs.times import stated_microseconds
 from twinledger.ledger.errors import Code, LedgerError
 
 Series: TypeAlias = tuple[str, str]

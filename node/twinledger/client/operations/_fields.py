@@ -5,7 +5,8 @@ from decimal import Decimal
 from typing import Final, TypeAlias
 
 from twinledger.arguments.forms import Time
-from twinledger.client.wire import Value, fill_scalar, stated_microseconds, to_message
+from twinledger.client.wire import Value, fill_scalar, to_message
+from twinledger.inputs.times import stated_microseconds
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.names import Section
 from twinledger.v1 import operation_pb2, value_pb2

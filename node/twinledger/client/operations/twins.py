@@ -21,8 +21,8 @@ from twinledger.client.samples import (
     cut_into_batches,
     samples_by_series,
 )
-from twinledger.client.wire import Value, stated_microseconds
-from twinledger.inputs.times import microseconds
+from twinledger.client.wire import Value
+from twinledger.inputs.times import microseconds, stated_microseconds
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.names import Section

@@ -15,7 +15,6 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final, NoReturn
 
 from twinledger.client import Value
-from twinledger.client.wire import stated_microseconds
 from twinledger.connectors import Answer, Outbox, Reading
 from twinledger.connectors.mqtt.absences import Absences
 from twinledger.connectors.mqtt.clocks import Clocks
@@ -31,6 +30,7 @@ from twinledger.connectors.mqtt.payloads import (
 from twinledger.connectors.mqtt.session import WINDOW, Message, Session
 from twinledger.connectors.mqtt.settings import ReadingMapping, Settings
 from twinledger.connectors.mqtt.topics import fill, names_in
+from twinledger.inputs.times import stated_microseconds
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_prefix, escape_twin_id

@@ -16,8 +16,8 @@ from dataclasses import dataclass
 from typing import Any, Final, NoReturn
 
 from twinledger.client import Command, Ledger, Section, Twin
-from twinledger.client.connection.failures import cancel_and_wait
-from twinledger.client.reading.streams import after_block
+from twinledger.client.internal.connection import cancel_and_wait
+from twinledger.client.internal.reading import after_block
 from twinledger.connectors import Problems
 from twinledger.connectors.mqtt.session import Limits, Session
 from twinledger.connectors.mqtt.settings import Publication, Settings

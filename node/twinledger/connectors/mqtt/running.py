@@ -10,7 +10,7 @@ from typing import Any, Final, NoReturn
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from twinledger.client import Identity, connect
-from twinledger.client.connection.failures import cancel_and_wait, end_if_cancelled
+from twinledger.client.internal.connection import cancel_and_wait, end_if_cancelled
 from twinledger.connectors import Outbox, Problem
 from twinledger.connectors.metrics import serving_metrics
 from twinledger.connectors.mqtt.intake import Intake

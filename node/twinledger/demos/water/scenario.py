@@ -6,13 +6,8 @@ Pure: it maps the network to operations and their signers. ``delivery`` sends th
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from twinledger.client.operations import (
-    Operation,
-    create_twin,
-    record,
-    relate,
-    set_property,
-)
+from twinledger.client import Operation
+from twinledger.client.operations import create_twin, record, relate, set_property
 from twinledger.demos.water.gateways import (
     MAINTENANCE,
     REGULATOR,

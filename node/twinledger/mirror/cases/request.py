@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Final
 
-from twinledger.client.proofs import Proof
+from twinledger.client import Proof
 from twinledger.ledger.errors import Code, LedgerError
 
 KILOBYTES: Final = 100

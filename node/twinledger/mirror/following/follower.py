@@ -11,8 +11,8 @@ from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from typing import Final, NoReturn
 
-from twinledger.client.connection.failures import cancel_and_wait
-from twinledger.client.ledger import Ledger
+from twinledger.client import Ledger
+from twinledger.client.internal.connection import cancel_and_wait
 from twinledger.credentials.profile import Profile
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError, as_ledger_error

@@ -17,8 +17,7 @@ from contextlib import aclosing, closing
 from pathlib import Path
 from typing import Final
 
-from twinledger.client import proofs
-from twinledger.client.ledger import Ledger
+from twinledger.client import Ledger, proofs
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import head_of

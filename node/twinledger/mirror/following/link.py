@@ -13,8 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from twinledger.client.connecting import connect
-from twinledger.client.ledger import Ledger
+from twinledger.client import Ledger, connect
 from twinledger.credentials.identity import Identity
 from twinledger.credentials.profile import Profile
 from twinledger.ledger import names

@@ -5,7 +5,7 @@ import logging
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from twinledger.client.records.chain import NodeStatus
+from twinledger.client import NodeStatus
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database.position import Position
 

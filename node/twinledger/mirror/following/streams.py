@@ -7,9 +7,8 @@ from typing import Any, Final, TypeVar
 
 import grpc.aio
 
-from twinledger.client.connection.failures import end_if_cancelled, from_rpc
-from twinledger.client.connection.nodes import RemoteNode
-from twinledger.client.ledger import Ledger, session_of
+from twinledger.client import Ledger
+from twinledger.client.internal.connection import RemoteNode, end_if_cancelled, from_rpc, session_of
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.v1 import mirror_service_pb2 as pb

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any, Final
 
-from twinledger.client.records.twins import TracedRelationship, TracedTwin
+from twinledger.client import TracedRelationship, TracedTwin
 from twinledger.ledger import names
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError

@@ -17,7 +17,7 @@ from xml.etree.ElementTree import Element, SubElement, tostring
 
 import networkx as nx
 
-from twinledger.client.records.twins import TracedTwin
+from twinledger.client import TracedTwin
 from twinledger.ledger.escapes import name_entry, relationship_name, twin_name, with_own_names
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import printable

@@ -12,7 +12,7 @@ from typing import Final, TypeAlias
 
 import networkx as nx
 
-from twinledger.client.records.twins import TracedRelationship, TracedTwin
+from twinledger.client import TracedRelationship, TracedTwin
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.graphs.answers import (
     TWINS_MAX,

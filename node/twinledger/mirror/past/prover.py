@@ -10,7 +10,7 @@ from typing import Final
 
 from sqlalchemy import select
 
-from twinledger.client.proofs import Proof
+from twinledger.client import Proof
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader
 from twinledger.ledger.heads.checkpoint import head_of

@@ -3,8 +3,7 @@
 import asyncio
 from dataclasses import replace
 
-from twinledger.client import proofs
-from twinledger.client.proofs import Proof, Question, TrustedHead
+from twinledger.client import Proof, Question, TrustedHead, proofs
 from twinledger.ledger.header import BlockHeader
 from twinledger.mirror.past.progress import OnProgress
 from twinledger.mirror.past.prover import Prover

@@ -12,8 +12,8 @@ from typing import Any, Final, NamedTuple
 from prometheus_client import Counter
 from sqlalchemy import Row, func, select
 
-from twinledger.client.records.twins import TwinUpdate
-from twinledger.client.wire import batch_values, from_message
+from twinledger.client import TwinUpdate
+from twinledger.client.internal.writing import batch_values, from_message
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final, cast
 
-from twinledger.client.proofs import Proof, Question
+from twinledger.client import Proof, Question
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import effect_id
 from twinledger.mirror.past import jobs

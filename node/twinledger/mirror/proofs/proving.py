@@ -19,8 +19,7 @@ from typing import Any, Concatenate, Final, ParamSpec, TypeVar, cast
 
 from sqlalchemy import Row, select
 
-from twinledger.client import proofs
-from twinledger.client.proofs import Proof
+from twinledger.client import Proof, proofs
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.mirror.database import schema
@@ -33,12 +32,7 @@ from twinledger.mirror.reading.sql.lookups import of_series
 from twinledger.mirror.reading.view import View
 from twinledger.proofs import approvals
 from twinledger.proofs.bundle import MAX_BYTES
-from twinledger.proofs.claims import (
-    PartsClaim,
-    PropertyClaim,
-    StateClaim,
-    TwinClaim,
-)
+from twinledger.proofs.claims import PartsClaim, PropertyClaim, StateClaim, TwinClaim
 from twinledger.proofs.visibility import MAX_ASKED, BlockContent, ProofVisibility
 from twinledger.queries.updates import updates_of
 from twinledger.twins import state_kinds

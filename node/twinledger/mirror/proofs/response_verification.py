@@ -9,9 +9,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final, NamedTuple, cast
 
-from twinledger.client.proofs import Proof
-from twinledger.client.records.twins import ChangedProperty, TwinUpdate
-from twinledger.client.wire import from_message
+from twinledger.client import ChangedProperty, Proof, TwinUpdate
+from twinledger.client.internal.writing import from_message
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader

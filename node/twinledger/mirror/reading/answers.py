@@ -9,9 +9,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any, Final, Generic, TypeVar
 
-from twinledger.client.records.access import TwinPolicy
-from twinledger.client.records.receipts import Cursor
-from twinledger.client.records.twins import TwinUpdate
+from twinledger.client import Cursor, TwinPolicy, TwinUpdate
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.escapes import name_entry, names_entry
 from twinledger.ledger.json_form import record_to_json, value_to_json

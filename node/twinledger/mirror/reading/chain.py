@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from sqlalchemy import Row, Select, select
 
-from twinledger.client.records.chain import body_of
+from twinledger.client.internal.reading import body_of
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.header import BlockHeader

@@ -12,8 +12,7 @@ from contextlib import aclosing
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from twinledger.client.records.content import HolderStatus, OpenedContent
-from twinledger.client.records.twins import TwinUpdate
+from twinledger.client import HolderStatus, OpenedContent, TwinUpdate
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.content.reference import Reference
 from twinledger.ledger.errors import Code, LedgerError

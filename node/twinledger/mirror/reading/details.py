@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from sqlalchemy import func, select, union
 
-from twinledger.client.records.access import TwinPolicy
+from twinledger.client import TwinPolicy
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import Section, TwinId
 from twinledger.mirror.database import schema, values

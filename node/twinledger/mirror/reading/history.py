@@ -8,9 +8,8 @@ from typing import Any, Final
 
 from sqlalchemy import Row, Select, bindparam, func, or_, select, true, tuple_
 
-from twinledger.client.reading.streams import before_its_transaction
-from twinledger.client.records.receipts import Cursor
-from twinledger.client.records.twins import TwinUpdate, updates_of_block
+from twinledger.client import Cursor, TwinUpdate
+from twinledger.client.internal.reading import before_its_transaction, updates_of_block
 from twinledger.ledger import names
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError

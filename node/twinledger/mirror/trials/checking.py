@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from sqlalchemy import Select, select
 
-from twinledger.client.plans.consequences.rule_rights import SAMPLED_TWINS
+from twinledger.client.internal.governing import SAMPLED_TWINS
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema
 from twinledger.mirror.reading import consortium, rules

@@ -8,8 +8,9 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import Final, NoReturn
 
-from twinledger.client.connection.failures import Rejected, end_if_cancelled
-from twinledger.client.ledger import sender_of
+from twinledger.client import Rejected
+from twinledger.client.internal.connection import end_if_cancelled
+from twinledger.client.internal.writing import sender_of
 from twinledger.client.operations import trigger_rule
 from twinledger.files import platform
 from twinledger.ledger.errors import Code, LedgerError, as_ledger_error

@@ -16,7 +16,7 @@ from typing import Final, TypeVar
 import grpc
 from google.protobuf.message import Message
 
-from twinledger.client.connection.failures import end_if_cancelled, from_rpc
+from twinledger.client.internal.connection import end_if_cancelled, from_rpc
 from twinledger.consensus import NodeId
 from twinledger.consortium.members import Consortium
 from twinledger.ledger.content.header import CHUNK_BYTES

@@ -10,7 +10,7 @@ from contextlib import aclosing
 from dataclasses import dataclass, field
 from typing import Final
 
-from twinledger.client.connection.failures import RETRYABLE, cancel_and_wait
+from twinledger.client.internal.connection import RETRYABLE, cancel_and_wait
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import MemberName
 from twinledger.node.content.channels import NEXT_ANSWER_S, HolderChannels, Lane

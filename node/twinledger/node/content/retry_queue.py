@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Hashable
 from dataclasses import dataclass, field
 from typing import Final, Generic, TypeVar
 
-from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.client.internal.connection import cancel_and_wait
 from twinledger.ledger.errors import LedgerError
 
 FIRST_PAUSE_S: Final = 0.2

@@ -10,7 +10,7 @@ from contextlib import aclosing
 from dataclasses import dataclass
 from typing import Final
 
-from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.client.internal.connection import cancel_and_wait
 from twinledger.consortium.members import load_consortium
 from twinledger.ledger.content.reference import Staged
 from twinledger.ledger.errors import Code, LedgerError

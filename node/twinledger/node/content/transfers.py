@@ -10,7 +10,7 @@ from collections.abc import AsyncGenerator, Collection, Sequence
 from contextlib import aclosing
 from typing import Final
 
-from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.client.internal.connection import cancel_and_wait
 from twinledger.consensus import NodeId
 from twinledger.consortium.members import load_consortium
 from twinledger.ledger.content.reference import Reference, Staged

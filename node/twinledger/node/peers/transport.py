@@ -18,7 +18,7 @@ from typing import Final, TypeVar
 import google.protobuf.message
 import grpc
 
-from twinledger.client.connection.failures import cancel_and_wait, end_if_cancelled, from_rpc
+from twinledger.client.internal.connection import cancel_and_wait, end_if_cancelled, from_rpc
 from twinledger.consensus import Message, NodeId
 from twinledger.credentials.channels import is_connected
 from twinledger.ledger.errors import Code, LedgerError, summary_of

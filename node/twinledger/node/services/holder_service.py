@@ -11,7 +11,7 @@ from contextlib import aclosing
 from dataclasses import dataclass, field
 from typing import ClassVar, Final
 
-from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.client.internal.connection import cancel_and_wait
 from twinledger.consortium.members import load_consortium
 from twinledger.ledger import names
 from twinledger.ledger.content.reference import Reference, Staged, content_path

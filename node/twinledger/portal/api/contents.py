@@ -17,7 +17,7 @@ from starlette.datastructures import Headers
 from starlette.responses import StreamingResponse
 from starlette.types import Receive, Scope, Send
 
-from twinledger.client.records.content import HolderStatus
+from twinledger.client import HolderStatus
 from twinledger.ledger.content.header import CHUNK_BYTES
 from twinledger.ledger.content.reference import FILE, content_path
 from twinledger.ledger.errors import Code, LedgerError

@@ -22,8 +22,7 @@ from typing import Annotated, Final, Self
 from fastapi import APIRouter, Header, Query, Response
 from starlette.responses import StreamingResponse
 
-from twinledger.client.records.receipts import Cursor
-from twinledger.client.records.twins import TwinUpdate
+from twinledger.client import Cursor, TwinUpdate
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_prefix, watched_id

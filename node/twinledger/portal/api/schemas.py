@@ -15,10 +15,15 @@ from typing import Any, Final, TypeAlias, Union, get_args, get_origin, get_type_
 from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import Message
 
-from twinledger.client.records.access import TwinPolicy
-from twinledger.client.records.content import OpenedContent
-from twinledger.client.records.receipts import Cursor, TransactionReceipt
-from twinledger.client.records.twins import TracedRelationship, TracedTwin, TwinUpdate
+from twinledger.client import (
+    Cursor,
+    OpenedContent,
+    TracedRelationship,
+    TracedTwin,
+    TransactionReceipt,
+    TwinPolicy,
+    TwinUpdate,
+)
 from twinledger.compiled.declarations import as_declared
 from twinledger.consortium.members import Member
 from twinledger.consortium.nodes import Node, NodeCertificate

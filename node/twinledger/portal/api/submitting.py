@@ -9,15 +9,25 @@ from typing import Annotated, Any, Final
 
 from fastapi import APIRouter, Query, Response
 
-from twinledger.client.connection.failures import KeptOut, Rejected, rejected
-from twinledger.client.connection.shared_streams import TRANSACTION_BYTES_MAX
-from twinledger.client.ledger import Ledger, writer_of
-from twinledger.client.operations import Operation
-from twinledger.client.plans.doubts import doubts
-from twinledger.client.records.receipts import Stage, TransactionReceipt, TransactionStatus, Wait
-from twinledger.client.sending.guards import check_operations
-from twinledger.client.sending.transactions import Deliveries, SignedTransaction, check_size
-from twinledger.client.wire import check_stated_times
+from twinledger.client import (
+    Ledger,
+    Operation,
+    Rejected,
+    SignedTransaction,
+    Stage,
+    TransactionReceipt,
+    TransactionStatus,
+    Wait,
+)
+from twinledger.client.internal.connection import TRANSACTION_BYTES_MAX, KeptOut, rejected
+from twinledger.client.internal.writing import (
+    Deliveries,
+    check_operations,
+    check_size,
+    check_stated_times,
+    doubts,
+    writer_of,
+)
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.inputs.findings import FindingRecord, reported
 from twinledger.ledger import json_form

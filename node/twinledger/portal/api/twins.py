@@ -8,7 +8,7 @@ from typing import Annotated, Any, Final, Literal
 
 from fastapi import APIRouter, Path, Query, Response
 
-from twinledger.client.proofs import Proof
+from twinledger.client import Proof
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.json_form import to_json, value_to_json
 from twinledger.mirror.cases.assembling import assemble

@@ -5,12 +5,16 @@ from functools import cache, partial
 from itertools import islice
 from typing import Final
 
-from twinledger.client.operations import Operation
-from twinledger.client.plans.consequences.comparison import ended_and_started
-from twinledger.client.plans.consequences.rulebook import Standing
-from twinledger.client.plans.labels import label_warning, labels_of
-from twinledger.client.plans.times import replaced_times, stated_times, time_warning
-from twinledger.client.sending.disclosure import SERIES
+from twinledger.client import Operation
+from twinledger.client.internal.governing import Standing, ended_and_started
+from twinledger.client.internal.writing import (
+    SERIES,
+    label_warning,
+    labels_of,
+    replaced_times,
+    stated_times,
+    time_warning,
+)
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.mirror.reading import details, rules

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 from typing import Concatenate, NamedTuple, ParamSpec
 
-from twinledger.client.proofs import Proof
+from twinledger.client import Proof
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US, SECOND_US
 from twinledger.mirror.approvals import queries as approvals

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 from operator import itemgetter
 from typing import Final, NamedTuple
 
-from twinledger.client.records.twins import TwinUpdate
+from twinledger.client import TwinUpdate
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.mirror.reading import details, history

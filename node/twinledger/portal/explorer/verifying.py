@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Final
 
-from twinledger.client.proofs import Proof
+from twinledger.client import Proof
 from twinledger.files import html_verifier
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.errors import Code, LedgerError

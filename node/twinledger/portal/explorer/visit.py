@@ -11,7 +11,7 @@ from typing import Concatenate, Final, Generic, ParamSpec, TypeVar
 from fastapi import Request
 from nicegui import ui
 
-from twinledger.client.records.chain import NodeStatus
+from twinledger.client import NodeStatus
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_twin_id
 from twinledger.ledger.names import IdentityName

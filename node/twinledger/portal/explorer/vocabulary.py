@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from twinledger.client.wire import from_message
+from twinledger.client.internal.writing import from_message
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.mirror.reading.models import models_of, path_label, schema_at
 from twinledger.mirror.reading.view import View

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, Final, NoReturn
 
 from twinledger.client import proofs
-from twinledger.client.connection.failures import cancel_and_wait
+from twinledger.client.internal.connection import cancel_and_wait
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.limits import SECOND_US
 from twinledger.mirror import children

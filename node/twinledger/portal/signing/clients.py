@@ -11,8 +11,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Final
 
-from twinledger.client.connecting import connect
-from twinledger.client.ledger import Ledger
+from twinledger.client import Ledger, connect
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName

@@ -4,9 +4,7 @@ import secrets
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from twinledger.client.operations import Operation
-from twinledger.client.plans.plan import Plan
-from twinledger.client.records.simulations import Simulation
+from twinledger.client import Operation, Plan, Simulation
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName

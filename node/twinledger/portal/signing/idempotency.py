@@ -17,8 +17,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, NamedTuple, TypeAlias
 
-from twinledger.client.delivery.journal import Ending
-from twinledger.client.sending.transactions import SignedTransaction
+from twinledger.client import SignedTransaction
+from twinledger.client.internal.writing import Ending
 from twinledger.files import durable
 from twinledger.files.user_files import errors_naming
 from twinledger.ledger.errors import Code, LedgerError

@@ -15,8 +15,8 @@ from functools import cache
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from twinledger.client.importing.plan import Choices, ImportPlan, ImportResult, ProgressCallback
-from twinledger.client.ledger import Ledger
+from twinledger.client import ImportPlan, ImportResult, Ledger
+from twinledger.client.internal.writing import Choices, ProgressCallback
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.portal import access_log

@@ -5,12 +5,10 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
-from twinledger.client.connection.failures import Expired, NoEffect, Rejected
-from twinledger.client.delivery.outcomes import settle
-from twinledger.client.ledger import Ledger, sender_of
-from twinledger.client.operations import Operation
-from twinledger.client.records.receipts import TransactionReceipt, approval_runs
-from twinledger.client.sending.sender import receipt_of
+from twinledger.client import Expired, Ledger, Operation, Rejected, TransactionReceipt
+from twinledger.client.internal.connection import NoEffect
+from twinledger.client.internal.reading import approval_runs
+from twinledger.client.internal.writing import receipt_of, sender_of, settle
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.mirror.reading import chain
 from twinledger.mirror.reading.mirror import Mirror

@@ -13,17 +13,25 @@ from pathlib import Path
 from typing import Any, Final, NoReturn
 from weakref import WeakValueDictionary
 
-from twinledger.client.connection.failures import Rejected
-from twinledger.client.connection.warning import redirected, warn
-from twinledger.client.delivery.journal import Journal, conclude
-from twinledger.client.ledger import Ledger, sender_of, session_of, with_sender
-from twinledger.client.operations import Operation
-from twinledger.client.plans.plan import Plan
-from twinledger.client.records.receipts import TransactionReceipt, TransactionStatus
-from twinledger.client.records.simulations import Simulation
-from twinledger.client.sending.consent import consenting
-from twinledger.client.sending.sender import Sender
-from twinledger.client.sending.transactions import SignedTransaction
+from twinledger.client import (
+    Ledger,
+    Operation,
+    Plan,
+    Rejected,
+    SignedTransaction,
+    Simulation,
+    TransactionReceipt,
+    TransactionStatus,
+)
+from twinledger.client.internal.connection import redirected, session_of, warn
+from twinledger.client.internal.writing import (
+    Journal,
+    Sender,
+    conclude,
+    consenting,
+    sender_of,
+    with_sender,
+)
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
@@ -33,12 +41,7 @@ from twinledger.portal.signing.actions import Action
 from twinledger.portal.signing.actions.patches import NothingToChange
 from twinledger.portal.signing.clients import Clients
 from twinledger.portal.signing.drafts import Draft, deciding
-from twinledger.portal.signing.idempotency import (
-    Idempotency,
-    RequestJournal,
-    Store,
-    Unchanged,
-)
+from twinledger.portal.signing.idempotency import Idempotency, RequestJournal, Store, Unchanged
 from twinledger.portal.signing.keys import Keys
 from twinledger.portal.signing.lookups import Lookups
 from twinledger.portal.signing.outcomes import outcome_of, wait_for_block

@@ -19,8 +19,7 @@ from typing import Any, Final
 
 from sqlalchemy import Select, select, tuple_
 
-from twinledger.client.records.receipts import Cursor
-from twinledger.client.records.twins import TwinUpdate
+from twinledger.client import Cursor, TwinUpdate
 from twinledger.ledger.canonical import EPOCH
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.json_form import to_json

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from sqlalchemy import Select, func, or_, select, tuple_
 
-from twinledger.client.records.receipts import Cursor
+from twinledger.client import Cursor
 from twinledger.consortium.identities import find_identity, identity_key
 from twinledger.ledger.names import IdentityName, TwinId
 from twinledger.ledger.receipt import EventKind

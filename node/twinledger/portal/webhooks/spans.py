@@ -6,7 +6,7 @@ These values are stored with the cursor, so a new field needs a default.
 from dataclasses import dataclass, field
 from typing import Final, Self
 
-from twinledger.client.records.receipts import Cursor
+from twinledger.client import Cursor
 from twinledger.portal.webhooks.lost_rights import Loss
 from twinledger.portal.webhooks.settings import Hook, Kind
 from twinledger.queries.updates import WHOLE_BLOCK

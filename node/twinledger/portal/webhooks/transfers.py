@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from sqlalchemy import Row, Select, select, tuple_
 
-from twinledger.client.records.receipts import Cursor
+from twinledger.client import Cursor
 from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.ledger.receipt import EventKind
 from twinledger.mirror.database import schema

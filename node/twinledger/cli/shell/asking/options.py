@@ -23,9 +23,10 @@ from twinledger.cli.shell.output import (
 )
 from twinledger.cli.shell.rendering import read_warnings
 from twinledger.client import AskedApproval, Ledger, Operation, Rejected, TransactionReceipt
-from twinledger.client.ledger import session_of, writer_of
-from twinledger.client.records.approvals import AskingTerms
-from twinledger.client.sending.asking import not_approvable
+from twinledger.client.internal import writing
+from twinledger.client.internal.connection import session_of
+from twinledger.client.internal.reading import AskingTerms
+from twinledger.client.internal.writing import not_approvable, writer_of
 from twinledger.ledger.catalogue.steps import Step
 from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
@@ -33,10 +34,8 @@ from twinledger.ledger.json_form import to_json
 
 if TYPE_CHECKING:
     from twinledger.cli.shell.asking import rendering
-    from twinledger.client.approvals import asker
 else:
     rendering = deferred("twinledger.cli.shell.asking.rendering")
-    asker = deferred("twinledger.client.approvals.asker")
 
 _TERMS: Final = "twinledger.asking"
 _HINT_SECONDS: Final = 2.0
@@ -129,7 +128,7 @@ async def ask(ledger: Ledger, changes: Sequence[Operation]) -> NoReturn:
     if not changes:
         raise _nothing_to_ask()
     ctx = click.get_current_context()
-    _print_asked(await asker.Asker(writer_of(ledger), ctx.meta[_TERMS]).ask(changes))
+    _print_asked(await writing.Asker(writer_of(ledger), ctx.meta[_TERMS]).ask(changes))
     raise click.exceptions.Exit
 
 
@@ -169,7 +168,7 @@ async def pointing_to_ask(ledger: Ledger, error: LedgerError) -> LedgerError:
     if ctx is None or "ask" not in ctx.params or asking_terms():
         return error
     try:
-        await asker.require_protocol_2(session_of(ledger), _HINT_SECONDS)
+        await writing.require_protocol_2(session_of(ledger), _HINT_SECONDS)
     except LedgerError:
         return error
     advice = (

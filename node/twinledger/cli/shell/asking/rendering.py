@@ -10,8 +10,8 @@ import click
 
 from twinledger.cli.shell.rendering import print_differences
 from twinledger.client import ApprovalPreview, Operation
-from twinledger.client.correcting.recounting import RECOUNT_NEEDED
-from twinledger.client.records.receipts import possible_notices, without_notices
+from twinledger.client.internal.reading import possible_notices, without_notices
+from twinledger.client.internal.writing import RECOUNT_NEEDED
 from twinledger.ledger.escapes import twin_name
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import printable

@@ -23,7 +23,8 @@ from twinledger.client.reading.series.corrected_hours import (
 )
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.samples import Samples
-from twinledger.client.wire import PAGE_SIZE, batch_values, stated_microseconds
+from twinledger.client.wire import PAGE_SIZE, batch_values
+from twinledger.inputs.times import stated_microseconds
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError

@@ -10,8 +10,8 @@ from typing import Any, Final, NamedTuple
 
 from sqlalchemy import Row, select
 
-from twinledger.client.records.twins import TwinUpdate
-from twinledger.client.wire import from_message
+from twinledger.client import TwinUpdate
+from twinledger.client.internal.writing import from_message
 from twinledger.ledger import names
 from twinledger.ledger.names import TwinId
 from twinledger.mirror.database import schema
@@ -38,11 +38,7 @@ from twinledger.proofs.wording.operations import describe
 from twinledger.twins.operations.registry import observed_at_us
 from twinledger.twins.rules import records
 from twinledger.twins.rules.deciding import NOTICES, time_of_cause
-from twinledger.twins.rules.definitions import (
-    Definition,
-    RuleKind,
-    Second,
-)
+from twinledger.twins.rules.definitions import Definition, RuleKind, Second
 from twinledger.twins.rules.evaluating import MISSING
 from twinledger.twins.rules.printing import print_condition, print_expression
 from twinledger.v1 import twin_service_pb2 as pb

@@ -8,12 +8,16 @@ from typing import Any, Final
 
 from fastapi import Response
 
-from twinledger.client.connection.failures import NoEffect, Rejected
-from twinledger.client.operations import Operation
-from twinledger.client.plans.forms import FORESEEN
-from twinledger.client.records.differences import Difference
-from twinledger.client.records.receipts import Stage, TransactionReceipt
-from twinledger.client.sending.transactions import OutcomeUnknown
+from twinledger.client import (
+    Difference,
+    Operation,
+    OutcomeUnknown,
+    Rejected,
+    Stage,
+    TransactionReceipt,
+)
+from twinledger.client.internal.connection import NoEffect
+from twinledger.client.internal.writing import FORESEEN
 from twinledger.inputs.findings import Finding, FindingRecord, Weight, reported
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import record_to_json, to_json

@@ -10,8 +10,7 @@ from time import time_ns
 from types import NoneType, UnionType
 from typing import Any, Final, TypeAlias, get_args, get_origin, get_type_hints
 
-from twinledger.client.wire import stated_microseconds
-from twinledger.inputs.times import REST_WRITE, read_time
+from twinledger.inputs.times import REST_WRITE, read_time, stated_microseconds
 from twinledger.ledger import json_form
 from twinledger.ledger.canonical import INT_MAX, CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code

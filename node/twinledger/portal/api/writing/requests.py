@@ -13,8 +13,8 @@ from typing import Final, TypeVar, TypeVarTuple
 
 from fastapi import Request
 
-from twinledger.client.records.receipts import Wait
-from twinledger.client.sending.consent import Consent
+from twinledger.client import Wait
+from twinledger.client.internal.writing import Consent
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import escape_twin_id

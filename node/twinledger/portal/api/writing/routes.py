@@ -8,7 +8,7 @@ from urllib.parse import quote
 from fastapi import Response
 
 from twinledger.client import operations
-from twinledger.client.sending.consent import Consent
+from twinledger.client.internal.writing import Consent
 from twinledger.ledger.escapes import escape_path, escape_relationship, escape_twin_id
 from twinledger.ledger.json_form import refuse
 from twinledger.portal.api.responses import BYTES

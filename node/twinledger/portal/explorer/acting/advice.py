@@ -4,8 +4,8 @@ import re
 from collections.abc import Iterable
 from typing import Final
 
-from twinledger.client.connection.failures import RETRYABLE
-from twinledger.client.records.approvals import SIGNATURES_MISSING
+from twinledger.client.internal.connection import RETRYABLE
+from twinledger.client.internal.reading import SIGNATURES_MISSING
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.reading import consortium, rules
 from twinledger.mirror.reading.view import View

@@ -14,10 +14,9 @@ from typing import Final, TypeAlias
 
 from nicegui import background_tasks
 
-from twinledger.client.connection.failures import NoEffect
-from twinledger.client.records.approvals import SIGNATURES_MISSING
-from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.sending.transactions import OutcomeUnknown
+from twinledger.client import OutcomeUnknown, TransactionReceipt
+from twinledger.client.internal.connection import NoEffect
+from twinledger.client.internal.reading import SIGNATURES_MISSING
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import EventKind
 from twinledger.portal.explorer import elements, words

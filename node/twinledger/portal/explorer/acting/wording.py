@@ -5,10 +5,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import groupby, islice, zip_longest
 from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
 
-from twinledger.client.operations import Change, Operation
-from twinledger.client.records.differences import Difference, DifferenceKind
-from twinledger.client.records.simulations import Simulation
-from twinledger.client.wire import from_message
+from twinledger.client import Change, Difference, DifferenceKind, Operation, Simulation
+from twinledger.client.internal.writing import from_message
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.ledger.json_form import operation_json, value_to_json

@@ -8,7 +8,7 @@ from dataclasses import fields
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from twinledger.client.importing.plan import Choices, OnConflict
+from twinledger.client.internal.writing import Choices, OnConflict
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.reading import open_table
 from twinledger.ledger.errors import Code, LedgerError

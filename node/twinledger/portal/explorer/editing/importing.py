@@ -11,7 +11,7 @@ from typing import Final
 
 from nicegui import ui
 
-from twinledger.client.importing.plan import ImportResult
+from twinledger.client import ImportResult
 from twinledger.exchange.tables.mapping import MAPPING_BYTES_MAX, TableMapping
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.portal.explorer import elements, frame, viewer_zone, words

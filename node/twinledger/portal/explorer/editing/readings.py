@@ -4,7 +4,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from twinledger.client.sending.consent import Consent
+from twinledger.client.internal.writing import Consent
 from twinledger.ledger.canonical import Timestamp
 from twinledger.mirror.reading.answers import Sample
 from twinledger.mirror.reading.series import plots, samples

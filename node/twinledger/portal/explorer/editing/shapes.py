@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from twinledger.client.wire import from_message
+from twinledger.client.internal.writing import from_message
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code
 from twinledger.ledger.untrusted import legible, printable

@@ -4,7 +4,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from twinledger.client import operations
-from twinledger.client.content.private_paths import overlap
+from twinledger.client.internal.reading import overlap
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path

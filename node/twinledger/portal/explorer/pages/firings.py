@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from twinledger.client.records.twins import ChangedProperty
+from twinledger.client import ChangedProperty
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.untrusted import shortened
 from twinledger.mirror.alarms.answers import NOTICES

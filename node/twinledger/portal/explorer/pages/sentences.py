@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
-from twinledger.client.records.twins import TwinUpdate
-from twinledger.client.wire import from_message
+from twinledger.client import TwinUpdate
+from twinledger.client.internal.writing import from_message
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code
 from twinledger.ledger.limits import MINUTE_US

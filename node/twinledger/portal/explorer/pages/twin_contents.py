@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final, NamedTuple
 
-from twinledger.client.records.content import HolderState, HolderStatus
+from twinledger.client import HolderState, HolderStatus
 from twinledger.ledger.catalogue import CATALOGUE
 from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError

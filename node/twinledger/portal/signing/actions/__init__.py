@@ -8,13 +8,9 @@ module has the general ones; `twins` and `patches` (with `merging`) change twins
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 
-from twinledger.client.approvals.asker import Asker
-from twinledger.client.ledger import Ledger, writer_of
-from twinledger.client.operations import Operation
-from twinledger.client.records.approvals import EXPIRES_SECONDS, AskingTerms
-from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.records.simulations import Simulation
-from twinledger.client.sending.consent import NO_CONSENT, Consent
+from twinledger.client import Ledger, Operation, Simulation, TransactionReceipt
+from twinledger.client.internal.reading import EXPIRES_SECONDS, AskingTerms
+from twinledger.client.internal.writing import NO_CONSENT, Asker, Consent, writer_of
 from twinledger.ledger.errors import Code, LedgerError
 
 

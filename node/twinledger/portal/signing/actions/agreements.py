@@ -1,16 +1,9 @@
 """The actions that answer other members: approvals, proposals, offered rules and alarms."""
 
-from twinledger.client import operations
-from twinledger.client.alarms import closing
-from twinledger.client.approvals.approvals import declining
-from twinledger.client.connecting import connect
-from twinledger.client.connection.warning import warn
-from twinledger.client.governing.review import check_approval, proposal_to_vote_on
-from twinledger.client.ledger import Ledger, session_of, writer_of
-from twinledger.client.operations import Operation
-from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.records.simulations import Simulation
-from twinledger.client.rules import acceptance
+from twinledger.client import Ledger, Operation, Simulation, TransactionReceipt, connect, operations
+from twinledger.client.internal.connection import session_of, warn
+from twinledger.client.internal.governing import acceptance, check_approval, proposal_to_vote_on
+from twinledger.client.internal.writing import closing, declining, writer_of
 from twinledger.ledger.escapes import escape_path, escape_twin_id
 from twinledger.portal.signing.actions import Action, present
 

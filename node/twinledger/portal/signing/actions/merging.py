@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from itertools import repeat
 from typing import Any, Final, TypeAlias
 
-from twinledger.client.wire import PropertyValue
+from twinledger.client import PropertyValue
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import escape_path, escape_segment, path_name, segment_name
 from twinledger.ledger.names import Section

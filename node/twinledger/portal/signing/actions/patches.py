@@ -10,15 +10,19 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
-from twinledger.client import operations
-from twinledger.client.connection.failures import Rejected
-from twinledger.client.content.private_paths import private_paths_of
-from twinledger.client.ledger import Ledger, planner_of, sender_of, session_of
-from twinledger.client.operations import Change, Operation
-from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.records.twins import Twin
-from twinledger.client.wire import PropertyValue
+from twinledger.client import (
+    Change,
+    Ledger,
+    Operation,
+    PropertyValue,
+    Rejected,
+    TransactionReceipt,
+    Twin,
+    operations,
+)
+from twinledger.client.internal.connection import session_of
+from twinledger.client.internal.reading import PlainReads, private_paths_of
+from twinledger.client.internal.writing import planner_of, sender_of
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.names import Section
 from twinledger.portal.signing.actions import Action

@@ -6,18 +6,27 @@ from functools import partial
 from typing import NamedTuple
 
 from twinledger.arguments.forms import Time
-from twinledger.client import operations
-from twinledger.client.access import transferring
-from twinledger.client.content.private_paths import overlap
-from twinledger.client.correcting.corrector import SeriesCorrector, Wanted
-from twinledger.client.ledger import Ledger, session_of, writer_of
-from twinledger.client.operations import Change, Operation
-from twinledger.client.reading.plain_reads import PlainReads
-from twinledger.client.reading.twin_rules import in_order_for_rules
-from twinledger.client.records.receipts import TransactionReceipt
-from twinledger.client.records.simulations import Simulation
-from twinledger.client.samples import Pairs, samples_by_series
-from twinledger.client.wire import PropertyValue, Value, from_message
+from twinledger.client import (
+    Change,
+    Ledger,
+    Operation,
+    PropertyValue,
+    Simulation,
+    TransactionReceipt,
+    Value,
+    operations,
+)
+from twinledger.client.internal.connection import session_of
+from twinledger.client.internal.reading import PlainReads, in_order_for_rules, overlap
+from twinledger.client.internal.writing import (
+    Pairs,
+    SeriesCorrector,
+    Wanted,
+    from_message,
+    samples_by_series,
+    transferring,
+    writer_of,
+)
 from twinledger.ledger.canonical import CanonicalValue, encode
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path, escape_twin_id

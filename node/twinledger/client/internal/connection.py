@@ -1,0 +1,5 @@
+"""Nodes, sessions, failures and warnings."""
+
+from twinledger.client.stubs import lazy_names
+
+__all__, __getattr__ = lazy_names(globals())

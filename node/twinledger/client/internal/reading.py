@@ -1,0 +1,5 @@
+"""Reads without proofs, and the builders of records."""
+
+from twinledger.client.stubs import lazy_names
+
+__all__, __getattr__ = lazy_names(globals())
