@@ -21,12 +21,13 @@ from twinledger.client import (
     Permission,
     Rejected,
     SyncLedger,
+    connect,
     connect_sync,
 )
 from twinledger.client import operations as ops
 from twinledger.client.connection.failures import rejected
 from twinledger.client.connection.session import Session
-from twinledger.client.ledger import writer_of
+from twinledger.client.ledger import session_of, writer_of
 from twinledger.client.plans import time_checks
 from twinledger.client.plans.forms import Forms
 from twinledger.client.plans.twin_models import TwinModels
@@ -35,6 +36,7 @@ from twinledger.client.sending.sender import Sender
 from twinledger.connectors import Kind, Reading
 from twinledger.ledger.limits import HOUR_US
 from twinledger.ledger.receipt import Outcome
+from twinledger.v1.twin_service_pb2 import ListTwinsRequest
 
 PACK, BIG = "dtmi:utility:Pack;1", "dtmi:utility:BigPack;1"
 STATUS = {
@@ -263,6 +265,59 @@ def test_an_item_is_fitted_to_the_model_that_an_earlier_item_gives_its_twin(ledg
     items = [ops.create_twin(twin, model=PACK), ops.update_twin(twin, set={"status": "Reused"})]
     assert [each.error for each in ledger.submit_many(items)] == [None, None]
     assert (ledger.twins.get(twin).reported, rejections(ledger, height)) == ({"status": 2}, 0)
+
+
+@pytest.mark.parametrize("window", [1, 64])
+def test_an_item_that_needs_another_form_is_not_overtaken(ledger, twin, window):
+    values = [{"status": "Reused"}, {"status": 1}, {"cells/b": 2, "co2": 1}, {"co2": 2}]
+    items = [ops.create_twin(twin, model=PACK, set={"cells": {"a": 1}})]
+    items += [ops.update_twin(twin, set=each) for each in values]
+    assert not any(each.error for each in [*ledger.submit_many(items, window=window)])
+    assert ledger.twins.get(twin).reported == {"status": 1, "cells": {"a": 1, "b": 2}, "co2": 2}
+
+
+def test_concurrent_calls_are_signed_in_their_order_although_some_read(
+    plant, ledger, twin, monkeypatch
+):
+    ledger.twins.create(twin)
+    sign, signed = Sender.sign, []
+
+    def noted(sender, operations, *terms):
+        signed.append(operations[0].update_twin.changes[0].set.int_value)
+        return sign(sender, operations, *terms)
+
+    async def run() -> None:
+        async with plant.connect() as own:
+            await own.twins.update(twin, set={"v": 0})
+            await asyncio.gather(*(own.twins.update(twin, set={"v": n}) for n in range(1, 40)))
+
+    monkeypatch.setattr(Sender, "sign", noted)
+    asyncio.run(run())
+    assert signed == [*range(40)]
+
+
+def test_fitting_mends_no_malformed_operation_and_hides_no_position(ledger, twin):
+    ledger.twins.create(twin, set={"site": {"a": 1}, "at/type": "Point"})
+    malformed = ops.update_twin(twin, set={"site/a": 2})
+    malformed.update_twin.changes[0].path = "site/%zz~"
+    with pytest.raises(LedgerError, match="BAD_PATH"):
+        ledger.submit(malformed)
+    with pytest.raises(LedgerError, match="outside the globe"):
+        ledger.submit(*(ops.update_twin(twin, set={"at/coordinates": [5, n]}) for n in (151, 4)))
+
+
+def test_a_node_lists_the_named_twins_that_the_caller_may_see(plant, ledger, twin):
+    ledger.submit(*(ops.create_twin(twin + each, model=PACK) for each in "abc"))
+    ledger.access.revoke(twin + "b", f"identity:{plant.device.name}", [Permission.READ])
+
+    async def listed(*endings: str) -> list[str]:
+        async with connect(profile=plant.profile, identity=plant.device) as device:
+            request = ListTwinsRequest(twin_ids=[twin + each for each in endings])
+            return [each.id async for each in PlainReads(session_of(device)).summaries(request)]
+
+    assert asyncio.run(listed("c", "b", "none")) == [twin + "c"]
+    with pytest.raises(LedgerError, match="at most 100"):
+        asyncio.run(listed(*"a" * 101))
 
 
 def test_a_stream_follows_another_client_s_migration(plant, ledger, twin, monkeypatch):

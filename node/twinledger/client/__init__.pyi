@@ -37,7 +37,7 @@ from twinledger.client.operations import Change as Change
 from twinledger.client.operations import Operation as Operation
 from twinledger.client.plans.consequences.rule_rights import MissingRight as MissingRight
 from twinledger.client.plans.consequences.rule_rights import RuleRights as RuleRights
-from twinledger.client.plans.plan import Plan as Plan
+from twinledger.client.plans.plan import WritePlan as WritePlan
 from twinledger.client.predictions import InputSamples as InputSamples
 from twinledger.client.proofs import Proof as Proof
 from twinledger.client.proofs import Question as Question

@@ -255,6 +255,7 @@ class _Connector:
         """Saves the newest head if possible, and closes the connections."""
         if self._refreshing is not None:
             await cancel_and_wait(self._refreshing)
+        await cancel_and_wait(*self._session.tasks)
         try:
             await self._light.save()
         except LedgerError as error:

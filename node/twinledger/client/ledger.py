@@ -19,7 +19,7 @@ from twinledger.client.delivery.window import TransactionResult
 from twinledger.client.exporting.result import Export, ExportProgress
 from twinledger.client.models import Models
 from twinledger.client.operations import Operation
-from twinledger.client.plans.plan import Plan, plan_or_operations
+from twinledger.client.plans.plan import WritePlan, plan_or_operations
 from twinledger.client.plans.planner import Planner
 from twinledger.client.plans.writer import Writer
 from twinledger.client.proofs import (
@@ -232,7 +232,7 @@ class Ledger:
         public: bool = False,
         allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
-    ) -> Plan:
+    ) -> WritePlan:
         """Returns what `submit` would sign for these arguments, and its findings. It only reads.
 
         `submit`, `simulate` and `Approvals.ask` take the plan, and use exactly its operations.
@@ -248,7 +248,7 @@ class Ledger:
 
     async def submit(
         self,
-        *operations: Operation | Plan,
+        *operations: Operation | WritePlan,
         authors: Sequence[Identity] = (),
         certified: bool = False,
         public: bool = False,
@@ -269,7 +269,7 @@ class Ledger:
             LedgerError: it was refused, and no node has accepted it.
         """
         wait = Wait.CERTIFIED if certified else Wait.COMMITTED
-        if not isinstance(what := plan_or_operations(operations), Plan):
+        if not isinstance(what := plan_or_operations(operations), WritePlan):
             with consenting(public, allow_commands):
                 return await self._writer.commit_all(what, timeout_seconds, authors, wait)
         if authors or public or allow_commands:
@@ -320,7 +320,7 @@ class Ledger:
 
     async def simulate(
         self,
-        *operations: Operation | Plan,
+        *operations: Operation | WritePlan,
         co_authors: Sequence[str] = (),
         public: bool = False,
         timeout_seconds: Seconds | None = None,
@@ -335,7 +335,7 @@ class Ledger:
             Rejected: it would have no effect; the error is the one that `submit` would raise.
             LedgerError: it would be refused; ACCESS_DENIED if this identity may not simulate it.
         """
-        if isinstance(what := plan_or_operations(operations), Plan):
+        if isinstance(what := plan_or_operations(operations), WritePlan):
             public |= what.public
             co_authors = co_authors or self._writer.co_authors(what.authors)
         with consenting(public):

@@ -14,7 +14,7 @@ from contextlib import suppress
 from functools import lru_cache, partial
 from typing import Any, Final, Protocol, TypeVar
 
-from twinledger.client import Expired, Ledger, Plan, Rejected, SignedTransaction
+from twinledger.client import Expired, Ledger, Rejected, SignedTransaction, WritePlan
 from twinledger.client.internal.connection import redirected
 from twinledger.client.internal.writing import (
     PER_BLOCK,
@@ -178,7 +178,7 @@ class Delivery(Courier):
         self._is_searching |= any(row.kind == Kind.ANSWER for row in rows)
         return [each for each, row in zip(load, rows, strict=True) if row.subject not in reasons]
 
-    async def _doubt(self, load: Load, plan: Plan) -> Rejected | None:
+    async def _doubt(self, load: Load, plan: WritePlan) -> Rejected | None:
         """Returns the rejection that one node's simulation shows, unless it is known to be none."""
         try:
             if self._is_searching:
@@ -192,7 +192,7 @@ class Delivery(Courier):
             pass
         return None
 
-    async def _send(self, load: Load, plan: Plan, doubt: Rejected | None) -> None:
+    async def _send(self, load: Load, plan: WritePlan, doubt: Rejected | None) -> None:
         """If the transaction expires, the next round signs anew, before any later row."""
         plan.check()
         if doubt and self._screening.is_spent:

@@ -404,7 +404,7 @@ class FakeNode(
         context.abort(grpc.StatusCode.UNIMPLEMENTED, "as in release 1.0.0")
 
     def ListTwins(self, request: Any, context: Any) -> Any:
-        if request.twin_ids:  # a writer asks for their models
+        if request.twin_ids or request.page_size == 64:  # a writer asks for models, or ahead
             twins = [twin_service_pb2.Twin(twin_id=each) for each in request.twin_ids]
             return twin_service_pb2.ListTwinsResponse(twins=twins, height=self.ledger.height)
         self.reads.append(request)

@@ -11,7 +11,7 @@ from typing import NoReturn
 
 from twinledger.client.approvals.asker import Asker
 from twinledger.client.operations import Operation
-from twinledger.client.plans.plan import Plan
+from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
 from twinledger.client.records.approvals import AskedApproval, AskingTerms
 from twinledger.client.sending.asking import ADAPTER
@@ -29,7 +29,7 @@ def asking(terms: AskingTerms) -> Iterator[list[AskedApproval]]:
     asked: list[AskedApproval] = []
 
     async def ask(
-        writer: Writer, operations: Plan | Sequence[Operation], authors: Sequence[Identity]
+        writer: Writer, operations: WritePlan | Sequence[Operation], authors: Sequence[Identity]
     ) -> NoReturn:
         inner = ADAPTER.set(None)
         try:

@@ -19,7 +19,7 @@ from twinledger.client.correcting.recounting import RECOUNT_NEEDED, Recounting
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.needed_parties import check_revocation, settled
 from twinledger.client.plans.consequences.terms import sale_warning
-from twinledger.client.plans.plan import Plan, plan_or_operations
+from twinledger.client.plans.plan import WritePlan, plan_or_operations
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.verified_reads import Reads, VerifiedReads
@@ -64,7 +64,7 @@ class Approvals:
 
     async def ask(
         self,
-        *operations: Operation | Plan,
+        *operations: Operation | WritePlan,
         reason: str,
         approvers: Sequence[str] = (),
         expires_seconds: FiniteSeconds = EXPIRES_SECONDS,
@@ -76,7 +76,7 @@ class Approvals:
         """Puts operations up for approval, if they could succeed. It never executes them.
 
         Args:
-            operations: The operations, or one `Plan`. Recounts of samples are sent before it.
+            operations: The operations, or one `WritePlan`. Recounts of samples are sent before it.
             reason: Why, for the approvers.
             approvers: Subjects such as `member:recycler`, who must all approve. By default, the
                 parties whose signatures the operations need.

@@ -15,8 +15,9 @@ from twinledger.client.content.contents import Contents
 from twinledger.client.content.opening import Opener
 from twinledger.client.content.private_paths import overlap
 from twinledger.client.operations import Operation
-from twinledger.client.plans.objects import changed_twin, expected_versions
-from twinledger.client.plans.plan import Plan
+from twinledger.client.plans.objects import expected_versions
+from twinledger.client.plans.order import changed_twin
+from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.single_node import read_consortium
 from twinledger.client.records.approvals import (
@@ -78,13 +79,13 @@ class Asker:
         self._terms = terms
 
     async def ask(
-        self, what: Plan | Sequence[Operation], authors: Sequence[Identity] = ()
+        self, what: WritePlan | Sequence[Operation], authors: Sequence[Identity] = ()
     ) -> AskedApproval:
         """See `Approvals.ask`."""
         seconds = self._terms.timeout_seconds
-        if self._writer.co_authors(what.authors if isinstance(what, Plan) else authors):
+        if self._writer.co_authors(what.authors if isinstance(what, WritePlan) else authors):
             raise not_approvable("only the asker signs it, so it takes no other authors")
-        with consenting(isinstance(what, Plan) and what.public):
+        with consenting(isinstance(what, WritePlan) and what.public):
             transaction, preview = await self.transaction(what)
             number, receipt, time_us = None, None, self._session.time.now_us
             if self._terms.dry_run:
@@ -93,25 +94,25 @@ class Asker:
                 ):  # unlike asking, it needs the right to read
                     await self._sender.simulate(transaction[-1:], seconds)
             else:
-                receipt = await self._writer.submit(Plan(tuple(transaction)), seconds)
+                receipt = await self._writer.submit(WritePlan(tuple(transaction)), seconds)
                 number, time_us = _number(receipt), receipt.block_time_us
         asked = transaction[-1].ask_approval
         terms = tuple(asked.parties), asked.required, time_us + asked.lifetime_us
         return AskedApproval(number, tuple(asked.operations), *terms, preview, receipt)
 
     async def transaction(
-        self, what: Plan | Sequence[Operation]
+        self, what: WritePlan | Sequence[Operation]
     ) -> tuple[list[Operation], ApprovalPreview]:
         """Returns the transaction that asks. Recounts that do not fit it are sent first."""
         terms, seconds = self._terms, self._terms.timeout_seconds
-        recounts, waiting = _split(what.operations if isinstance(what, Plan) else what)
+        recounts, waiting = _split(what.operations if isinstance(what, WritePlan) else what)
         lifetime_us = round(min(terms.expires_seconds * SECOND_US, LIFETIME_US_MAX + 1))
         build = partial(operations.ask_approval, reason=terms.reason, lifetime_us=lifetime_us)
         draft = build(waiting, terms.approvers or [f"identity:{self._sender.signer().identity}"])
         read_operation(draft, self._session.limits)
         await require_protocol_2(self._session, seconds)
         await self._refuse_private(waiting, seconds)
-        if not isinstance(plan := what, Plan):
+        if not isinstance(plan := what, WritePlan):
             plan = await self._writer.planner.plan(
                 waiting, seconds, dry_run=True, is_thorough=True, refuses_misfits=False
             )

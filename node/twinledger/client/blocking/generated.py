@@ -52,7 +52,7 @@ from twinledger.client.models import AddedModels, Document, Interfaces, Models
 from twinledger.client.operated_node import Leadership, OperatedNode, ShutOut
 from twinledger.client.operations import Change, Operation
 from twinledger.client.plans.consequences.rule_rights import RuleRights
-from twinledger.client.plans.plan import Plan
+from twinledger.client.plans.plan import WritePlan
 from twinledger.client.predictions import InputSamples, Predictions
 from twinledger.client.proofs import Proof, Question, TrustedHead
 from twinledger.client.reading.past import Moment
@@ -2051,7 +2051,7 @@ class SyncApprovals:
 
     def ask(
         self,
-        *operations: Operation | Plan,
+        *operations: Operation | WritePlan,
         reason: str,
         approvers: Sequence[str] = (),
         expires_seconds: FiniteSeconds = EXPIRES_SECONDS,
@@ -2312,7 +2312,7 @@ class SyncLedger:
         public: bool = False,
         allow_commands: bool = False,
         timeout_seconds: Seconds | None = None,
-    ) -> Plan:
+    ) -> WritePlan:
         """Returns what `submit` would sign for these arguments, and its findings. It only reads.
 
         See `Ledger.plan`.
@@ -2329,7 +2329,7 @@ class SyncLedger:
 
     def submit(
         self,
-        *operations: Operation | Plan,
+        *operations: Operation | WritePlan,
         authors: Sequence[Identity] = (),
         certified: bool = False,
         public: bool = False,
@@ -2377,7 +2377,7 @@ class SyncLedger:
 
     def simulate(
         self,
-        *operations: Operation | Plan,
+        *operations: Operation | WritePlan,
         co_authors: Sequence[str] = (),
         public: bool = False,
         timeout_seconds: Seconds | None = None,

@@ -118,6 +118,8 @@ class Session:
     limits: Limits = DEFAULT_LIMITS
     streams: SharedStreams = field(default_factory=SharedStreams)
     public_paths: PublicPaths = field(default_factory=PublicPaths)
+    tasks: set[asyncio.Task[None]] = field(default_factory=set)
+    """Reads that several calls share. They end with the client."""
     owners: dict[str, str] = field(default_factory=dict)
 
     def is_own(self, endpoint: Endpoint) -> bool:

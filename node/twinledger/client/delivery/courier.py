@@ -29,7 +29,7 @@ from twinledger.client.delivery.loads import (
     stretches,
     times_of,
 )
-from twinledger.client.plans.plan import Plan
+from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.twin_lists import for_each
 from twinledger.client.reading.verified_reads import Reads
@@ -53,16 +53,16 @@ class Courier(ABC):
         """Returns what may still be sent of a load."""
         return load
 
-    async def _plan(self, load: Load) -> Plan:
+    async def _plan(self, load: Load) -> WritePlan:
         return await self._writer.planner.fit(operations_of(load), self._timeout_seconds)
 
-    async def _doubt(self, _load: Load, _plan: Plan, /) -> Rejected | None:
+    async def _doubt(self, _load: Load, _plan: WritePlan, /) -> Rejected | None:
         """Returns a rejection that is to be expected. It only has the load divided sooner."""
         return None
 
     @abstractmethod
     async def _send(
-        self, load: Load, plan: Plan, doubt: Rejected | None, /
+        self, load: Load, plan: WritePlan, doubt: Rejected | None, /
     ) -> TransactionReceipt | None:
         """Commits a load, and returns the receipt to warn of, if any. Raises `Rejected`."""
 

@@ -11,7 +11,7 @@ from typing import Protocol, TypeVar
 
 from twinledger.client.connection.failures import RETRYABLE, Expired, NoEffect
 from twinledger.client.operations import Operation
-from twinledger.client.plans.plan import Plan
+from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.ledger.errors import LedgerError
@@ -43,7 +43,7 @@ class Journal(Protocol):
 
 async def commit(
     writer: Writer,
-    plan: Plan,
+    plan: WritePlan,
     journal: Journal,
     submit: Callable[[SignedTransaction], Awaitable[_Result]],
     timeout_seconds: float | None = None,

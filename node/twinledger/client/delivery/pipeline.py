@@ -16,10 +16,10 @@ one transaction, and moves to the next node as a whole.
 import asyncio
 import math
 import time
-from collections.abc import AsyncGenerator, AsyncIterable, Coroutine, Iterable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterable, Coroutine, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Annotated, Final, Self, TypeAlias
+from typing import Annotated, Final, Self, TypeAlias, cast
 
 from twinledger.arguments.checking import checked
 from twinledger.arguments.forms import READ_LATER
@@ -35,8 +35,10 @@ from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.shared_streams import status_in
 from twinledger.client.delivery.window import Item, TransactionResult, Window
 from twinledger.client.operations import Operation
-from twinledger.client.plans.plan import Plan
+from twinledger.client.plans.order import Ticket, changed_twin
+from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
+from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.records.receipts import ProveReceipt, Stage, TransactionStatus, Wait
 from twinledger.client.sending.asking import refuse_if_asking
 from twinledger.client.sending.sender import Sender, receipt_of, status_of
@@ -91,12 +93,16 @@ class Pipeline:
         """The ids of the transactions from `draft`. Only they may be signed in another form."""
         self._held: dict[bytes, set[str]] = {}
         """Those of them that wait unsigned for a plan of their own, with the twins to read."""
+        self._modelling: dict[str, bytes] = {}
+        """For a twin, the last of them that creates it or gives it another model."""
+        self._queues: dict[str, Ticket] = {}
         self._prove_receipt = writer.reads.prove_receipt if wait is Wait.CERTIFIED else None
         self._refusals = Refusals(session.nodes)
         self._settling: set[asyncio.Task[None]] = set()
         self._window = Window(window)
         self._at_once = asyncio.Semaphore(_PROVEN_AT_ONCE if self._prove_receipt else window)
         self._amending = asyncio.Semaphore(_AMENDED_AT_ONCE)
+        self._fitting = asyncio.Semaphore(_AMENDED_AT_ONCE)
         self._wait = wait
         self._wait_for = wait.to_message()
         self._timeout_seconds = session.seconds(timeout_seconds)
@@ -157,17 +163,59 @@ class Pipeline:
     async def signed(self, drafts: Sequence[Draft | SignedTransaction]) -> list[SignedTransaction]:
         """Warns of the traps of drafts, and returns them for `add`. They share their reads.
 
-        One that may need another form stays unsigned, and `finished` plans and sends it.
+        One that is refused, or whose form depends on earlier items, stays unsigned, and `finished`
+        plans and sends it. So that it is not overtaken, the same goes for the later drafts of its
+        twins, and the next group waits.
         """
         bodies, ready = [*map(self._body, drafts)], [*drafts]
+        meant = {
+            at: bodies[at].operations[:] for at, it in enumerate(drafts) if isinstance(it, Draft)
+        }
+        while meant and self._held:
+            await self._wait_for_change()
         await self._warn(bodies)
-        own = [(at, each) for at, each in enumerate(drafts) if isinstance(each, Draft)]
-        meant = [bodies[at].operations[:] for at, _ in own]
-        doubts = await self._writer.planner.forms.doubts(meant, self._timeout_seconds)
-        for (at, draft), twin_ids in zip(own, doubts, strict=True):
-            if twin_ids:
-                self._held[draft.id], ready[at] = twin_ids, draft.with_signatures([])
+        doubts = await self._writer.planner.forms.doubts([*meant.values()], self._timeout_seconds)
+        self._modelling = {k: it for k, it in self._modelling.items() if it in self._drafted}
+        doubted, waiting = dict(zip(meant, doubts, strict=True)), set[int]()
+        for at, operations in meant.items():
+            if not self._modelling.keys().isdisjoint(doubted[at]):
+                waiting.add(at)
+            for twin_id in _modelled(operations):
+                self._modelling[twin_id] = drafts[at].id
+        plans = await self._plans(
+            {at: (meant[at], it) for at, it in doubted.items() if it and at not in waiting}
+        )
+        blocked = set[str]()
+        for at in meant if waiting or plans else ():
+            plan, draft = plans.get(at), cast("Draft", drafts[at])
+            twin_ids = {*map(changed_twin, meant[at])} - {""}
+            if waits := at in waiting or twin_ids & blocked or (plan and plan.height):
+                blocked |= twin_ids
+            if waits or (plan and plan.refusal):
+                self._held[draft.id], ready[at] = doubted[at], draft.with_signatures([])
+            elif plan and plan.operations != plan.meant:
+                self._drafted.discard(draft.id)
+                ready[at] = self.draft(plan.operations)
+                self._modelling.update(dict.fromkeys(_modelled(plan.meant), ready[at].id))
         return sign_together(ready)
+
+    async def _plans(
+        self, doubted: Mapping[int, tuple[Sequence[Operation], set[str]]]
+    ) -> dict[int, WritePlan]:
+        """Plans operations for the twins that were doubted, as far as nodes answer in time."""
+        plans: dict[int, WritePlan] = {}
+
+        async def fit(at: int) -> None:
+            meant, twin_ids = tuple(doubted[at][0]), doubted[at][1]
+            async with self._fitting:
+                plans[at] = await self._writer.planner.refit(
+                    WritePlan(meant, meant=meant), twin_ids, None
+                )
+
+        if doubted:
+            async with best_effort(self._session, self._timeout_seconds):
+                await asyncio.gather(*map(fit, doubted))
+        return plans
 
     async def finished(self, results: list[TransactionResult]) -> list[TransactionResult]:
         """Sends again what needs another form, warns of failed rules, and returns the results."""
@@ -186,10 +234,10 @@ class Pipeline:
         is_own = result.transaction.id in self._drafted
         self._drafted.discard(result.transaction.id)
         meant, seconds = tuple(read_body(result.transaction).operations), self._timeout_seconds
-        planner, plan = self._writer.planner, Plan(meant, meant=meant)
-        twin_ids = self._held.pop(result.transaction.id, None)
+        planner, plan = self._writer.planner, WritePlan(meant, meant=meant)
+        twin_ids = self._held.get(first_id := result.transaction.id)
         rejection = result.error if is_own and isinstance(result.error, Rejected) else None
-        if not (twin_ids or rejection):
+        if twin_ids is None and rejection is None:
             planner.forget(meant)
             return result
 
@@ -200,9 +248,11 @@ class Pipeline:
                 result.transaction, self._wait, seconds, prove_receipt=self._prove_receipt
             )
 
+        ticket = Ticket(self._queues, () if rejection else meant)
         try:
+            await ticket.wait()
             # An earlier item may create its twin, or give it another model.
-            while twin_ids and next(iter(self._window.unsettled), math.inf) < result.position:
+            while not rejection and next(iter(self._window.unsettled), math.inf) < result.position:
                 await self._wait_for_change()
             async with self._amending:
                 plan = await planner.refit(plan, twin_ids, seconds) if twin_ids else plan
@@ -212,6 +262,10 @@ class Pipeline:
             return replace(result, status=status, error=error)
         except LedgerError as error:
             return replace(result, status=None, error=error)
+        finally:
+            ticket.leave()
+            self._held.pop(first_id, None)
+            self._changed.set()
         return replace(result, status=status, error=None)
 
     def sign_again(self, position: int, operations: Sequence[Operation]) -> SignedTransaction:
@@ -483,6 +537,10 @@ class Pipeline:
             self._leave_node()
         delay = max(refusal.retry_after_us / 1e6, _SEND_AGAIN_SECONDS_MIN)
         asyncio.get_running_loop().call_later(delay, self._send, item)
+
+
+def _modelled(operations: Iterable[Operation]) -> Iterable[str]:
+    return filter(None, (it.create_twin.twin_id or it.migrate_twin.twin_id for it in operations))
 
 
 # Feeds a pipeline from the items of `submit_many`, which are signed in groups as they come.

@@ -19,7 +19,7 @@ from twinledger.client.delivery.loads import (
     pack,
     times_of,
 )
-from twinledger.client.plans.plan import Plan
+from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.samples import (
@@ -185,7 +185,9 @@ class Recorder(Courier):
         await self._warn()
         await self._deliver(self._queue)
 
-    async def _send(self, _load: Load, plan: Plan, _doubt: Rejected | None) -> TransactionReceipt:
+    async def _send(
+        self, _load: Load, plan: WritePlan, _doubt: Rejected | None
+    ) -> TransactionReceipt:
         writer, seconds = self._writer, self._timeout_seconds
         submit = partial(writer.sender.submit, timeout_seconds=seconds)
         receipt = receipt_of(await commit(writer, plan, self, submit, seconds, repeat(None)))

@@ -35,7 +35,7 @@ from twinledger.client.importing.route_steps import completed
 from twinledger.client.importing.routes import PRESENT
 from twinledger.client.importing.sample_writes import PER_BLOCK, SamplePacker, position_of
 from twinledger.client.operations import Operation, correct_samples
-from twinledger.client.plans.plan import Plan
+from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.receipts import TransactionReceipt, Wait, without_notices
@@ -223,10 +223,12 @@ class Delivery(Courier):
     async def _screen(self, load: Load) -> Load:
         return [each for each in load if not self._is_dropped(each)] if self._causes else load
 
-    async def _plan(self, load: Load) -> Plan:
-        return Plan(tuple(loads.operations_of(load)))  # the comparison has fitted each value
+    async def _plan(self, load: Load) -> WritePlan:
+        return WritePlan(tuple(loads.operations_of(load)))  # the comparison has fitted each value
 
-    async def _send(self, load: Load, plan: Plan, _doubt: Rejected | None) -> TransactionReceipt:
+    async def _send(
+        self, load: Load, plan: WritePlan, _doubt: Rejected | None
+    ) -> TransactionReceipt:
         terms = self._timeout_seconds, _LIFETIMES_SECONDS
         receipt = await commit(self._writer, plan, self._journal, self._submit, *terms)
         self._note_receipt(receipt)

@@ -16,14 +16,17 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakValueDictionary
 
+from twinledger.client.connection.attempts import Deadline
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
 from twinledger.client.plans.fitting import WITH_CHANGES, WITH_VALUES, fits, fitted
-from twinledger.client.plans.plan import Plan, stopped
+from twinledger.client.plans.order import changed_twin
+from twinledger.client.plans.plan import WritePlan, stopped
 from twinledger.client.plans.twin_models import TwinModels
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.client.records.twins import Twin
 from twinledger.client.sending.guards import check_operations
 from twinledger.client.sending.sender import Sender
 from twinledger.ledger.deferred import deferred
@@ -34,7 +37,9 @@ from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 if TYPE_CHECKING:
     from twinledger.client.plans import objects
     from twinledger.client.sending import packing
+    from twinledger.twins.operations import registry
 else:
+    registry = deferred("twinledger.twins.operations.registry")
     objects = deferred("twinledger.client.plans.objects")
     packing = deferred("twinledger.client.sending.packing")
 
@@ -77,7 +82,8 @@ class Forms:
     ) -> list[set[str]]:
         """Returns for each transaction the twins that may not take it as it is."""
         hints, doubts = self._models.hints, [set[str]() for _ in transactions]
-        writes = _writes(transactions)
+        writes, read = _writes(transactions), dict[str, Twin | None]()
+        until = time.monotonic() + self._session.seconds(seconds) / 3
         is_thorough = is_thorough or (len(transactions) == 1 and self._may_be_thorough())
         if unknown := {each[4] for each in writes if is_thorough or each[4] not in hints}:
             unknown -= {each[4] for each in writes if each[2] in _NAMES_MODEL}
@@ -86,19 +92,19 @@ class Forms:
         for number, operation, kind, message, twin_id in writes:
             if kind in _NAMES_MODEL:
                 self._models.note(twin_id, message.model)
-            model = None
-            if (model_id := hints.get(twin_id, "")).startswith(CHECKED_PREFIX):
+            model, may_read = None, time.monotonic() < until  # the ledger decides about the rest
+            if may_read and (model_id := hints.get(twin_id, "")).startswith(CHECKED_PREFIX):
                 model = await self._models.hinted(model_id, seconds)
             is_doubted = (model and not fits(operation, model)) or (
                 kind == "record" and self._is_ahead(operation)
             )
             if not is_doubted and kind in WITH_CHANGES and (changed := _changed_objects(message)):
                 far = _off_globe(message)
-                is_doubted = bool(
-                    far if is_thorough else far - self._elsewhere
-                ) or await self._is_reshaped(
-                    transactions[number], twin_id, changed, seconds, is_thorough
-                )
+                is_doubted = bool(far if is_thorough else far - self._elsewhere)
+                if may_read and not is_doubted:
+                    is_doubted = await self._is_reshaped(
+                        transactions[number], twin_id, changed, read, seconds, is_thorough
+                    )
             if is_doubted:
                 doubts[number].add(twin_id)
         return doubts
@@ -122,6 +128,7 @@ class Forms:
         transaction: Sequence[Operation],
         twin_id: str,
         changed: set[str],
+        read: dict[str, Twin | None],
         seconds: float | None,
         is_thorough: bool,
     ) -> bool:
@@ -133,10 +140,10 @@ class Forms:
         if len(self._alike) >= _REMEMBERED_MAX:
             self._alike.clear()
         async with best_effort(self._session, seconds):
-            twin = None
-            if not _creates(transaction, twin_id):
-                twin = await PlainReads(self._session).twin(twin_id, None)
-            if objects.reshaped(transaction, twin_id, twin) != [*transaction]:
+            if twin_id not in read and not _creates(transaction, twin_id):
+                read[twin_id] = None  # also if that fails
+                read[twin_id] = await PlainReads(self._session).twin(twin_id, None)
+            if objects.reshaped(transaction, twin_id, read.get(twin_id)) != [*transaction]:
                 return True
         self._alike.update(changed)
         return False
@@ -147,8 +154,13 @@ class Forms:
             self._models.hints.pop(each.create_twin.twin_id or each.migrate_twin.twin_id, None)
 
     async def plan(
-        self, plan: Plan, twin_ids: Collection[str], seconds: float | None, *, refuses: bool = True
-    ) -> Plan:
+        self,
+        plan: WritePlan,
+        twin_ids: Collection[str],
+        seconds: float | None,
+        *,
+        refuses: bool = True,
+    ) -> WritePlan:
         """Returns a plan with what it means in the form that some twins need now.
 
         If it `refuses`, a value that fits in no form, or a sample from the future, stops the plan.
@@ -157,6 +169,11 @@ class Forms:
         Raises:
             LedgerError: BAD_VALUE for a position outside the globe; an object has no such form.
         """
+        try:
+            for each in plan.meant:
+                registry.read_operation(each, self._session.limits)
+        except LedgerError:  # nodes refuse it, and another form would hide the mistake
+            return plan
         result, do_fit = await self._formed(plan, twin_ids, seconds)
         if refuses and (not do_fit or any(map(self._is_ahead, plan.meant))):
             async with best_effort(self._session, seconds):
@@ -171,19 +188,20 @@ class Forms:
         return result
 
     async def _formed(
-        self, plan: Plan, twin_ids: Collection[str], seconds: float | None
-    ) -> tuple[Plan, bool]:
+        self, plan: WritePlan, twin_ids: Collection[str], seconds: float | None
+    ) -> tuple[WritePlan, bool]:
         """Also returns whether all values fit. What cannot be read is left to the ledger."""
         operations, do_fit, heights = [*plan.meant], True, []
+        deadline = Deadline(self._session.seconds(seconds))
         for twin_id in sorted(twin_ids):
             twin, named = None, []
-            async with best_effort(self._session, seconds):
+            async with best_effort(self._session, deadline.remaining):
                 if not _creates(operations, twin_id):
                     twin = await self._models.twin(twin_id)
                 model_id = twin.model if twin else ""
                 for each in operations:
                     model = None
-                    if objects.changed_twin(each) == twin_id:
+                    if changed_twin(each) == twin_id:
                         model_id = each.create_twin.model or each.migrate_twin.model or model_id
                         model = await self._models.get(model_id)
                     named.append(fitted(each, model) if model else each)
@@ -192,9 +210,8 @@ class Forms:
             if len(named) == len(operations):
                 operations = objects.reshaped(named, twin_id, twin)
                 self._note_form(twin_id, named, is_reshaped=operations != named)
-                if twin and objects.expected_versions(operations) != objects.expected_versions(
-                    named
-                ):
+                given, needed = map(objects.expected_versions, (named, operations))
+                if twin and given != needed:
                     heights.append(twin.height)
         if operations != [*plan.meant]:
             check_operations(operations, self._session.time.now_us)

@@ -10,6 +10,7 @@ from typing import Any, TypeAlias
 
 from twinledger.client import operations
 from twinledger.client.operations import Change, Operation
+from twinledger.client.plans.order import changed_twin
 from twinledger.client.records.twins import ChangedProperty, Twin
 from twinledger.client.wire import PropertyValue, from_message
 from twinledger.inputs.positions import check_positions
@@ -21,12 +22,6 @@ from twinledger.twins.operations.exposure import path_of
 from twinledger.twins.records import Action
 
 _Stored: TypeAlias = dict[str, PropertyValue]
-
-
-def changed_twin(operation: Operation) -> str:
-    """Returns the id of the twin that an operation changes; empty if there is none."""
-    message = _message(operation)
-    return str(getattr(message, "twin_id", "") or getattr(message, "source_id", ""))
 
 
 def expected_versions(transaction: Iterable[Operation]) -> list[int]:
@@ -72,7 +67,11 @@ def check_geometries(transaction: Sequence[Operation], twin_id: str, twin: Twin 
     """Does what `check_positions` does, for each object whose field `coordinates` is set."""
     values = {f"{it.section}/{it.path}": it.value for it in (twin.properties if twin else ())}
     own = [_message(each) for each in transaction if changed_twin(each) == twin_id]
-    changes = [it for each in own for it in getattr(each, "changes", ()) if isinstance(it, Change)]
+    for each in own:  # the history keeps a position that a later operation replaces
+        _check_step([it for it in getattr(each, "changes", ()) if isinstance(it, Change)], values)
+
+
+def _check_step(changes: Sequence[Change], values: _Stored) -> None:
     for change in map(ChangedProperty.from_message, changes):
         values[f"{change.section}/{change.path}"] = change.value
     for path in (path_of(each) for each in changes if each.path.endswith("/coordinates")):

@@ -12,7 +12,7 @@ from twinledger.ledger.frozen import frozen
 
 
 @frozen
-class Plan:
+class WritePlan:
     """The result of `Ledger.plan`, for `submit`, `simulate` or `Approvals.ask`.
 
     Attributes:
@@ -39,7 +39,7 @@ class Plan:
             raise self.refusal
 
 
-def stopped(plan: Plan, error: LedgerError) -> Plan:
+def stopped(plan: WritePlan, error: LedgerError) -> WritePlan:
     """Returns a plan with one more finding, which stops it."""
     finding = Finding(
         error.code, error.message, Weight.STOP, **{**error.fields, "detail": error.detail}
@@ -47,10 +47,12 @@ def stopped(plan: Plan, error: LedgerError) -> Plan:
     return replace(plan, findings=(*plan.findings, finding), refusal=plan.refusal or error)
 
 
-def plan_or_operations(arguments: Sequence[Operation | Plan]) -> Plan | Sequence[Operation]:
+def plan_or_operations(
+    arguments: Sequence[Operation | WritePlan],
+) -> WritePlan | Sequence[Operation]:
     """Returns what a call was given: one plan, or operations."""
-    if Plan not in map(type, arguments):
+    if WritePlan not in map(type, arguments):
         return cast("Sequence[Operation]", arguments)
     if len(arguments) > 1:
         raise LedgerError(Code.BAD_REQUEST, "a plan is a whole transaction, so pass it alone")
-    return cast("Plan", arguments[0])
+    return cast("WritePlan", arguments[0])

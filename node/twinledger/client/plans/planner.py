@@ -11,10 +11,12 @@ from twinledger.client.plans.consequences.lookout import Lookout
 from twinledger.client.plans.doubts import doubts
 from twinledger.client.plans.forms import Forms
 from twinledger.client.plans.labels import Labels
-from twinledger.client.plans.plan import Plan, stopped
+from twinledger.client.plans.order import Ticket
+from twinledger.client.plans.plan import WritePlan, stopped
 from twinledger.client.plans.rehearsing.history_guard import HistoryGuard, has_samples
 from twinledger.client.plans.time_checks import TimeChecks
 from twinledger.client.plans.twin_models import TwinModels
+from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.consent import current_consent
@@ -38,6 +40,7 @@ class Planner:
         self._session = session
         self._member = session.identity.member if session.identity else ""
         self._labels = Labels(session)
+        self._queues: dict[str, Ticket] = {}
         self.models: TwinModels = TwinModels(session, reads)
         self.forms: Forms = Forms(session, self.models, sender)
         self.time_checks: TimeChecks = TimeChecks(session)
@@ -55,16 +58,17 @@ class Planner:
         dry_run: bool = False,
         is_thorough: bool = False,
         refuses_misfits: bool = True,
-    ) -> Plan:
+    ) -> WritePlan:
         """Returns the plan of a transaction, which then counts as written unless it is a dry run.
 
         Raises:
             LedgerError: a time or position is impossible; as `Lookout.before`.
         """
         meant, member = tuple(operations), authors[0].member if authors else self._member
-        plan = Plan(meant, (), tuple(authors), current_consent().public, None, meant)
+        plan = WritePlan(meant, (), tuple(authors), current_consent().public, None, meant)
         if dry_run:  # otherwise it is checked when it is signed
             check_operations(meant, self._session.time.now_us)
+        ticket = Ticket(self._queues, () if dry_run else meant)
         try:
             findings = await self.of_values(meant, seconds, dry_run=dry_run)
             if twin_ids := (await self.forms.doubts([meant], seconds, is_thorough=is_thorough))[0]:
@@ -78,23 +82,33 @@ class Planner:
                     error := await self.history.refusal([plan.operations], seconds, member)
                 ):
                     plan = stopped(plan, error)
+            if ticket.earlier:
+                async with best_effort(self._session, seconds):
+                    await ticket.wait(then_leaves=True)
         except BaseException:
             self.forget(meant)
             raise
+        finally:
+            ticket.leave()
         if dry_run:
             self.forms.forget(meant)
         return replace(plan, findings=(*plan.findings, *findings)) if findings else plan
 
-    async def fit(self, operations: Sequence[Operation], seconds: float | None) -> Plan:
+    async def fit(self, operations: Sequence[Operation], seconds: float | None) -> WritePlan:
         """Returns a plan with the right form, and with no finding unless a value cannot fit."""
         meant = tuple(operations)
-        plan = Plan(meant, public=current_consent().public, meant=meant)
+        plan = WritePlan(meant, public=current_consent().public, meant=meant)
         twin_ids = (await self.forms.doubts([meant], seconds))[0]
         return await self.refit(plan, twin_ids, seconds) if twin_ids else plan
 
     async def refit(
-        self, plan: Plan, twin_ids: Collection[str], seconds: float | None, *, refuses: bool = True
-    ) -> Plan:
+        self,
+        plan: WritePlan,
+        twin_ids: Collection[str],
+        seconds: float | None,
+        *,
+        refuses: bool = True,
+    ) -> WritePlan:
         """Does as `Forms.plan`. If there is no form, the ledger's rejection will say why."""
         try:
             return await self.forms.plan(plan, twin_ids, seconds, refuses=refuses)

@@ -117,10 +117,12 @@ class TwinModels:
         """Reads the hints of twins, in one question with those of concurrent calls."""
         if self._next is None:
             self._next = set(), asyncio.create_task(self._look_up(is_thorough))
+            self._session.tasks.add(self._next[1])
+            self._next[1].add_done_callback(self._session.tasks.discard)
         wanted, asking = self._next
         wanted.update(twin_ids)
         async with best_effort(self._session, seconds):
-            await asyncio.shield(asking)
+            await asyncio.wait([asking])
 
     async def _look_up(self, is_thorough: bool) -> None:
         wanted, self._next = sorted(self._next[0] if self._next else ()), None
@@ -133,7 +135,7 @@ class TwinModels:
                     await self._session.linearize(None)  # the node may lack only the last block
                     with suppress_codes(Code.TWIN_NOT_FOUND):
                         self.note(part[0], (await self._plain.twin(part[0], None)).model)
-            if not is_thorough and len(wanted) == 1 and self._last_asked < wanted[0]:
+            if not is_thorough and len(wanted) == 1 and "" < self._last_asked < wanted[0]:
                 await self._list(ListTwinsRequest(after_id=wanted[0], page_size=_AHEAD))
         self._last_asked = wanted[-1]
         for twin_id in wanted:  # also after a failure, or a stream would crawl

@@ -11,14 +11,15 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Final, TypeAlias, TypeVar
+from typing import Final, TypeAlias, TypeVar
 
 from twinledger.client.connection.failures import KeptOut, Rejected
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Operation
-from twinledger.client.plans.plan import Plan
+from twinledger.client.plans.order import changed_twin
+from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.planner import Planner
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.verified_reads import Reads
@@ -29,15 +30,9 @@ from twinledger.client.sending.consent import consenting
 from twinledger.client.sending.sender import Sender, receipt_of
 from twinledger.client.sending.transactions import SignedTransaction
 from twinledger.credentials.identity import Identity
-from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
 from twinledger.v1.ledger_service_pb2 import GetTransactionRequest
-
-if TYPE_CHECKING:
-    from twinledger.client.plans import objects
-else:
-    objects = deferred("twinledger.client.plans.objects")
 
 Result = TypeVar("Result")
 Attempt: TypeAlias = Callable[[Sequence[Operation]], Awaitable[Result]]
@@ -103,7 +98,7 @@ class Writer:
         return [each.name for each in authors if each.name != self.sender.signer().identity]
 
     async def submit(
-        self, plan: Plan, seconds: float | None, wait: Wait = Wait.COMMITTED
+        self, plan: WritePlan, seconds: float | None, wait: Wait = Wait.COMMITTED
     ) -> TransactionReceipt:
         """Warns of a plan's findings, and signs and sends it. Raises like `Sender.submit`."""
 
@@ -121,12 +116,12 @@ class Writer:
 
     async def simulate(
         self,
-        what: Plan | Sequence[Operation],
+        what: WritePlan | Sequence[Operation],
         seconds: float | None,
         co_authors: Sequence[str] = (),
     ) -> Simulation:
         """Warns of a plan's findings, and asks a node what it would do, even if one stops it."""
-        if not isinstance(plan := what, Plan):
+        if not isinstance(plan := what, WritePlan):
             with consenting(allow_commands=True):  # the simulation shows the commands themselves
                 plan = await self.planner.plan(plan, seconds, dry_run=True, refuses_misfits=False)
         if plan.refusal and not isinstance(plan.refusal, Rejected):
@@ -141,7 +136,7 @@ class Writer:
     ) -> Simulation:
         """Simulates operations whose values were checked, and warns only of their consequences."""
         findings = await self.planner.consequences(operations, seconds)
-        return await self.simulate(Plan(tuple(operations), tuple(findings)), seconds)
+        return await self.simulate(WritePlan(tuple(operations), tuple(findings)), seconds)
 
     async def warn_after(self, receipt: TransactionReceipt) -> TransactionReceipt:
         """Warns of the rules that failed or are not finished, and returns the receipt."""
@@ -152,7 +147,7 @@ class Writer:
 
     async def send(
         self,
-        plan: Plan,
+        plan: WritePlan,
         attempt: Attempt[Result],
         seconds: float | None,
         *,
@@ -182,14 +177,14 @@ class Writer:
 
     async def _send_in_turn(
         self,
-        plan: Plan,
+        plan: WritePlan,
         attempt: Attempt[Result],
         seconds: float | None,
         rejection: Rejected | None,
         dry_run: bool,
     ) -> Result:
         attempts_left, has_turn = _ATTEMPTS_MAX, dry_run
-        twin_ids = {*map(objects.changed_twin, plan.meant)} - {""}
+        twin_ids = {*map(changed_twin, plan.meant)} - {""}
         async with AsyncExitStack() as turn:
             while True:
                 if rejection:
@@ -210,12 +205,12 @@ class Writer:
 
     async def _amended(
         self,
-        plan: Plan,
+        plan: WritePlan,
         twin_ids: set[str],
         rejection: Rejected,
         seconds: float | None,
         dry_run: bool,
-    ) -> Plan:
+    ) -> WritePlan:
         """Returns a rejected plan in another form, or raises the rejection if none may help."""
         is_overtaken = plan.height and rejection.code is Code.VERSION_MISMATCH
         failed = plan.meant[rejection.receipt.failed_operation or 0 :][:1]
@@ -225,7 +220,7 @@ class Writer:
             raise rejection
         form = partial(self.planner.forms.plan, plan, seconds=seconds, refuses=False)
         try:
-            amended = await form([objects.changed_twin(failed[0])])
+            amended = await form([changed_twin(failed[0])])
             if len(twin_ids) > 1 and amended.operations != plan.operations:
                 amended = await form(twin_ids)
         except LedgerError as reason:

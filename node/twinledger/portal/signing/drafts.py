@@ -4,7 +4,7 @@ import secrets
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from twinledger.client import Operation, Plan, Simulation
+from twinledger.client import Operation, Simulation, WritePlan
 from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
@@ -25,7 +25,7 @@ class Draft:
     """
 
     identity: IdentityName
-    plan: Plan
+    plan: WritePlan
     simulation: Simulation | None
     action: Action = field(repr=False)
     key: str = field(default_factory=secrets.token_hex, repr=False)

@@ -16,12 +16,12 @@ from weakref import WeakValueDictionary
 from twinledger.client import (
     Ledger,
     Operation,
-    Plan,
     Rejected,
     SignedTransaction,
     Simulation,
     TransactionReceipt,
     TransactionStatus,
+    WritePlan,
 )
 from twinledger.client.internal.connection import redirected, session_of, warn
 from twinledger.client.internal.writing import (
@@ -163,7 +163,7 @@ class Signer:
         async with self._lent(actor, signs=False) as ledger:
             with redirected(warnings.setdefault), consenting(*action.consent):
                 meant = tuple(deciding(await action.build(ledger, True)))
-                plan, simulation = Plan(meant), None
+                plan, simulation = WritePlan(meant), None
                 if action.trial is None:
                     plan = await ledger.plan(*meant)
                     simulation = await _simulated(ledger, plan)
@@ -287,7 +287,7 @@ async def _act(action: Action, client: Ledger, sender: _ActorSender) -> Result:
     return Result(receipt, tuple(warnings))
 
 
-async def _simulated(ledger: Ledger, plan: Plan) -> Simulation | None:
+async def _simulated(ledger: Ledger, plan: WritePlan) -> Simulation | None:
     """Returns a plan's effect, if that may be seen."""
     plan.check()
     try:

@@ -13,7 +13,7 @@ from twinledger.client.delivery.courier import Courier
 from twinledger.client.delivery.journal import Ending, commit, conclude
 from twinledger.client.delivery.loads import Batch, Change, Run, operations_of, packed, stretches
 from twinledger.client.operations import update_twin
-from twinledger.client.plans.plan import Plan
+from twinledger.client.plans.plan import WritePlan
 from twinledger.ledger.limits import DEFAULT_LIMITS, HOUR_US
 
 
@@ -40,7 +40,7 @@ class Scripted(Courier):
         return sources(self.recorded), sources(self.given_up)
 
     async def _plan(self, load):
-        return Plan(tuple(operations_of(load)))
+        return WritePlan(tuple(operations_of(load)))
 
     async def _send(self, load, *_):
         self.attempts += 1
@@ -116,5 +116,5 @@ def test_an_expired_plan_is_signed_again_only_if_the_own_clock_agrees(now_us, si
     writer.sender.sign = AsyncMock(return_value=Mock(expires_at_us=10))
     submit = AsyncMock(side_effect=Expired(""))
     with pytest.raises(Expired):
-        asyncio.run(commit(writer, Plan(()), journal, submit, None, (1, 2, 3)))
+        asyncio.run(commit(writer, WritePlan(()), journal, submit, None, (1, 2, 3)))
     assert journal.begin.call_count == signatures
