@@ -108,7 +108,7 @@ class RuleCache:
         self.creating: dict[tuple[str, str], list[Finding]] = {}
         self._models: dict[str, dict[str, Model]] = {}
         self._read_at = self._failed_at = self._expired_at = self._renewed_at = -math.inf
-        self._lock = asyncio.Lock()
+        self._reading: asyncio.Task[None] | None = None
         self._protocol = 1
         self._protocol_read_at = -math.inf
 
@@ -123,24 +123,34 @@ class RuleCache:
         return tried_at > self._expired_at and tried_at > time.monotonic() - age_seconds
 
     async def refresh(self, age_seconds: float) -> None:
-        """Reads the rules unless they are fresh. Concurrent calls share one read."""
-        oldest = time.monotonic() - age_seconds
-        async with self._lock:
-            if self._read_at > max(oldest, self._expired_at):
+        """Reads the rules unless they are fresh. Concurrent calls share it and resume together."""
+        oldest = max(time.monotonic() - age_seconds, self._expired_at)
+        for _ in range(2):  # a read that is under way may have begun too early
+            if self._read_at > oldest:
                 return
-            started = time.monotonic()
-            has_any = bool(self.offered) or await self._session.read(_has_any_rule)
-            listed = await all_rules(self.reads, None) if has_any else []
-            rules = [it for it in listed if it.accepted_by or (it.has_terms and not it.disabled)]
-            self.offered = [each for each in listed if not each.disabled]
-            newest = {each.name: each.latest for each in listed}
-            self.has_unlisted = sum(newest.values()) > len(listed)
-            self._read_at = started
-            if rules != self.rules or started >= self._renewed_at + STREAM_AGE_SECONDS:
-                self._renewed_at, self.stream_reads_left = started, _STREAM_READS_MAX
-                self.unreached, self.creating = set(), {}
-            if rules != self.rules:
-                self._arrange(rules)
+            if (task := self._reading) is None or task.done():
+                self._reading = task = asyncio.create_task(self._read())
+                self._session.tasks.add(task)
+                task.add_done_callback(self._session.tasks.discard)
+                task.add_done_callback(lambda it: it.cancelled() or it.exception())  # if none waits
+            await asyncio.wait([task])
+            if not task.cancelled():  # by closing the client, which the next read reports
+                task.result()
+
+    async def _read(self) -> None:
+        started = time.monotonic()
+        has_any = bool(self.offered) or await self._session.read(_has_any_rule)
+        listed = await all_rules(self.reads, None) if has_any else []
+        rules = [it for it in listed if it.accepted_by or (it.has_terms and not it.disabled)]
+        self.offered = [each for each in listed if not each.disabled]
+        newest = {each.name: each.latest for each in listed}
+        self.has_unlisted = sum(newest.values()) > len(listed)
+        self._read_at = started
+        if rules != self.rules or started >= self._renewed_at + STREAM_AGE_SECONDS:
+            self._renewed_at, self.stream_reads_left = started, _STREAM_READS_MAX
+            self.unreached, self.creating = set(), {}
+        if rules != self.rules:
+            self._arrange(rules)
 
     def _arrange(self, rules: "Sequence[rule_records.RuleRecord]") -> None:
         self.rules, self.writing = rules, {}
@@ -261,11 +271,8 @@ async def all_rules(reads: Reads, timeout_seconds: float | None) -> "list[rule_r
 
 def read_along(definition: "Definition") -> set[str]:
     """Returns the relationships whose only target a rule reads."""
-    return {
-        expressions.related_path(each)[0]
-        for each in definition.paths
-        if each.startswith(expressions.RELATED)
-    }
+    related = (each for each in definition.paths if each.startswith(expressions.RELATED))
+    return {expressions.related_path(each)[0] for each in related}
 
 
 def harmless(name: str) -> str:

@@ -10,6 +10,7 @@ from typing import Any, Final
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.rule_rights import Links
 from twinledger.client.plans.consequences.rulebook import Rulebook, Standing
+from twinledger.client.plans.order import changed_twin
 from twinledger.client.wire import batch_values, from_message
 from twinledger.consortium.identities import IdentityRecord
 from twinledger.ledger.limits import WIDEST_LIMITS
@@ -95,13 +96,10 @@ class Excerpt:
         for operation in operations:
             book.apply(operation, member)
             if kind := operation.WhichOneof("kind"):
-                _apply(after, kind, getattr(operation, kind), member)
+                _apply(after, kind, body := getattr(operation, kind), member)
+                if twin := twins.get(changed_twin(operation)):
+                    _change(twin, book, kind, body, member)
         return after
-
-
-def twin_of(body: Any) -> str:
-    """Returns the twin that the body of an operation changes; empty if there is none."""
-    return getattr(body, "twin_id", "") or getattr(body, "source_id", "")
 
 
 def _apply(excerpt: Excerpt, kind: str, body: Any, member: str) -> None:
@@ -117,8 +115,6 @@ def _apply(excerpt: Excerpt, kind: str, body: Any, member: str) -> None:
         excerpt.fleets[member] = {**fleet, name: _policy(fleet.get(name, NO_POLICY), kind, body)}
     elif kind == "revoke_identity" and (record := excerpt.identities.get(body.identity)):
         excerpt.identities = {**excerpt.identities, body.identity: replace(record, revoked=True)}
-    if twin := excerpt.twins.get(twin_of(body)):
-        _change(twin, excerpt.book, kind, body, member)
 
 
 def _change(twin: TwinState, book: Rulebook, kind: str, body: Any, member: str) -> None:

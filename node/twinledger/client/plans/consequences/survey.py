@@ -9,9 +9,10 @@ from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences import open_approvals, rule_changes, rule_rights
 from twinledger.client.plans.consequences.cache import UNCHECKED, RuleCache
 from twinledger.client.plans.consequences.comparison import compare, rebound
-from twinledger.client.plans.consequences.excerpt import Excerpt, TwinState, twin_of
+from twinledger.client.plans.consequences.excerpt import Excerpt, TwinState
 from twinledger.client.plans.consequences.needed_parties import read_identity
 from twinledger.client.plans.consequences.rule_rights import sampled_ids
+from twinledger.client.plans.order import changed_twin
 from twinledger.client.reading import twin_requests
 from twinledger.client.reading.best_effort import some
 from twinledger.client.reading.twin_lists import model_parents
@@ -55,7 +56,7 @@ class Survey:
         self._asked = {each.create_twin.twin_id for each in operations}
         for each in concerned:
             kind = each.WhichOneof("kind") or ""
-            await self._read_for(kind, getattr(each, kind))
+            await self._read_for(kind, getattr(each, kind), changed_twin(each))
         accepted = before.after(operations, member).book.accepted_in(operations)
         for rule in accepted:
             await self._read_twins(await sampled_ids(cache.reads, rule.definition, member))
@@ -73,12 +74,11 @@ class Survey:
         findings += await asyncio.to_thread(compare, before, after, member)
         return findings + await self._of_labels(operations, after) + self._findings
 
-    async def _read_for(self, kind: str, body: Any) -> None:
-        cache, twin_id = self._cache, twin_of(body)
+    async def _read_for(self, kind: str, body: Any, twin_id: str) -> None:
         match kind:
             case "accept_rule":
                 request = ListRulesRequest(name=body.rule, version=body.version)
-                versions = (await cache.reads.rule_page(request, None)).versions
+                versions = (await self._cache.reads.rule_page(request, None)).versions
                 self._before.book.rules |= {each.id: each for each in versions}
             case "put_fleet_rule" | "delete_fleet_rule":
                 await self._read_fleet(body.model)

@@ -47,12 +47,13 @@ def commitments(definition: RuleDefinition, member: str) -> Iterator[str]:
             " Disabling it does not free a twin that it has followed."
         )
     if terms.parties:
+        parties = "all of " * (len(terms.parties) > 1) + listing(terms.parties)
         ends = ["disabling it", "accepting another version"]
         ends += [] if terms.follows else ["a transfer that ends it"]
         yield (
             f"An admin or delegate of {' and of '.join(terms.parties)} must agree to"
             f" {listing(ends)}. You can always retire a twin. It also ends when the consortium"
-            f" removes {' or '.join(dict.fromkeys([member, _all_of(terms.parties)]))}."
+            f" removes {' or '.join(dict.fromkeys([member, parties]))}."
         )
     if terms.binds:
         yield (
@@ -69,7 +70,3 @@ def commitments(definition: RuleDefinition, member: str) -> Iterator[str]:
             "One transaction reaches a few hundred related twins at most. For the rest, it needs"
             " some member's mirror to be running, and this version to stay accepted."
         )
-
-
-def _all_of(parties: Sequence[str]) -> str:
-    return parties[0] if len(parties) == 1 else f"all of {listing(parties)}"
