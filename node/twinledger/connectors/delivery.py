@@ -31,6 +31,7 @@ from twinledger.client.internal.writing import (
     checked_samples,
     commit,
     conclude,
+    doubts,
     is_violation,
     packed,
     stretches,
@@ -206,6 +207,8 @@ class Delivery(Courier):
             self._screening.note_outcome(is_rejected=True, was_doubted=bool(doubt))
             raise
         self._screening.note_outcome(is_rejected=False, was_doubted=bool(doubt))
+        for finding in doubts(plan.meant, self._ledger.now_us):
+            self._log_once(finding)
         for subject, (row, *_) in by_subject(self._rows if warnings else ()).items():
             section = SERIES if row.kind == Kind.SAMPLE else "reported/"
             if text := warnings.get((row.twin, section + row.name)):

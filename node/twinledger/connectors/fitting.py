@@ -28,23 +28,23 @@ async def model_to_fit(models: TwinModels, rows: Sequence[Row]) -> ResolvedModel
     """
     first = rows[0]
     if not any(row.unit for row in rows):
-        hint = await models.hinted(models.hints.get(first.twin, ""), None)
-        slot = _SLOTS[first.kind]
-        if hint is None or all(hint.takes(slot, first.name, decode(it.value)) for it in rows):
+        hint, values = models.hints.get(first.twin, ""), (decode(row.value) for row in rows)
+        if await models.seem_to_fit(hint, _SLOTS[first.kind], first.name, values):
             return None
     return await models.of_twin(first.twin, age_seconds=_REMEMBER_SECONDS)
 
 
 def fitted(row: Row, model: ResolvedModel, *, is_untyped: bool) -> Row:
     """Returns a row with its value in the model's unit and kind, or raises UNIT_MISMATCH."""
-    slot, text = _SLOTS[row.kind], ""
+    slot = _SLOTS[row.kind]
     value = converted(decode(row.value), row.unit, model.unit_of(slot, row.name))
     if is_untyped:
         if isinstance(value, str):
             text = "" if is_json(value) else value  # "5" must have stood in quotes
-        # A double cannot become a string: a row does not keep the digits of 1.10 or 0071.
-        elif isinstance(value, int) or (value in (0, 1) and not model.word_kind(slot, row.name)):
+        elif isinstance(value, bool):
             text = json.dumps(value)
+        else:
+            text = model.lost_text(slot, row.name, value)
         with suppress_codes(Code.MODEL_VIOLATION):
             value = model.fit(slot, row.name, value, text=text)
     return row._replace(value=encode(value))

@@ -1,21 +1,19 @@
 """Finds the rows that must not be sent, because whatever is sent stays in a block."""
 
-import asyncio
 import time
 from collections.abc import Sequence
 from contextlib import aclosing
 from typing import Final
 
 from twinledger.client import Ledger, Permission, Section, Twin
-from twinledger.client.internal.reading import overlap
+from twinledger.client.internal.reading import for_each, overlap
 from twinledger.connectors.readings import Kind, Row
-from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 
 REJECTIONS_MAX: Final = 32
 """How many transactions the ledger may reject before one node's word sets readings aside."""
 _SECONDS_PER_REJECTION: Final = 60.0
 """After those, how long it takes until one more is allowed."""
-_LOOKUPS_AT_ONCE: Final = 16
 _LISTED_PER_TWIN: Final = 50
 """How many twins of a list cost about as much as the search for a missing one."""
 
@@ -70,15 +68,12 @@ class Screening:
         for row in rows:
             if row.kind == Kind.PROPERTY:
                 by_twin.setdefault(row.twin, {})[row.name] = row
-        groups, reasons = [[*each.values()] for each in by_twin.values()], {}
-        for start in range(0, len(groups), _LOOKUPS_AT_ONCE):
-            lookups = [
-                self._reasons(ledger, each, twins) for each in groups[start:][:_LOOKUPS_AT_ONCE]
-            ]
-            for result in await asyncio.gather(*lookups, return_exceptions=True):
-                if isinstance(result, BaseException):
-                    raise result
-                reasons.update(result)
+        reasons: dict[str, LedgerError] = {}
+
+        async def look_up(twin_id: str) -> None:
+            reasons.update(await self._reasons(ledger, [*by_twin[twin_id].values()], twins))
+
+        await for_each(by_twin, look_up)
         return reasons, twins
 
     async def _reasons(
@@ -99,22 +94,14 @@ class Screening:
 
     async def _public(self, ledger: Ledger, twin_id: str, twins: dict[str, Twin]) -> set[str]:
         """Returns the reported properties that have a public value; each saves a question."""
-        try:
+        with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
             twin = twins[twin_id] = await ledger.twins.get(twin_id)
-        except LedgerError as error:
-            if error.code in (Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
-                return set()
-            raise
-        return {each.path for each in twin.properties if each.section is Section.REPORTED}
+            return {each.path for each in twin.properties if each.section is Section.REPORTED}
+        return set()
 
     async def _may_read(self, ledger: Ledger, row: Row) -> bool:
         """Asks every time: once a property is hidden, nothing shows that it became private."""
-        try:
-            explanation = await ledger.access.explain(row.twin, f"reported/{row.name}")
-        except LedgerError as error:
-            if error.code in (Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED, Code.BAD_POLICY_PATH):
-                return False
-            raise
-        return any(
-            each.permission is Permission.READ and each.allowed for each in explanation.decisions
-        )
+        with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED, Code.BAD_POLICY_PATH):
+            decisions = (await ledger.access.explain(row.twin, f"reported/{row.name}")).decisions
+            return any(each.permission is Permission.READ and each.allowed for each in decisions)
+        return False

@@ -10,9 +10,18 @@ from twinledger.inputs.findings import Finding
 from twinledger.inputs.numbers import LOGGER, read_number
 from twinledger.ledger.untrusted import shortened
 
-_CODE: Final = re.compile(r"0\d+(\.\d+)?|\d+[Ee]\d+", re.ASCII)
-"""A number that may be meant as a code, such as 0071 or 4E21."""
-_PADDED: Final = re.compile(r"\d+\.\d+0", re.ASCII)
+
+def _codes(*others: str) -> re.Pattern[str]:
+    """Matches the numbers that may be meant as codes: 0071, 4E21, and those of one dialect."""
+    return re.compile("|".join((r"0\d+|\d+[Ee]\d+", *others)), re.ASCII)
+
+
+ARGUMENT_CODE: Final = _codes(r"0\d+\.\d+")
+PAYLOAD_CODE: Final = _codes(r"\d+(_\d+)+")
+SAMPLE_CODE: Final = _codes(r"\d{16,}")
+REGISTER_CODE: Final = _codes(r"0\d[\d.]*", r"\d{12,}", r"\+[\d ]+")
+VERSION: Final = re.compile(r"\d+\.\d+0", re.ASCII)
+"""Such as 1.10. Among measurements, that is only padding."""
 _LONG: Final = re.compile(r"[+-]?(?=\d*[.eE])(?=[\d.]{16})\d*\.?\d*([eE][+-]?\d{1,4})?", re.ASCII)
 _ANY_OF_THESE: Final = re.compile(r"\.\d+0\b|\d[Ee]\d|\.\d{8}|\d{8}\.", re.ASCII)
 
@@ -37,7 +46,7 @@ def numerals_in(text: str, value: object) -> list[str]:
 
 def loses_digits(numeral: str, *, is_quantity: bool = False) -> bool:
     """Returns whether a number differs from what was written. Zeros that pad a quantity do not."""
-    if _CODE.fullmatch(numeral) or (not is_quantity and _PADDED.fullmatch(numeral)):
+    if ARGUMENT_CODE.fullmatch(numeral) or (not is_quantity and VERSION.fullmatch(numeral)):
         return True
     return bool(_LONG.fullmatch(numeral)) and not fits_double(Decimal(numeral))
 

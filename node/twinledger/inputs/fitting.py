@@ -5,6 +5,7 @@ an enum's value for its name, an integer for 3.0, RFC 3339 for another time with
 value that was read from untyped text may change its kind, since that kind was a guess.
 """
 
+import re
 from collections.abc import Mapping, Sequence
 from enum import StrEnum
 from functools import lru_cache
@@ -20,12 +21,12 @@ from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.ledger.names import Section
 from twinledger.ledger.untrusted import printable
 from twinledger.ledger.values import from_wire
-from twinledger.twins.models import CompiledModel, ModelRecord, ValueType, compile_model, read_model
+from twinledger.twins.models import CompiledModel, ValueType, compile_model, read_model
 from twinledger.twins.models.definition import relationship_lines
-from twinledger.twins.models.describing import Part, part_at, parts_by_path
+from twinledger.twins.models.describing import Part, all_parts, part_at
 from twinledger.twins.models.standard import STANDARD
 from twinledger.twins.models.table import Table, escaped, look_up, table_of
-from twinledger.v1.model_pb2 import ComplexSchema, Quantity, Schema
+from twinledger.v1.model_pb2 import ComplexSchema, Model, Quantity, Schema
 
 if TYPE_CHECKING:
     from twinledger.inputs import numerals, units
@@ -54,20 +55,28 @@ class Slot(StrEnum):
 class ResolvedModel:
     """A model with all that it inherits and contains, ready to fit values."""
 
-    def __init__(self, parts: Mapping[str, Part], compiled: CompiledModel) -> None:
-        self.parts = parts
-        self.compiled = compiled
+    def __init__(
+        self, model_id: str, models: Mapping[str, Model], known: dict[str, CompiledModel]
+    ) -> None:
+        """`models` has it and all that it needs. Each is compiled into `known`, unless it is there.
+
+        Raises:
+            LedgerError: as the ledger would if the model were registered.
+        """
+        begun = set[str]()  # a model that is not registered yet may need itself
+
+        def compiled(each: str) -> CompiledModel | None:
+            if each in models and each not in known and each not in begun:
+                begun.add(each)
+                known[each] = compile_model(read_model(models[each]), compiled)
+            return known.get(each)
+
+        compiled(model_id)
+        self.compiled = known[model_id]
+        self.parts = {each.path: each for each in all_parts(model_id, models)}
         self._relationship_tables: dict[str, Table] = {}
         self.type_of = lru_cache(_PATHS_KEPT)(self._type_of)
         self.unit_of = lru_cache(_PATHS_KEPT)(self._unit_of)
-
-    @classmethod
-    def of(cls, model_id: str, records: Mapping[str, ModelRecord]) -> "ResolvedModel":
-        """Builds it from its record and those that it needs, the needed first."""
-        compiled: dict[str, CompiledModel] = {}
-        for key, record in records.items():
-            compiled[key] = compile_model(read_model(record.model), compiled.get)
-        return cls(parts_by_path(model_id, records), compiled[model_id])
 
     def _type_of(self, slot: Slot, path: str) -> ValueType | None:
         """Returns the type at a path, or raises MODEL_VIOLATION. A command may have none."""
@@ -103,6 +112,11 @@ class ResolvedModel:
             return str if quantity.schema.standard == "string" else None
         entries = schemas[quantity.schema.complex].enum.values
         return type(from_wire(entries[0].value, WIDEST_LIMITS)) if entries else None
+
+    def lost_text(self, slot: Slot, path: str, value: CanonicalValue) -> str:
+        """Returns a text for `fit` where the real one is gone; empty if its digits may differ."""
+        is_flag = type(value) is float and value in (0, 1) and not self.word_kind(slot, path)
+        return str(value) if is_flag or type(value) in (int, Timestamp) else ""
 
     def takes(self, slot: Slot, path: str, value: CanonicalValue) -> bool:
         """Returns whether the ledger accepts a value as it is."""
@@ -188,6 +202,8 @@ def standard_form(value: CanonicalValue, kind: str) -> CanonicalValue:
     """Returns a value in the form that a standard schema asks for, or else unchanged."""
     if kind in ("integer", "long") and isinstance(value, float):
         return int(value) if value.is_integer() and abs(value) <= _EXACT_MAX else value
+    if kind == "time" and isinstance(value, str) and re.fullmatch(r"\d?\d:\d\d", value):
+        return f"{value:0>5}:00"
     if kind == "dateTime" and isinstance(value, str):
         stays = STANDARD[kind].fit(value) or value.removeprefix("-").isdecimal()
         return value if stays else rfc_3339(value) or value

@@ -1,18 +1,17 @@
 """Finds the marks and the unit in a number that a person wrote, such as 1.234,5 kW."""
 
+import math
 import re
 from typing import Final, NamedTuple
 
-from twinledger.inputs.numbers import DOUBLES, LOGGER, read_number
-
-_NUMBER: Final = re.compile(
-    r"(?P<digits>[+-]?(?:\d+(?:[.,' ]\d+)*[.,]?|[.,]\d+))(?P<exponent>[eE][+-]?\d{1,4})?"
-    r"(?!T\d{4})"  # 20260301T0700Z is a time
-    r" ?(?P<unit>(?:[^\W\d_]|[%°‰€$£℃])[^\s]{0,11}(?: [A-Z])?)?",
+_NUMBER: Final = (
+    r"([+-]?(?:\d+(?:[.,' ]\d+)*[.,]?|[.,]\d+))([eE][+-]?\d{1,4})?"
+    r"(?!T\d{4}) ?"  # 20260301T0700Z is a time
 )
-_MEASURE: Final = re.compile(
-    r"([+-]?+[0-9.]{1,61}+(?:[eE][+-]?[0-9]{1,2})?+) ?((?:[^\W\d_]|[%°℃℉])\S*)?"
-)
+SHORT_UNIT: Final = re.compile(_NUMBER + r"((?:[^\W\d_]|[%°‰€$£℃])\S{0,11}(?: [A-Z])?)?")
+"""For a cell, which may as well be a text that begins with a digit."""
+ANY_UNIT: Final = re.compile(_NUMBER + r"((?:[^\W\d_]|[%°‰€$£℃℉])\S*(?: [A-Z])?)?")
+"""For a text that must be a number, such as 212 degreeFahrenheit."""
 _WITH_MARK: Final = {
     ".": re.compile(r"[+-]?(\d*|[1-9]\d{0,2}([,' ])\d{3}(\2\d{3})*)(\.\d*)?", re.ASCII),
     ",": re.compile(r"[+-]?(\d*|[1-9]\d{0,2}([.' ])\d{3}(\2\d{3})*)(,\d*)?", re.ASCII),
@@ -23,6 +22,7 @@ _PLAIN: Final = str.maketrans(
 )
 _WITH_POINT: Final = {".": str.maketrans("", "", ",' "), ",": str.maketrans(",", ".", ".' ")}
 _NUMERAL_CHARACTERS_MAX: Final = 400
+_WHOLE_MAX: Final = 2**63
 
 
 class Numeral(NamedTuple):
@@ -46,21 +46,22 @@ class Numeral(NamedTuple):
         return float(text) if self.exponent or "." in text else int(text)
 
 
-def numeral_of(text: str) -> Numeral | None:
+def numeral_of(text: str, form: re.Pattern[str] = SHORT_UNIT) -> Numeral | None:
     """Returns the number in a text without outer spaces, if it is one."""
     if len(text) > _NUMERAL_CHARACTERS_MAX:
         return None
-    if not (match := _NUMBER.fullmatch(text if text.isascii() else text.translate(_PLAIN))):
+    if not (match := form.fullmatch(text if text.isascii() else text.translate(_PLAIN))):
         return None
     digits, exponent, unit = match.groups("")
-    marks = "".join(mark for mark, form in _WITH_MARK.items() if form.fullmatch(digits))
+    marks = "".join(mark for mark, it in _WITH_MARK.items() if it.fullmatch(digits))
     return Numeral(digits, exponent, unit, marks) if marks else None
 
 
 def read_measure(text: str) -> tuple[float, str] | None:
     """Returns a number that has no mark but a decimal point, and what follows it as its unit."""
-    if match := _MEASURE.fullmatch(text):
-        for dialect in (LOGGER, DOUBLES):
-            if (number := read_number(match[1], dialect)) is not None:
-                return number, match[2] or ""
-    return None
+    numeral = numeral_of(text, ANY_UNIT)
+    if numeral is None or "." not in numeral.marks or numeral.digits.strip("+-.0123456789"):
+        return None
+    if not math.isfinite(double := float(numeral.digits + numeral.exponent)):
+        return None
+    return numeral.value(".") if abs(double) <= _WHOLE_MAX else double, numeral.unit

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Final
 
+from twinledger.inputs.fitting import ResolvedModel
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
@@ -13,8 +14,8 @@ from twinledger.ledger.names import Section
 from twinledger.ledger.untrusted import shortened
 from twinledger.rule_text.expressions import PREVIOUS_WORDS
 from twinledger.rule_text.problems import cite, suggestion
-from twinledger.twins.models import CompiledModel, ValueType, compile_model, read_model
-from twinledger.twins.models.describing import all_parts, unit_at
+from twinledger.twins.models import ValueType
+from twinledger.twins.models.describing import unit_at
 from twinledger.twins.models.table import escaped
 from twinledger.twins.rules.expressions import BEFORE, RELATED, related_path
 from twinledger.twins.rules.printing import SECTIONS, print_path
@@ -75,16 +76,9 @@ class TwinModel:
 
     def __init__(self, model_id: str, models: Mapping[str, Model]) -> None:
         """Compiles a model from `models`, which has all that it needs."""
-        known: dict[str, CompiledModel] = {}
-
-        def compiled(each: str) -> CompiledModel | None:
-            if each not in known and each in models:
-                known[each] = compile_model(read_model(models[each]), compiled)
-            return known.get(each)
-
-        compiled(model_id)
-        self.compiled: Final = known[model_id]
-        self._parts: Final = {part.path: part for part in all_parts(model_id, models)}
+        resolved = ResolvedModel(model_id, models, {})
+        self.compiled: Final = resolved.compiled
+        self._parts: Final = resolved.parts
         self._suggestions_left = _SUGGESTIONS_MAX
         self._models: Final = models
         self._targets: Final[dict[str, TwinModel]] = {}

@@ -284,3 +284,8 @@ def test_properties_are_converted_and_strings_keep_their_digits(file, ledger, ov
     stored = {each.path: each.value for each in ledger.twins.get("kiln").properties}
     assert stored == {"limit": 100, "firmware": "2.50", "S/span": {"min": 0}}
     assert ledger.twins.samples("kiln", "recipe").values == ["7", "1.10"]
+
+
+def test_a_plan_warns_of_samples_in_1970(file, ledger):
+    plan = ledger.imports.plan(file("time,flow", "1970-01-21T10:00:00Z,1"), twin="early")
+    assert [each.code for each in plan.warnings] == ["TIME_DOUBTFUL"]

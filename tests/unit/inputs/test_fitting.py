@@ -6,7 +6,6 @@ from tests.support.twins import build
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.values import read_value
 from twinledger.ledger.errors import LedgerError
-from twinledger.twins.models.describing import own_parts
 
 MISFIT = "MODEL_VIOLATION"
 
@@ -14,7 +13,7 @@ MISFIT = "MODEL_VIOLATION"
 def outcome(schema, value, model_unit="", **stated):
     model = build.model("dtmi:acme:Pump;1", build.telemetry("p", schema))
     model.contents[0].telemetry.unit = model_unit
-    resolved = ResolvedModel({it.path: it for it in own_parts(model)}, build.compiled(model))
+    resolved = ResolvedModel(model.id, {model.id: model}, {})
     try:
         return repr(resolved.fit(Slot.SERIES, "p", value, **stated))
     except LedgerError as error:
@@ -61,3 +60,14 @@ def test_a_unit_beside_a_number_or_in_its_text_is_converted_or_refused(number, u
     text = f"{number} {unit}"
     assert outcome("integer", number, "degreeCelsius", unit=unit) == repr(expected)
     assert outcome("integer", text, "degreeCelsius", text=text) == repr(expected)
+
+
+def test_a_time_of_day_needs_no_seconds():
+    assert outcome("time", "8:30") == repr("08:30:00")
+
+
+def test_a_model_that_needs_itself_is_refused():
+    model = build.model("dtmi:acme:Pump;1")
+    model.extends.append(model.id)
+    with pytest.raises(LedgerError):
+        ResolvedModel(model.id, {model.id: model}, {})

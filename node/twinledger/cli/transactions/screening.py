@@ -1,6 +1,5 @@
 """Checks transactions before they are sent: their form, and that they disclose no private value."""
 
-import asyncio
 import io
 from collections import Counter, deque
 from collections.abc import Iterable, Sequence
@@ -10,7 +9,7 @@ from typing import Final
 from twinledger.cli.transactions.lines import errors_in_line, groups_of
 from twinledger.client import Code, Ledger, LedgerError, Operation
 from twinledger.client.internal.connection import session_of
-from twinledger.client.internal.reading import TWINS_MAX, overlap
+from twinledger.client.internal.reading import TWINS_MAX, for_each, overlap
 from twinledger.client.internal.writing import (
     OLD_US,
     SERIES,
@@ -34,7 +33,7 @@ from twinledger.twins.operations.registry import read_operation
 from twinledger.v1.operation_pb2 import UpdateTwin
 
 _GROUP: Final = 32
-"""How many twins are looked up at once."""
+"""How many lines have their twins looked up at once."""
 _REBINDING: Final = ("accept_rule", "migrate_twin", "transfer_twin")
 _SERIES_AT_ONCE: Final = 1_000
 _LINKS_MAX: Final = 200_000
@@ -62,12 +61,8 @@ class Screening:
         if len(self._private) >= TWINS_MAX:
             self._private.clear()
         changed = {update.twin_id for each in transactions for update in _updates(each)}
-        unknown = [twin_id for twin_id in changed if twin_id not in self._private]
-        for start in range(0, len(unknown), _GROUP):
-            lookups = map(self._look_up, unknown[start : start + _GROUP])
-            for result in await asyncio.gather(*lookups, return_exceptions=True):
-                if result is not None:
-                    raise result
+        if unknown := [twin_id for twin_id in changed if twin_id not in self._private]:
+            await for_each(unknown, self._look_up)
 
     async def _look_up(self, twin_id: str) -> None:
         try:

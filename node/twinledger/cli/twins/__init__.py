@@ -3,7 +3,7 @@
 They turn arguments into calls of the SDK and print the results. They decide nothing about twins,
 and only the command line imports them.
 
-Read in this order: ``group`` (the `twin` group), ``writing``, ``reading``, ``proving``,
-``samples``, ``totals``, ``devices``, ``access``; ``model_values`` serves writing and reading, and
-``sample_types`` serves ``samples``.
+Read in this order: ``group`` (the `twin` group), ``writing`` with ``model_values`` and
+``public_page``, ``reading``, ``proving``, ``evidence``, ``samples`` with ``sample_types`` and
+``file_comparison``, ``corrections``, ``totals``, ``devices``, ``access``.
 """

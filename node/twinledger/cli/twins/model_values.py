@@ -11,8 +11,7 @@ from twinledger.inputs.digits import digit_warnings, numerals_in
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.values import read_sample, read_value
 from twinledger.ledger.errors import suppress_codes
-from twinledger.twins.models.describing import parts_by_path, unit_at
-from twinledger.twins.models.records import CHECKED_PREFIX
+from twinledger.twins.models.describing import unit_at
 
 Values: TypeAlias = dict[str, PropertyValue]
 _KEEP_DIGITS: Final = """A text keeps its digits, and needs quotes: '"1.10"'."""
@@ -23,10 +22,9 @@ async def units_of(ledger: Ledger, twin: Twin) -> dict[str, str]:
     paths = [*(each.path for each in twin.properties), *(each.name for each in twin.series)]
     paths += [each.path.partition("/")[2] for each in twin.opened]
     paths += [f"{each.name}/{key}" for each in twin.relationships for key in each.properties]
-    if not twin.model.startswith(CHECKED_PREFIX) or not paths:
+    if not paths or not (model := await planner_of(ledger).models.get(twin.model)):
         return {}
-    parts = parts_by_path(twin.model, await ledger.models.resolve(twin.model))
-    return {path: f" {unit}" for path in paths if (unit := unit_at(parts, path))}
+    return {path: f" {unit}" for path in paths if (unit := unit_at(model.parts, path))}
 
 
 class Fitter:
@@ -43,12 +41,14 @@ class Fitter:
 
     async def hinted(self) -> ResolvedModel | None:
         """Returns the model by any node's word; None if there is none, or it may not be read."""
-        models, model_id = self._models, self._new_model
-        if model_id is None:
-            if self._twin_id not in models.hints:
-                await models.look_up([self._twin_id], None, is_thorough=True)
-            model_id = models.hints.get(self._twin_id, "")
-        return await models.hinted(model_id, None)
+        return await self._models.hinted(await self._hint(), None)
+
+    async def _hint(self) -> str:
+        if self._new_model is not None:
+            return self._new_model
+        if self._twin_id not in self._models.hints:
+            await self._models.look_up([self._twin_id], None, is_thorough=True)
+        return self._models.hints.get(self._twin_id, "")
 
     async def _trusted(self) -> ResolvedModel | None:
         if self._new_model is not None:
@@ -57,7 +57,7 @@ class Fitter:
 
     async def fitted(self, slot: Slot, path: str, value: PropertyValue, text: str) -> PropertyValue:
         """Returns a value that was read from a text in its model's form. Raises UNIT_MISMATCH."""
-        if (model := await self.hinted()) is None or model.takes(slot, path, value):
+        if await self._models.seem_to_fit(await self._hint(), slot, path, [value]):
             return value
         with suppress_codes(Code.MODEL_VIOLATION, Code.TWIN_NOT_FOUND):
             if model := await self._trusted():

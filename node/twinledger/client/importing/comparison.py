@@ -193,12 +193,6 @@ class Comparison:
         return is_written
 
 
-def text_of_sample(value: Any, model: ResolvedModel, series: str) -> str:
-    """Returns the text of a sample whose cell is not at hand, if no digits can have been lost."""
-    is_flag = type(value) is float and value in (0, 1) and not model.word_kind(Slot.SERIES, series)
-    return str(value) if is_flag or type(value) in (int, Timestamp) else ""
-
-
 def identity(value: Any) -> Hashable:
     """Returns what equal values share: 5 equals 5.0, but not true."""
     if type(value) is list:

@@ -14,8 +14,7 @@ from twinledger.client.records.twins import Twin, TwinSummary
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.inputs.fitting import ResolvedModel
 from twinledger.ledger.errors import Code, suppress_codes
-from twinledger.twins.models import CompiledModel, compile_model, read_model
-from twinledger.twins.models.describing import all_parts
+from twinledger.twins.models import CompiledModel, read_model
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.v1.model_pb2 import Model
 
@@ -95,13 +94,6 @@ class ModelLibrary:
 
     def get(self, model_id: str) -> ResolvedModel | None:
         """Returns a model; None for a free label or an unknown id."""
-        if model_id not in self._known and (compiled := self._compile(model_id)):
-            parts = {each.path: each for each in all_parts(model_id, self._models)}
-            self._known[model_id] = ResolvedModel(parts, compiled)
+        if model_id not in self._known and model_id in self._models:
+            self._known[model_id] = ResolvedModel(model_id, self._models, self._compiled)
         return self._known.get(model_id)
-
-    def _compile(self, model_id: str) -> CompiledModel | None:
-        if model_id not in self._compiled and model_id in self._models:
-            definition = read_model(self._models[model_id])
-            self._compiled[model_id] = compile_model(definition, self._compile)
-        return self._compiled.get(model_id)

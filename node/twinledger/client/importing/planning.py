@@ -4,7 +4,7 @@ import asyncio
 import re
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import islice
+from itertools import islice, starmap
 from pathlib import Path
 from typing import Final, TypeVar
 
@@ -36,6 +36,7 @@ from twinledger.client.importing.twin_comparison import TwinComparison, bare_ent
 from twinledger.client.models import packed, parse_documents
 from twinledger.client.plans.doubts import doubts
 from twinledger.client.plans.labels import label_warning
+from twinledger.client.plans.times import early_warning, stated_times
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.best_effort import best_effort, some
 from twinledger.client.reading.plain_reads import PlainReads
@@ -340,7 +341,9 @@ class Planner:
             comparison.changes[:_EXAMINED_MAX],
             [each for stretch in firsts.values() for each in stretch],
         ):
-            comparison.warnings += doubts(operations_of(writes), self._session.time.now_us)
+            examined = operations_of(writes)
+            early = filter(None, starmap(early_warning, stated_times(examined).items()))
+            comparison.warnings += [*doubts(examined, self._session.time.now_us), *islice(early, 1)]
 
     async def _try_routes(self, comparison: Comparison, models: Sequence[Write]) -> None:
         """Simulates every step of the routes, and the first samples of each stage."""

@@ -12,7 +12,7 @@ from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Any, Final
 
-from twinledger.client.importing.comparison import Comparison, Write, text_of_sample
+from twinledger.client.importing.comparison import Comparison, Write
 from twinledger.client.importing.lookups import whole
 from twinledger.client.importing.route_steps import completed, is_from_rule
 from twinledger.client.importing.routes import PRESENT, Route
@@ -163,7 +163,9 @@ class Router:
             model = known[stage]
             try:
                 if entry.is_from_table and stage == PRESENT:
-                    model.fit(Slot.SERIES, path, value, text=text_of_sample(value, model, path))
+                    model.fit(
+                        Slot.SERIES, path, value, text=model.lost_text(Slot.SERIES, path, value)
+                    )
                 else:
                     model.compiled.series_type(path).conform(value)
             except LedgerError:

@@ -14,7 +14,7 @@ from typing import Any, Final, TypeAlias
 
 from twinledger.client.connection.session import Session
 from twinledger.client.content.private_paths import has_private_name
-from twinledger.client.importing.comparison import Comparison, identity, text_of_sample
+from twinledger.client.importing.comparison import Comparison, identity
 from twinledger.client.importing.corrections import CORRECTIONS_MAX
 from twinledger.client.importing.findings import TWIN_REFUSED, cause_and_detail, value_text
 from twinledger.client.importing.lookups import whole
@@ -190,7 +190,8 @@ class SampleComparison:
         for index, value in enumerate(hour.values):
             try:
                 if not stages or stages[index] == PRESENT:
-                    unit, text = units[hour.files[index]], text_of_sample(value, model, series.path)
+                    unit = units[hour.files[index]]
+                    text = model.lost_text(Slot.SERIES, series.path, value)
                     fitted = model.fit(Slot.SERIES, series.path, value, unit=unit, text=text)
                     hour.values[index] = fitted
                 fitting.append(index)

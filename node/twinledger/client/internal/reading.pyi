@@ -15,6 +15,7 @@ from twinledger.client.reading.single_node import read_consortium as read_consor
 from twinledger.client.reading.single_node import read_status as read_status
 from twinledger.client.reading.streams import after_block as after_block
 from twinledger.client.reading.streams import before_its_transaction as before_its_transaction
+from twinledger.client.reading.twin_lists import for_each as for_each
 from twinledger.client.reading.twin_rules import following as following
 from twinledger.client.reading.twin_rules import in_order_for_rules as in_order_for_rules
 from twinledger.client.records.approvals import EXPIRES_SECONDS as EXPIRES_SECONDS

@@ -62,10 +62,17 @@ def time_warning(
         code, text = "SAMPLE_REPEATED", _repeated(part, times_us, earlier_us)
     else:
         code, text = "VALUE_IS_LATE", _late(part, [max(earlier_us, default=times_us[0]), *times_us])
-    # Most such times are refused as numbers. As a datetime one may be meant.
-    if not text and min(times_us) in EARLY_1970_US:
-        code, text = "TIME_DOUBTFUL", f"{subject(part)} is dated in 1970. {WRONG_UNIT}"
-    return Finding(code, text, twin=part[0], path=part[1]) if text else None
+    if text:
+        return Finding(code, text, twin=part[0], path=part[1])
+    return early_warning(part, times_us)
+
+
+def early_warning(part: TwinKey, times_us: Sequence[int]) -> Finding | None:
+    """Returns the warning for a time in 1970, which as a datetime may be meant."""
+    if min(times_us) not in EARLY_1970_US:
+        return None
+    text = f"{subject(part)} is dated in 1970. {WRONG_UNIT}"
+    return Finding("TIME_DOUBTFUL", text, twin=part[0], path=part[1])
 
 
 def subject(part: TwinKey) -> str:

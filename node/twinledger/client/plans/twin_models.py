@@ -6,7 +6,7 @@ What changes a value that is then signed comes from a proof, or from the own mem
 
 import asyncio
 import time
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from os.path import commonprefix
 from typing import Final
 
@@ -17,7 +17,8 @@ from twinledger.client.reading.model_records import resolve
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.twins import Twin
-from twinledger.inputs.fitting import ResolvedModel
+from twinledger.inputs.fitting import ResolvedModel, Slot
+from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.v1.twin_service_pb2 import GetTwinRequest, ListTwinsRequest, ListTwinsResponse
@@ -100,6 +101,13 @@ class TwinModels:
             return await self._model(model_id, self._plain)
         return None
 
+    async def seem_to_fit(
+        self, hint: str, slot: Slot, path: str, values: Iterable[CanonicalValue]
+    ) -> bool:
+        """Returns whether values without a unit stay as they are, so that no proof is needed."""
+        model = await self.hinted(hint, None)
+        return model is None or all(model.takes(slot, path, each) for each in values)
+
     async def _model(self, model_id: str, reads: Reads) -> ResolvedModel | None:
         key = model_id, reads
         if model_id.startswith(CHECKED_PREFIX) and key not in self._resolved:
@@ -108,7 +116,8 @@ class TwinModels:
                     records = await resolve(reads, model_id)
                     if len(self._resolved) >= _MODELS_MAX:
                         del self._resolved[next(iter(self._resolved))]
-                    self._resolved[key] = ResolvedModel.of(model_id, records)
+                    models = {name: each.model for name, each in records.items()}
+                    self._resolved[key] = ResolvedModel(model_id, models, {})
         return self._resolved.get(key)
 
     async def look_up(

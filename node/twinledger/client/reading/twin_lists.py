@@ -7,7 +7,7 @@ so small twins arrive in pages, and a large one by itself.
 
 import asyncio
 from collections import deque
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
+from collections.abc import AsyncGenerator, Awaitable, Callable, Collection
 from contextlib import aclosing
 from typing import Final
 
@@ -131,7 +131,7 @@ def _left_out(name: str, parents: dict[str, list[str]]) -> list[str]:
     return [f"{text}. Add --subtypes (subtypes=True) to include them."]
 
 
-async def for_each(twin_ids: Iterable[str], work: Callable[[str], Awaitable[None]]) -> None:
+async def for_each(twin_ids: Collection[str], work: Callable[[str], Awaitable[None]]) -> None:
     """Does some reading for each twin, for several at a time."""
     waiting = iter(twin_ids)
 
@@ -139,7 +139,7 @@ async def for_each(twin_ids: Iterable[str], work: Callable[[str], Awaitable[None
         for twin_id in waiting:
             await work(twin_id)
 
-    tasks = [asyncio.create_task(worker()) for _ in range(READ_AHEAD)]
+    tasks = [asyncio.create_task(worker()) for _ in range(min(len(twin_ids), READ_AHEAD))]
     try:
         await asyncio.gather(*tasks)
     finally:

@@ -9,6 +9,7 @@ from twinledger.connectors import Answer, Kind, Reading
 from twinledger.connectors.mqtt.clocks import Clocks, Series
 from twinledger.connectors.mqtt.settings import ReadingMapping
 from twinledger.connectors.mqtt.topics import fill
+from twinledger.inputs.digits import PAYLOAD_CODE, VERSION
 from twinledger.inputs.numbers import DEVICE, DOUBLES, read_number
 from twinledger.inputs.times import counted_ns, microseconds, read_iso
 from twinledger.inputs.values import read_value
@@ -26,8 +27,6 @@ _NOT_FINITE: Final = re.compile(
     rf"{_STRING}|([-+]?\b(?:nan|inf|infinity)\b)", re.IGNORECASE | re.DOTALL
 )
 _NUMBER: Final = re.compile(rf"{_STRING}|(-?[0-9][0-9.eE+-]*)", re.DOTALL)
-_CODE: Final = re.compile(rb"\s*(?:0[0-9]+|[0-9]+[eE][0-9]+|[0-9]+(?:_[0-9]+)+)\s*")
-_VERSION: Final = re.compile(rb"\s*[0-9]+\.[0-9]+0\s*")
 _SPARKPLUG: Final = re.compile(r"spBv1\.0/(?!STATE/)")
 
 
@@ -65,7 +64,8 @@ def looks_like_code(payload: bytes, *, is_property: bool = False) -> bool:
 
     For a property, so may 1.10. Sensors pad their samples like that all the time.
     """
-    return bool(_CODE.fullmatch(payload) or (is_property and _VERSION.fullmatch(payload)))
+    text = payload.strip().decode("latin-1")
+    return bool(PAYLOAD_CODE.fullmatch(text) or (is_property and VERSION.fullmatch(text)))
 
 
 def sparkplug_error(topic: str) -> LedgerError | None:

@@ -23,6 +23,7 @@ from twinledger.exchange.tables.cells import (
 )
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Doubts, Table, listed, quoted
+from twinledger.inputs.digits import REGISTER_CODE, SAMPLE_CODE, VERSION
 from twinledger.inputs.numerals import Numeral, numeral_of
 from twinledger.inputs.units import SAME, conversion, read_unit
 from twinledger.inputs.values import BOOLEANS, json_value
@@ -47,9 +48,6 @@ _DECIMAL_MARK: Final = {
     mark: re.compile(rf"(?m)[{mark}](?!\d{{3}} *$)|^[ -]*(0|\d{{4,}})[{mark}]") for mark in ".,"
 }
 """Finds a mark that cannot separate thousands."""
-_CODE: Final = re.compile(r"0\d+|\d+[eE]\d+|\d{16,}")
-_CODE_IN_REGISTER: Final = re.compile(r"0\d[\d.]*|\d+[eE]\d+|\d{12,}|\+[\d ]+")
-_VERSION: Final = re.compile(r"\d+\.\d+0")
 _LIKELY_GAPS: Final = frozenset({-999, -9999, -99999, -999.9, -9999.9, -32768})
 _PLAIN_MAX: Final = 10**15
 _UNITS_KEPT: Final = 9
@@ -357,10 +355,10 @@ class ValueReader:
                 survey.doubtful_marks[mark] = survey.doubtful_marks.get(mark) or example
         if numeral.unit and numeral.unit not in survey.units and len(survey.units) < _UNITS_KEPT:
             survey.units[numeral.unit] = example
-        code = _CODE_IN_REGISTER if self._style is Style.REGISTER else _CODE
+        code = REGISTER_CODE if self._style is Style.REGISTER else SAMPLE_CODE
         if not survey.code and not numeral.unit and code.fullmatch(digits + numeral.exponent):
             survey.code = example
-        if self._style is Style.REGISTER and not numeral.unit and _VERSION.fullmatch(digits):
+        if self._style is Style.REGISTER and not numeral.unit and VERSION.fullmatch(digits):
             survey.version = survey.version or example
 
     def _kind(self, subject: Subject, survey: _Survey) -> Kind:

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Final
 
+from twinledger.inputs.positions import LATITUDE_MAX, LONGITUDE_MAX
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.mirror.graphs.layout import Point
 from twinledger.mirror.reading import twins
@@ -24,7 +25,6 @@ _EXAMINED_MAX: Final = 40
 _SOURCES_MAX: Final = 4
 _LIKELY: Final = ("loc", "pos", "geo", "coord", "gps", "point")
 _FARTHEST: Final = 1e15
-_LONGITUDE_MAX, _LATITUDE_MAX = 180, 90
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,7 +96,7 @@ def _point(x: CanonicalValue, y: CanonicalValue, geographic: bool) -> Point | No
     first, second = number_in(x), number_in(y)
     if first is None or second is None:
         return None
-    x_max, y_max = (_LONGITUDE_MAX, _LATITUDE_MAX) if geographic else (_FARTHEST, _FARTHEST)
+    x_max, y_max = (LONGITUDE_MAX, LATITUDE_MAX) if geographic else (_FARTHEST, _FARTHEST)
     return (first, second) if abs(first) <= x_max and abs(second) <= y_max else None
 
 

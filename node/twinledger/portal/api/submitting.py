@@ -29,7 +29,7 @@ from twinledger.client.internal.writing import (
     writer_of,
 )
 from twinledger.consortium.identities import IdentityRecord
-from twinledger.inputs.findings import FindingRecord, reported
+from twinledger.inputs.findings import Finding, FindingRecord, Weight, reported
 from twinledger.ledger import json_form
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import RANGES
@@ -174,13 +174,16 @@ async def _guard(
             raise
 
 
-async def _warnings(asker: Asker, operations: Sequence[Operation]) -> tuple[tuple[str, ...], int]:
+async def _warnings(
+    asker: Asker, operations: Sequence[Operation]
+) -> tuple[tuple[Finding, ...], int]:
     if not await asyncio.to_thread(write_warnings.may_have_any, operations):
         return (), 0
     try:
         return await asker.ask(write_warnings.of_operations, operations)
     except LedgerError as error:  # a busy database must not stop a write
-        return (f"It was not compared with the recorded values: {error.summary}",), 0
+        text = f"It was not compared with the recorded values: {error.summary}"
+        return (Finding("NOT_CHECKED", text, Weight.NOTE),), 0
 
 
 def _parse(media_type: str, raw: bytes) -> tuple[SignedTransaction, str, Sequence[Operation]]:

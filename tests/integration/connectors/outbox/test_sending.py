@@ -196,3 +196,15 @@ def test_a_flood_of_missing_twins_leaves_few_rejected_transactions(plant, tmp_pa
             assert (outbox.status().rejected, await rejected_since(ledger, height)) == (6, 2)
 
     asyncio.run(run())
+
+
+def test_a_doubtful_position_is_logged_once(plant, tmp_path, caplog):
+    async def run() -> None:
+        async with plant.connect() as ledger, plant.outbox(tmp_path) as outbox:
+            twin = await plant.new_twin(ledger)
+            for number in range(2):
+                await outbox.put([Reading(twin, "latitude", START_US + number, 151 + number)])
+                await outbox.flush()
+
+    asyncio.run(run())
+    assert caplog.text.count("is no latitude") == 1

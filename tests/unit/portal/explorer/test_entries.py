@@ -96,6 +96,7 @@ def test_a_doubtful_text_is_refused_with_its_field(kind, text, locale, words):
 def test_a_field_converts_a_typed_unit_or_refuses_it():
     entry = Entry("v", shapes.Shape("long", "Heat", unit="degreeCelsius"), GERMAN)
     assert repr(entry.read({"v.0": "212,0 °F"})) == "100"
+    assert entry.read({"v.0": "212 degreeFahrenheit"}) == 100
     with pytest.raises(LedgerError, match="UNIT_MISMATCH"):
         entry.read({"v.0": "3 bar"})
 

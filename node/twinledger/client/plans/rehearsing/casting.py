@@ -19,7 +19,7 @@ from twinledger.client.records.twins import Twin, TwinSummary
 from twinledger.inputs.fitting import ResolvedModel
 from twinledger.ledger.errors import Code, suppress_codes
 from twinledger.queries.trace import MAX_TWINS, Direction
-from twinledger.twins.models import compile_model, read_model
+from twinledger.twins.models import read_model
 from twinledger.twins.rules.definitions import ActionKind, Definition
 from twinledger.twins.rules.well_formed import read_definition
 from twinledger.v1.model_pb2 import Model
@@ -83,12 +83,10 @@ class Cast:
                     await self.rebind(twin.id)
 
     async def model(self, model_id: str) -> ResolvedModel | None:
-        """Returns a model. One that the write registers has no names of enums."""
-        if model_id in self._new_models:
-            definition = read_model(self._new_models.pop(model_id))  # it cannot need itself then
-            needed = {each: await self.model(each) for each in definition.needs}
-            compiled = {name: each.compiled for name, each in needed.items() if each}
-            self._compiled[model_id] = ResolvedModel({}, compile_model(definition, compiled.get))
+        """Returns a model that is registered, or that the write registers."""
+        if model_id in self._new_models and model_id not in self._compiled:
+            models = self._book.models | self._new_models
+            self._compiled[model_id] = ResolvedModel(model_id, models, {})
         return self._compiled.get(model_id) or await self._resolve(model_id)
 
     async def written(self, twin_id: str, new_model: str | None, *, is_new: bool) -> StandIn | None:

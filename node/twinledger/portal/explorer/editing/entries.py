@@ -11,7 +11,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from twinledger.inputs.fitting import NUMERIC, standard_form
 from twinledger.inputs.numbers import DOUBLES, read_number
-from twinledger.inputs.numerals import numeral_of
+from twinledger.inputs.numerals import ANY_UNIT, numeral_of
 from twinledger.inputs.times import iso_time
 from twinledger.inputs.units import converted
 from twinledger.inputs.values import json_value
@@ -191,16 +191,14 @@ def _parsed(shape: Shape, text: str, locale: Locale) -> CanonicalValue:
             return options[text]
         case "dateTime":
             return _instant(text, locale.zone)
-        case "time":
-            return f"{text:0>5}:00" if re.fullmatch(r"\d?\d:\d\d", text) else text
         case kind if kind in NUMERIC:
             return _number(text, shape, locale)
-        case _:
-            return text
+        case kind:
+            return standard_form(text, kind)
 
 
 def _number(text: str, shape: Shape, locale: Locale) -> CanonicalValue:
-    numeral, is_whole = numeral_of(text), shape.kind in ("integer", "long")
+    numeral, is_whole = numeral_of(text, ANY_UNIT), shape.kind in ("integer", "long")
     if not math.isfinite(read_number(text, DOUBLES) or 0):
         raise _UnreadableError("is too large, or not a number", Code.NOT_FINITE)
     if numeral is None or (numeral.unit and not shape.unit):

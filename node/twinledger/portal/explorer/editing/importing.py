@@ -64,7 +64,7 @@ class _ImportPage:
     """The form, and below it one of: progress, a plan, a result or an error."""
 
     def __init__(self, visit: Visit) -> None:
-        self._visit, (signer, self._actor) = visit, signing_of(visit.request)
+        signer, self._actor = signing_of(visit.request)
         self._imports = imports_of(signer)
         self._planned: Planned | None = None
         self._asked: list[str] = []
