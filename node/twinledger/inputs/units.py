@@ -5,6 +5,7 @@ gallon, ton, horsepower and year, are left out on purpose.
 """
 
 import re
+from contextlib import suppress
 from decimal import Decimal
 from fractions import Fraction
 from functools import lru_cache
@@ -69,10 +70,17 @@ percent %RH %rH %rF, newton N, newtonMetre Nm, lux lx, lumen lm, decibel dB, wat
 """
 _PLAIN: Final = str.maketrans("²³º\u03bc", "23°µ", " ^")
 _HEADER_UNIT: Final = re.compile(r"(\([^(]{1,40}\)|\[[^[]{1,40}\]|°[CF]|(?<= in )\S{1,40})$")
+_INNER_UNIT: Final = re.compile(r"\[[^][]{2,40}\]|\([^()]{2,40}\)|(?<![\d ]) ?°[CF]\b")
+"""Before further words, as in "T [°F] avg". The unit in "Density at 15 °C avg" is not its own."""
 _BRACKETED: Final = re.compile(r"\[.*[^\W\d_]|\(\S*[/°²³]\S*$")
 """In a header, this is a unit even if it is unknown, unlike "(inlet)" and "[2]"."""
-_MAY_BE_LABEL: Final = re.compile(r"\(([A-Za-z]|min|in|day|hour)\)")
+_MAY_BE_LABEL: Final = re.compile(r"Δ?\(([A-Za-z]|min|in|day|hour)\)")
 """As in the headers "Voltage (A)" and "Flow (min)": a unit only if it is of the right kind."""
+_ELECTRIC: Final = {"[F]": "farad", "(F)": "farad", "[C]": "coulomb", "(C)": "coulomb"}
+"""What a header means by these, if the model has no temperature."""
+_DELTA: Final = "Δ"
+"""Before a temperature's unit, it marks a difference: 5 ΔK is 5 in degrees Celsius."""
+_DIFFERENCE: Final = re.compile(r"(?i)[Δ∆]|delta[ _-]?t(emp|\b)|differen[cz]|(?-i:\bdT\b)")
 _MAGNITUDE_MAX: Final = 2**63
 _PREFIXES: Final = {
     "pico": "1e-12",
@@ -155,21 +163,29 @@ SAME: Final = Conversion()
 
 def read_unit(text: str) -> str | None:
     """Returns DTDL's name for a unit or its symbol, which may stand in brackets; else None."""
-    return _NAMES.get(text) or _NAMES.get(text.strip("[]()").translate(_PLAIN))
+    return _NAMES.get(text) or _NAMES.get(text.removeprefix(_DELTA).strip("[]()").translate(_PLAIN))
 
 
 def unit_in(header: str) -> str:
     """Returns the unit at the end of a header such as "Flow [l/s]"; empty if none."""
-    return next(
-        (it for it in _HEADER_UNIT.findall(header) if read_unit(it) or _BRACKETED.match(it)), ""
-    )
+    stated = (it for it in _HEADER_UNIT.findall(header) if read_unit(it) or _BRACKETED.match(it))
+    inner = (it.strip() for it in _INNER_UNIT.findall(header) if read_unit(it))
+    unit = next(stated, "") or next(inner, "")
+    is_letter = len(unit) == 1 and unit.isascii() and unit.isalpha()  # "Level in A" may name a tank
+    return unit_under(header, f"({unit})" if is_letter else unit)
+
+
+def unit_under(header: str, unit: str) -> str:
+    """Returns a column's unit, which a header such as "ΔT" makes that of a difference."""
+    is_difference = read_unit(unit) in ("kelvin", *_ZEROS) and _DIFFERENCE.search(header)
+    return _DELTA + unit.removeprefix(_DELTA) if is_difference else unit
 
 
 def unit_named(text: str) -> str:
     """Returns what `read_unit` does, or raises ValueError."""
     if (name := read_unit(text)) is None:
         raise ValueError(f"{excerpt(text)} is no unit of DTDL, like degreeCelsius, nor its symbol")
-    return name
+    return _DELTA + name if text.startswith(_DELTA) else name
 
 
 def conversion(unit: str, wanted: str) -> Conversion | None:
@@ -177,6 +193,7 @@ def conversion(unit: str, wanted: str) -> Conversion | None:
 
     If either is empty, numbers stay as they are.
     """
+    is_difference = unit.startswith(_DELTA)
     unit, wanted = read_unit(unit) or unit, read_unit(wanted) or wanted
     if not unit or not wanted or unit == wanted:
         return SAME
@@ -184,15 +201,22 @@ def conversion(unit: str, wanted: str) -> Conversion | None:
     if not source or not target or source[0] != target[0]:
         return None
     factor = source[1] / target[1]
+    if is_difference:
+        return Conversion(factor)
     return Conversion(factor, _ZEROS.get(unit, 0) * factor - _ZEROS.get(wanted, 0))
+
+
+def _stated_conversion(unit: str, model_unit: str) -> Conversion | None:
+    return conversion(unit, model_unit) or conversion(_ELECTRIC.get(unit, unit), model_unit)
 
 
 @lru_cache(maxsize=1024)
 def to_model(unit: str, model_unit: str) -> Conversion:
     """Returns the conversion of a stated unit to a model's, or raises UNIT_MISMATCH."""
-    if change := conversion(unit, model_unit):
+    if change := _stated_conversion(unit, model_unit):
         return change
-    if _MAY_BE_LABEL.fullmatch(unit):
+    both, kinds = {read_unit(unit), model_unit}, units_by_type(extended=True).values()
+    if _MAY_BE_LABEL.fullmatch(unit) and not any(map(both.issubset, kinds)):
         return SAME
     detail = f"it is in {excerpt(unit)}, and the model has {model_unit}"
     raise LedgerError(Code.UNIT_MISMATCH, detail)
@@ -218,5 +242,11 @@ def unit_note(unit: str, model_unit: str) -> str:
     """Returns what becomes of a stated unit, as the end of a sentence; empty if it is the same."""
     if unit and not model_unit:
         return f"is stored as written, without its unit {excerpt(unit)}: no model gives it a unit"
-    is_converted = conversion(unit, model_unit) not in (None, SAME)
-    return f"is converted from {read_unit(unit)} to {model_unit}" if is_converted else ""
+    if change := _stated_conversion(unit, model_unit):
+        name = read_unit(unit) if conversion(unit, model_unit) else _ELECTRIC[unit]
+        how = ", as a difference" if unit.startswith(_DELTA) else ""
+        return "" if change is SAME else f"is converted from {name} to {model_unit}{how}"
+    with suppress(LedgerError):  # a refusal speaks for itself
+        to_model(unit, model_unit)
+        return f"is stored as written, in {model_unit}: {excerpt(unit)} is taken for a label"
+    return ""

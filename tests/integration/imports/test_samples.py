@@ -287,5 +287,20 @@ def test_properties_are_converted_and_strings_keep_their_digits(file, ledger, ov
 
 
 def test_a_plan_warns_of_samples_in_1970(file, ledger):
-    plan = ledger.imports.plan(file("time,flow", "1970-01-21T10:00:00Z,1"), twin="early")
+    plan = ledger.imports.plan(file("time,flow", "1970-01-01T00:15:00Z,1"), twin="early")
     assert [each.code for each in plan.warnings] == ["TIME_DOUBTFUL"]
+
+
+def test_a_string_keeps_its_digits_when_its_unit_is_stripped(file, ledger, oven):
+    ledger.imports.load(
+        file("Tag,firmware", "dryer,1.10 V"), id="Tag", model=oven, strip_units=True
+    )
+    ledger.imports.load(file("time,recipe", f"{AT},0071 g"), twin="dryer", strip_units=True)
+    twin = ledger.twins.get("dryer")
+    assert [each.value for each in (*twin.properties, *twin.series)] == ["1.10", "0071"]
+
+
+def test_a_unit_is_not_forced_on_a_twin_that_cannot_be_read(command, file):
+    words = "twin", "record", "unseen", "temp", "--csv", file("time,temp [°F]", f"{AT},212")
+    assert "UNIT_MISMATCH" in command(*words, "--force").stderr
+    assert "TWIN_NOT_FOUND" in command(*words, "--force", "--strip-units").stderr

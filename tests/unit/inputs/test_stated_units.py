@@ -3,7 +3,7 @@
 import pytest
 
 from twinledger.client import LedgerError
-from twinledger.inputs.units import converted
+from twinledger.inputs.units import converted, unit_in, unit_note
 
 
 @pytest.mark.parametrize(
@@ -40,3 +40,26 @@ def test_anything_else_is_refused(value, unit) -> None:
 def test_c_and_f_are_only_temperatures(unit: str, model_unit: str) -> None:
     with pytest.raises(LedgerError, match="UNIT_MISMATCH"):
         converted(1, unit, model_unit)
+
+
+@pytest.mark.parametrize(
+    ("header", "model_unit", "expected", "note"),
+    [
+        ("ΔT [K]", "degreeCelsius", 41, "as a difference"),
+        ("delta T in K", "degreeFahrenheit", 73.8, "as a difference"),
+        ("Diffuser in F", "degreeCelsius", 5, "from degreeFahrenheit"),
+        ("T [°F] avg", "degreeCelsius", 5, "from"),
+        ("Density at 15 °C avg", "gramPerCubicMetre", 41, ""),
+        ("Level in A", "metre", 41, "a label"),
+        ("flow (A)", "litrePerSecond", 41, "a label"),
+        ("Capacity (F)", "millifarad", 41_000, "from farad"),
+    ],
+)
+def test_a_header_is_read_by_its_models_quantity(header, model_unit, expected, note) -> None:
+    assert converted(41, unit_in(header), model_unit) == expected
+    assert note in unit_note(unit_in(header), model_unit)
+
+
+def test_a_letter_of_the_right_quantity_is_never_dropped_as_a_label() -> None:
+    with pytest.raises(LedgerError, match="UNIT_MISMATCH"):
+        converted(1, unit_in("Power (W)"), "horsepower")

@@ -4,15 +4,14 @@ from dataclasses import replace
 
 from twinledger.cli.shell.sample_files import SampleFile, SampleSource
 from twinledger.client import Ledger, PropertyValue, Samples
-from twinledger.client.internal.connection import warn
 from twinledger.client.internal.writing import planner_of
 from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS
-from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import ResolvedModel, Slot
-from twinledger.inputs.units import unit_note
+from twinledger.inputs.units import SAME, to_model, unit_note
 from twinledger.inputs.values import read_value
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import path_name
+from twinledger.ledger.untrusted import excerpt
 
 
 def check_readable(source: SampleSource) -> None:
@@ -27,19 +26,24 @@ def check_readable(source: SampleSource) -> None:
 
 
 async def fitted_file(
-    ledger: Ledger, twin_id: str, series: str, source: SampleSource
+    ledger: Ledger, twin_id: str, series: str, source: SampleSource, *, force: bool = False
 ) -> SampleFile:
     """Returns the samples of a file as a series takes them.
 
     This is not left to the plan, or a repeated import would not know its samples again.
+    With `force`, nothing else stops a writer who may not read the twin, and so its unit.
     """
+    if any(each.units for each in source.readings()):
+        await ledger.linearize()  # the node may not know the twin's newest model
     models, twin = planner_of(ledger).models, None
     with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):  # the import explains these
         twin = await ledger.twins.get(twin_id)
     if twin is None:
-        if (file := source.usual()).units:
-            text = f"The unit in {file.name} is not converted, because {twin_id} cannot be read."
-            warn([Finding("UNIT_UNCHECKED", text, twin=twin_id, path=series)])
+        if (file := source.usual()).units and force and not source.mapping.strip_units:
+            unit = excerpt(next(iter(file.units.values())))
+            detail = f"{file.name} is in {unit}, and {twin_id} does not exist or may not be read"
+            advice = "Ask for the right to read it, or record the bare numbers with --strip-units."
+            raise LedgerError(Code.UNIT_MISMATCH, detail, next_step=advice)
         return file
     if model := await models.get(twin.model):
         file = _modelled(source, model, series)
@@ -60,13 +64,14 @@ def _modelled(source: SampleSource, model: ResolvedModel, series: str) -> Sample
     else:
         file = source.usual()
         texts, values = [""] * len(file.texts) if source.as_text else file.texts, file.values[:]
+    model_unit = model.unit_of(Slot.SERIES, series)
     for index, (line, text) in enumerate(zip(file.lines, texts, strict=True)):
         unit = file.units.get(line, "")
         try:
             values[index] = model.fit(Slot.SERIES, series, values[index], unit=unit, text=text)
         except LedgerError as error:
             # A mere misfit is left to the plan: an earlier model may have taken it already.
-            if unit or error.code is not Code.MODEL_VIOLATION:
+            if error.code is not Code.MODEL_VIOLATION or to_model(unit, model_unit) is not SAME:
                 raise LedgerError(error.code, f"{file.name}, line {line}: {error.detail}") from None
     return replace(file, values=values)
 

@@ -174,7 +174,7 @@ def record(
     async def send(ledger: Ledger) -> _Recorded:
         fitter = Fitter(ledger, twin_id)
         if source:
-            fitted = await fitted_file(ledger, twin_id, series, source)
+            fitted = await fitted_file(ledger, twin_id, series, source, force=force)
             warnings[:] = await _digit_warnings(fitter, fitted.texts, fitted.values)
             return await _import(ledger, twin_id, series, source, fitted, sending)
         sample = await fitter.sample(series, value or "", as_text=text)

@@ -140,7 +140,7 @@ class Courier(ABC):
             with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):
                 twins[twin_id] = await reads.twin(twin_id, self._timeout_seconds)
 
-        await for_each(twin_ids, read)
+        await for_each([*twin_ids], read)
         return twins
 
     async def _without_late(self, load: Load, twins: Mapping[str, Twin]) -> Load:

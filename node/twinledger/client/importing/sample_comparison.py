@@ -177,23 +177,25 @@ class SampleComparison:
     def _fitted(self, series: StagedSeries, hour: Hour, model: ResolvedModel) -> Hour:
         route = self._comparison.staging.routes.get(series.twin_id)
         stages = route.stages(series.path, hour) if route else []
-        if route and PRESENT not in stages:
+        if route and PRESENT not in stages and not series.units:
             return hour
-        value_type = model.compiled.series_type(series.path)
         model_unit = model.unit_of(Slot.SERIES, series.path)
         with suppress(LedgerError):  # the loop below finds the samples
-            if all(to_model(each, model_unit) is SAME for each in series.units):
+            if all(not route and to_model(each, model_unit) is SAME for each in series.units):
+                value_type = model.compiled.series_type(series.path)
                 for value in hour.values:
                     value_type.conform(value)
                 return hour
         fitting, units = [], self._comparison.staging.units
         for index, value in enumerate(hour.values):
+            unit = units[hour.files[index]]
             try:
-                if not stages or stages[index] == PRESENT:
-                    unit = units[hour.files[index]]
+                if not route or stages[index] == PRESENT:
                     text = model.lost_text(Slot.SERIES, series.path, value)
                     fitted = model.fit(Slot.SERIES, series.path, value, unit=unit, text=text)
                     hour.values[index] = fitted
+                elif unit and (old := self._comparison.library.get(route.models[stages[index]])):
+                    hour.values[index] = old.fit(Slot.SERIES, series.path, value, unit=unit)
                 fitting.append(index)
             except LedgerError as error:
                 names = twin_name(series.twin_id), path_name(series.path)

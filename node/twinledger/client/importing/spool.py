@@ -66,7 +66,9 @@ class Spool:
                 *parts, cells = _loaded(content)
                 if as_written and cells and len(texts := cells.split("\0")) == len(parts[1]):
                     pairs = zip(parts[1], map(str.strip, texts), strict=True)
-                    parts[1] = [text if isinstance(it, int | float) else it for it, text in pairs]
+                    parts[1] = [
+                        text if text and isinstance(it, int | float) else it for it, text in pairs
+                    ]
                 for column, part in zip(hour, parts, strict=True):
                     column.extend(part)
                 if len(hour.times_us) > HOUR_SAMPLES_MAX:

@@ -34,6 +34,7 @@ from twinledger.exchange.tables.values import (
     Subject,
     ValueReader,
 )
+from twinledger.inputs.units import unit_under
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 
@@ -227,7 +228,7 @@ class _PropertyColumns:
         columns = {each: self._column(each, block.columns[each]) for each in self._names}
         for index, name in self._names.items():
             if unit := self.reader.unit(index, self._table.unit(index)):
-                self.units[name] = unit
+                self.units[name] = unit_under(self._table.header[index], unit)
         for row in range(len(block.lines)):
             yield {index: values[row] for index, values in columns.items()}
 
@@ -244,8 +245,8 @@ class _PropertyColumns:
         texts = {
             self._names[index]: text
             for index, value in values.items()
-            if isinstance(value, int | float) and index not in self.reader.cell_units
-            if (text := written(cells[index])) != str(value)
+            if isinstance(value, int | float)
+            if (text := self.reader.digits(index, cells[index])) != str(value)
         }
         return {self._names[i]: it for i, it in values.items() if it is not GAP}, texts
 

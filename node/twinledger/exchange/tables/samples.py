@@ -31,7 +31,7 @@ from twinledger.exchange.tables.table import (
 )
 from twinledger.exchange.tables.times import NO_TIME, TimeReader, Times
 from twinledger.exchange.tables.values import GAP, Fault, Style, Subject, ValueReader
-from twinledger.inputs.units import SAME, conversion
+from twinledger.inputs.units import SAME, conversion, unit_under
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
@@ -237,7 +237,7 @@ class SampleReader:
         times_us, lines = _picked(times_us, rows), _picked(block.lines, rows)
         texts = _picked(block.columns[key.column], rows) if numbers else cells
         if not self._table.separator or key in self._values.cell_units:
-            texts = []
+            texts = self._digits(key, texts)
         if has_faults:
             keep = [type(each) is not Fault for each in values]
             faults = [(i, values[i]) for i, is_kept in enumerate(keep) if not is_kept]
@@ -256,7 +256,7 @@ class SampleReader:
         counts = [(unit, len(list(equal))) for unit, equal in groupby(units)]
         for beside, count in counts or [("", len(values))] if values else ():
             part = slice(start, start := start + count)
-            unit = self._values.unit(key, beside, above)
+            unit = unit_under(key.series, self._values.unit(key, beside, above))
             samples = times_us[part], values[part], lines[part]
             yield SampleRun(self._table.name, *names, *samples, unit=unit, texts=texts[part])
 
@@ -265,6 +265,12 @@ class SampleReader:
             self._unlisted.add(tag)
         which = f"the tag {quoted(tag)}" if tag in self._unlisted else "further tags"
         return Loss(f"readings of {which}, which the file of tags does not list", count)
+
+    def _digits(self, key: _Key, cells: Sequence[Any]) -> list[str]:
+        """Returns the digits of the cells that are texts. A typed number has no spelling."""
+        if str not in map(type, cells):
+            return []
+        return [self._values.digits(key, it) if type(it) is str else "" for it in cells]
 
     def _row_units(self, key: _Key, block: Block, rows: list[int] | None) -> list[str]:
         """Returns a series' cells in the column of units. An empty one repeats the one before."""

@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 from twinledger.exchange.records import Loss, Position, Refusal
 from twinledger.exchange.tables.cells import written
 from twinledger.files import shells
-from twinledger.inputs.units import read_unit, unit_in
+from twinledger.inputs.units import read_unit, unit_in, unit_under
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import first_few, printable
 
@@ -123,7 +123,8 @@ class Table:
         """Returns the unit that stands in a column's header or below it; empty if none."""
         below = [row[index] for row in self.units if index < len(row)]
         known = filter(read_unit, [*below, in_header := unit_in(self.header[index])])
-        return next(known, "") or next(filter(_OTHER_UNIT.fullmatch, below[:1]), in_header)
+        unit = next(known, "") or next(filter(_OTHER_UNIT.fullmatch, below[:1]), in_header)
+        return unit_under(self.header[index], unit)
 
     def summary(self, of_numbers: Sequence[str], of_times: Sequence[str] = ()) -> Iterator[str]:
         """Yields the line that says how the table is read, if there is anything to say."""

@@ -164,6 +164,12 @@ class ValueReader:
         texts = {cell: self._value(cell, form) for cell in set(cells) if type(cell) is str}
         return [texts[it] if type(it) is str else self._value(it, form) for it in cells], True
 
+    def digits(self, key: Hashable, cell: Any) -> str:
+        """Returns a cell that was read as it is written, but without a unit that was stripped."""
+        text = written(cell)
+        numeral = numeral_of(text) if key in self.cell_units else None
+        return numeral.digits + numeral.exponent if numeral else text
+
     def unit(self, key: Hashable, *beside: str) -> str:
         """Returns the unit of cells that were read: their own, or the first one beside them."""
         stated = [
