@@ -1,7 +1,7 @@
 """The commands `twinledger tx` and `twinledger block`.
 
-They submit operations that are written as JSON, and show transactions and blocks. They know no
-single kind of operation, so a new one needs no change here.
+They submit operations that are written as JSON, and show transactions and blocks. A new kind of
+operation needs no change here.
 
 Read in this order: ``tx`` (the commands), ``lines`` (their input), ``screening`` (its checks),
 ``submitting`` and ``dry_run`` (the work of `tx submit`), ``report`` (its output), ``block``.

@@ -135,7 +135,7 @@ class Writer:
         self, operations: Sequence[Operation], seconds: float | None
     ) -> Simulation:
         """Simulates operations whose values were checked, and warns only of their consequences."""
-        findings = await self.planner.consequences(operations, seconds)
+        findings = await self.planner.consequences(operations, seconds, dry_run=True)
         return await self.simulate(WritePlan(tuple(operations), tuple(findings)), seconds)
 
     async def warn_after(self, receipt: TransactionReceipt) -> TransactionReceipt:
