@@ -9,6 +9,7 @@ from dataclasses import replace
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -29,7 +30,7 @@ from twinledger.client.connection.failures import rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.ledger import session_of, writer_of
 from twinledger.client.plans import time_checks
-from twinledger.client.plans.forms import Forms
+from twinledger.client.plans.planner import Planner
 from twinledger.client.plans.twin_models import TwinModels
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.sending.sender import Sender
@@ -241,7 +242,7 @@ def test_no_block_gets_a_rejection_that_reading_can_avoid(
     plant, ledger, twin, way, is_stream, monkeypatch
 ):
     if is_stream:
-        monkeypatch.setattr(Forms, "_may_be_thorough", lambda _: False)
+        monkeypatch.setattr(Planner, "_may_be_thorough", lambda _: False)
     height = ledger.twins.create(twin, model=PACK, set={"cells": {"a": 1}}).height
     with connect_sync(profile=plant.profile, identity=plant.admin) as new:
         WAYS[way](new, ops.update_twin(twin, set={"status": "Reused"}))
@@ -320,8 +321,15 @@ def test_a_node_lists_the_named_twins_that_the_caller_may_see(plant, ledger, twi
         asyncio.run(listed(*"a" * 101))
 
 
+def test_a_device_that_writes_every_second_seldom_reads(monkeypatch):
+    planner, seconds = Planner(Mock(), Mock(), Mock()), iter(range(3_600))
+    monkeypatch.setattr(f"{Planner.__module__}.time", Mock(monotonic=lambda: next(seconds)))
+    thorough = [planner._may_be_thorough() for _ in range(3_600)]
+    assert (all(thorough[:16]), sum(thorough[600:])) == (True, 100)
+
+
 def test_a_stream_follows_another_client_s_migration(plant, ledger, twin, monkeypatch):
-    monkeypatch.setattr(Forms, "_may_be_thorough", lambda _: False)
+    monkeypatch.setattr(Planner, "_may_be_thorough", lambda _: False)
     ledger.twins.create(twin)
     with connect_sync(profile=plant.profile, identity=plant.admin) as other:
         other.twins.migrate(twin, PACK)

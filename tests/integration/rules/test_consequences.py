@@ -12,6 +12,7 @@ from twinledger.client import Effect, Permission, Rejected, Role, SyncLedger
 from twinledger.client import operations as ops
 from twinledger.client.plans.consequences import survey
 from twinledger.client.plans.consequences.lookout import Lookout
+from twinledger.client.plans.planner import Planner
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.canonical import Timestamp
 from twinledger.testing import TestLedger
@@ -220,7 +221,7 @@ def test_a_rule_that_has_its_grant_is_not_said_to_fail(cluster, ledger):
 def test_a_stream_that_concerns_no_rule_reads_nothing(cluster, ledger, monkeypatch):
     plant = Plant(cluster, ledger, WITHIN)
     plant.accept()
-    monkeypatch.setattr(f"{LOOKOUT}._SLOW_SECONDS", 10**6)
+    monkeypatch.setattr(f"{Planner.__module__}._THOROUGH_EVERY_SECONDS", 10**6)
     ledger.submit(*(ops.create_twin(f"{plant.pump}-{each}") for each in range(16)))
     plant.ease()  # learns that nothing is related to the pipe
     monkeypatch.setattr(f"{LOOKOUT}.STREAM_AGE_SECONDS", 10**6)
@@ -335,7 +336,7 @@ def test_a_change_of_access_names_the_device_that_it_stops_unasked(findings_of):
 
 
 def test_a_dry_run_amid_a_stream_gets_the_present_state(cluster, ledger, findings_of, monkeypatch):
-    monkeypatch.setattr(Lookout, "_is_slow", lambda *_: False)
+    monkeypatch.setattr(Planner, "_may_be_thorough", lambda *_: False)
     plant = Plant(cluster, ledger, WITHIN)
     plant.accept()
     plant.ease()  # learns that nothing is related to the pipe

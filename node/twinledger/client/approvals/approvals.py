@@ -178,7 +178,9 @@ class Approvals:
             await check_revocation(self._session, revoked, timeout_seconds)
         with settled(revoked):
             asker, planner = member_of(approval.asked.identity), self._writer.planner
-            findings = await planner.consequences(approval.operations, timeout_seconds, asker)
+            findings = await planner.consequences(
+                approval.operations, timeout_seconds, asker, dry_run=True
+            )
         warn(each for each in findings if each not in kept)
         operation = operations.approve(number, approval.hash)
         trial = await self._try(operation, timeout_seconds)

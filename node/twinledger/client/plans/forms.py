@@ -3,9 +3,6 @@
 A value must fit its twin's model (``fitting``), and a change of an object must match how that is
 stored (``objects``). Nearly all do, so there are two steps. `doubts` decides from memory which
 twins need a closer look. `plan` reads those, and changes the operations.
-
-A client's first writes, and two in each second after them, are *thorough*: they trust no memory.
-So a person always gets the present state, and a stream hardly pays for that.
 """
 
 import asyncio
@@ -45,8 +42,6 @@ else:
 
 FORESEEN: Final = (Code.MODEL_VIOLATION, Code.BAD_SAMPLE_TIME)
 """The ledger's rejections that stop a plan."""
-THOROUGH_WRITES: Final = 16
-_THOROUGH_EVERY_SECONDS: Final = 0.5
 _ALIKE: Final = 16
 """After so many twins in a row stored an object as it was written, a stream assumes that of all."""
 _REMEMBERED_MAX: Final = 50_000
@@ -64,8 +59,6 @@ class Forms:
         self._session = session
         self._models = models
         self._sender = sender
-        self._paid_until = float("-inf")
-        """When the thorough writes so far are paid off, by the monotonic clock."""
         self._alike = Counter[str]()
         self._reshaped: set[str] = set()
         """The twins whose last change of an object needed another form."""
@@ -84,7 +77,6 @@ class Forms:
         hints, doubts = self._models.hints, [set[str]() for _ in transactions]
         writes, read = _writes(transactions), dict[str, Twin | None]()
         until = time.monotonic() + self._session.seconds(seconds) / 3
-        is_thorough = is_thorough or (len(transactions) == 1 and self._may_be_thorough())
         if unknown := {each[4] for each in writes if is_thorough or each[4] not in hints}:
             unknown -= {each[4] for each in writes if each[2] in _NAMES_MODEL}
         if unknown:
@@ -115,14 +107,6 @@ class Forms:
             it.times_us and it.times_us[-1] > latest_us for it in operation.record.batches[:]
         )
 
-    def _may_be_thorough(self) -> bool:
-        now = time.monotonic()
-        if self._paid_until + _THOROUGH_EVERY_SECONDS > now:
-            return False
-        earliest = now - THOROUGH_WRITES * _THOROUGH_EVERY_SECONDS
-        self._paid_until = max(self._paid_until, earliest) + _THOROUGH_EVERY_SECONDS
-        return True
-
     async def _is_reshaped(
         self,
         transaction: Sequence[Operation],
@@ -149,9 +133,11 @@ class Forms:
         return False
 
     def forget(self, operations: Sequence[Operation]) -> None:
-        """Notes that operations have given no twin a model after all."""
+        """Notes that operations have had no effect. A twin that was missing may exist soon."""
         for each in operations:
-            self._models.hints.pop(each.create_twin.twin_id or each.migrate_twin.twin_id, None)
+            twin_id, hints = changed_twin(each), self._models.hints
+            if each.WhichOneof("kind") in _NAMES_MODEL or not hints.get(twin_id):
+                hints.pop(twin_id, None)
 
     async def plan(
         self,

@@ -1,7 +1,14 @@
-"""Makes plans. It reads, and signs nothing."""
+"""Makes plans. It reads, and signs nothing.
 
+A client's first writes, and two in each minute after them, are *thorough*: they trust no memory of
+models, objects or rules. So a command or a person gets the present state, while a device that
+writes every second hardly pays for that. All other writes are a *stream*.
+"""
+
+import time
 from collections.abc import Collection, Sequence
 from dataclasses import replace
+from typing import Final
 
 from twinledger.client.connection.failures import rejected
 from twinledger.client.connection.session import Session
@@ -28,6 +35,9 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import Outcome
 from twinledger.v1.transaction_pb2 import TransactionBody
 
+THOROUGH_WRITES: Final = 16
+_THOROUGH_EVERY_SECONDS: Final = 30.0
+
 
 class Planner:
     """Plans the writes of one client.
@@ -40,6 +50,8 @@ class Planner:
         self._session = session
         self._member = session.identity.member if session.identity else ""
         self._labels = Labels(session)
+        self._paid_until = float("-inf")
+        """When the thorough writes so far are paid off, by the monotonic clock."""
         self._queues: dict[str, Ticket] = {}
         self.models: TwinModels = TwinModels(session, reads)
         self.forms: Forms = Forms(session, self.models, sender)
@@ -68,15 +80,16 @@ class Planner:
         plan = WritePlan(meant, (), tuple(authors), current_consent().public, None, meant)
         if dry_run:  # otherwise it is checked when it is signed
             check_operations(meant, self._session.time.now_us)
+        is_thorough = is_thorough or self._may_be_thorough()
         ticket = Ticket(self._queues, () if dry_run else meant)
         try:
             findings = await self.of_values(meant, seconds, dry_run=dry_run)
             if twin_ids := (await self.forms.doubts([meant], seconds, is_thorough=is_thorough))[0]:
                 check_operations(meant, self._session.time.now_us)
                 plan = await self.refit(plan, twin_ids, seconds, refuses=refuses_misfits)
-            if plan.refusal is None:
-                findings += await self.consequences(
-                    plan.operations, seconds, member, dry_run=dry_run
+            if plan.refusal is None and member:
+                findings += await self.lookout.before(
+                    plan.operations, member, seconds, dry_run=dry_run, is_thorough=is_thorough
                 )
                 if has_samples(meant) and (
                     error := await self.history.refusal([plan.operations], seconds, member)
@@ -94,11 +107,21 @@ class Planner:
             self.forms.forget(meant)
         return replace(plan, findings=(*plan.findings, *findings)) if findings else plan
 
+    def _may_be_thorough(self) -> bool:
+        now = time.monotonic()
+        if self._paid_until + _THOROUGH_EVERY_SECONDS > now:
+            return False
+        earliest = now - THOROUGH_WRITES * _THOROUGH_EVERY_SECONDS
+        self._paid_until = max(self._paid_until, earliest) + _THOROUGH_EVERY_SECONDS
+        return True
+
     async def fit(self, operations: Sequence[Operation], seconds: float | None) -> WritePlan:
         """Returns a plan with the right form, and with no finding unless a value cannot fit."""
         meant = tuple(operations)
         plan = WritePlan(meant, public=current_consent().public, meant=meant)
-        twin_ids = (await self.forms.doubts([meant], seconds))[0]
+        (twin_ids,) = await self.forms.doubts(
+            [meant], seconds, is_thorough=len(meant) == 1 and self._may_be_thorough()
+        )
         return await self.refit(plan, twin_ids, seconds) if twin_ids else plan
 
     async def refit(
@@ -155,11 +178,17 @@ class Planner:
     ) -> list[Finding]:
         """Returns the findings of transactions that are built already. They share their reads."""
         findings, every = [], list[Operation]()
+        is_thorough = not pipelined and self._may_be_thorough()
         for body in bodies:
             every += (operations := body.operations[:])
             member = body.authors[0].identity.partition("/")[0] if body.authors else ""
             findings += await self.lookout.before(
-                operations, member, seconds, pipelined=pipelined, refuses=False
+                operations,
+                member,
+                seconds,
+                pipelined=pipelined,
+                refuses=False,
+                is_thorough=is_thorough,
             )
         return findings + await self.of_values(every, seconds)
 

@@ -1,4 +1,4 @@
-"""The fields of errors, and the only code that reads the wording of a detail.
+"""The fields of errors, and the only code that reads the wording of a ledger's refusal.
 
 A block stores a refusal as a code and a sentence, and nodes up to release 1.1.0 send nothing more.
 So fields are derived from the sentence. A node derives them from the very text that it gives a

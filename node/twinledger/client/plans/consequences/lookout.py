@@ -5,9 +5,6 @@ the last minute, and has a budget of reads. Everything else is compared with the
 """
 
 import asyncio
-import math
-import time
-from collections import deque
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
@@ -41,9 +38,6 @@ _PIPELINE_AGE_SECONDS: Final = 1.0
 """How old the rules may be for a change in `submit_many`. A single call reads them anew."""
 _STREAM_SECONDS_MAX: Final = 2.0
 _CHANGE_SECONDS_MAX: Final = 20.0
-_SLOW_OPERATIONS: Final = 16
-_SLOW_SECONDS: Final = 8.0
-"""A writer is slow while it has sent at most that many operations in this time."""
 
 _EVERYDAY: Final = frozenset(
     {"create_twin", "update_twin", "record", "put_content", "relate", "unrelate", "retire_twin"}
@@ -73,7 +67,6 @@ class Lookout:
     def __init__(self, session: Session) -> None:
         self._session = session
         self.cache: RuleCache = RuleCache(session, PlainReads(session))
-        self._sent_at = deque([-math.inf], _SLOW_OPERATIONS + 1)
 
     async def before(
         self,
@@ -84,13 +77,16 @@ class Lookout:
         pipelined: bool = False,
         refuses: bool = True,
         dry_run: bool = False,
+        is_thorough: bool = False,
     ) -> list[Finding]:
         """Returns the findings about a member's transaction. A read that fails stops nothing.
 
         Raises:
             LedgerError: if it `refuses`, as `governance.examine` does.
         """
-        is_thorough = dry_run or (not pipelined and self._is_slow(operations))
+        is_thorough = dry_run or (
+            is_thorough and not all(it.HasField("record") for it in operations)
+        )
         if not is_thorough and self._is_idle(operations):
             return []
         cache, kinds = self.cache, {*map(_kind_of, operations)}
@@ -124,12 +120,6 @@ class Lookout:
         if not is_patient:  # or each write of an operator, who sees few grants, would get a note
             findings = [it for it in findings if it.weight is Weight.WARN or it.code == UNCHECKED]
         return [*dict.fromkeys(findings)]
-
-    def _is_slow(self, operations: Sequence[Operation]) -> bool:
-        """Counts a write, and returns whether it belongs to no stream."""
-        now = time.monotonic()
-        self._sent_at += (counted := [now for it in operations if not it.HasField("record")])
-        return bool(counted) and self._sent_at[0] < now - _SLOW_SECONDS
 
     def _is_idle(self, operations: Sequence[Operation]) -> bool:
         """Returns whether a write of a stream concerns no rule. Each of them pays for this."""
