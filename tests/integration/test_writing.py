@@ -31,6 +31,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.ledger import session_of, writer_of
 from twinledger.client.plans import time_checks
 from twinledger.client.plans.planner import Planner
+from twinledger.client.plans.rehearsing import history_guard
 from twinledger.client.plans.twin_models import TwinModels
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.sending.sender import Sender
@@ -319,6 +320,19 @@ def test_a_node_lists_the_named_twins_that_the_caller_may_see(plant, ledger, twi
     assert asyncio.run(listed("c", "b", "none")) == [twin + "c"]
     with pytest.raises(LedgerError, match="at most 100"):
         asyncio.run(listed(*"a" * 101))
+
+
+def test_old_samples_meet_a_rule_that_was_added_just_after_another_write(
+    plant, ledger, twin, monkeypatch
+):
+    monkeypatch.setattr(history_guard, "_RULES_AGE_SECONDS", 10**6)
+    ledger.twins.create(twin)
+    with connect_sync(profile=plant.profile, identity=plant.admin) as other:
+        rule = f'rule stop for twin "{twin}" when telemetry.flow > 90 then send stop within 1m'
+        other.rules.add(rule, accept=True)
+        with pytest.raises(LedgerError, match="OLD_SAMPLES_WOULD_COMMAND"):
+            ledger.twins.record(twin, {"flow": [(START_US, 95)]})
+        other.rules.disable("stop")
 
 
 def test_a_device_that_writes_every_second_seldom_reads(monkeypatch):

@@ -1,6 +1,7 @@
 """Stops a write whose old samples would make a rule send a command or set a desired value."""
 
 import asyncio
+import time
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import chain
 from typing import TYPE_CHECKING, Final
@@ -49,6 +50,7 @@ class HistoryGuard:
         self._resolve = resolve
         self._commanding: tuple[Sequence[rule_records.RuleRecord], bool] = (), False
         """The rules that were examined last, and whether one of them commands."""
+        self._read_at = float("-inf")
         self._read: set[str] = set()
         """The paths that they read, of any twin."""
 
@@ -136,7 +138,10 @@ class HistoryGuard:
         deadline = Deadline(self._session.seconds(seconds))
         while True:
             try:
-                may_command = await self.may_command(_RULES_AGE_SECONDS)
+                # Another kind of write may have read the rules just before one was added.
+                if (now := time.monotonic()) > self._read_at + _RULES_AGE_SECONDS:
+                    self._read_at = now
+                may_command = await self.may_command(now - self._read_at)
                 is_seen = self._cache.has_unlisted or any(
                     stand_in.is_read(it, self._read) for it in old
                 )
