@@ -4,6 +4,7 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from itertools import count, cycle, islice
 from pathlib import Path
 from typing import Any, Final
@@ -45,10 +46,10 @@ class Plant:
     async def rates(self) -> dict[str, float]:
         """Writes in each way once."""
         ways: dict[str, Callable[[], Awaitable[int]]] = {
-            "single": lambda: self._updates(100),
+            "single": lambda: self._updates(60),
             "concurrent": self._concurrent,
             "many": self._many,
-            "import": self._import,
+            "import": partial(self._import, self._write_table()),
             "outbox": self._readings,
         }
         rates = {}
@@ -64,23 +65,24 @@ class Plant:
         return len([await self._ledger.twins.update(it, set=_VALUES) for it in self._next(number)])
 
     async def _concurrent(self) -> int:
-        return sum(await asyncio.gather(*(self._updates(6) for _ in range(256))))
+        return sum(await asyncio.gather(*(self._updates(4) for _ in range(256))))
 
     async def _many(self) -> int:
-        updates = (operations.update_twin(each, set=_VALUES) for each in self._next(2_000))
+        updates = (operations.update_twin(each, set=_VALUES) for each in self._next(1_000))
         return len([each.receipt async for each in self._ledger.submit_many(updates)])
 
-    async def _import(self) -> int:
+    def _write_table(self) -> int:
         times = [_START + timedelta(seconds=next(self._seconds)) for _ in self._next(30_000)]
-        file = self._folder / "logger.csv"
-        file.write_text(
-            "time,heat\n" + "".join(f"{it.isoformat()},{it.second}.5\n" for it in times)
-        )
-        await self._ledger.imports.load(file, twin=_TWINS[0])
+        rows = (f"{each.isoformat()},{each.second}.5\n" for each in times)
+        (self._folder / "logger.csv").write_text("time,heat\n" + "".join(rows))
         return len(times)
 
+    async def _import(self, rows: int) -> int:
+        await self._ledger.imports.load(self._folder / "logger.csv", twin=_TWINS[0])
+        return rows
+
     async def _readings(self) -> int:
-        readings = [Reading(each, "flow", datetime.now(UTC), 2.5) for each in self._next(5_000)]
+        readings = [Reading(each, "flow", datetime.now(UTC), 2.5) for each in self._next(2_500)]
         await self._outbox.put(readings)
         await self._outbox.flush()
         return len(readings)

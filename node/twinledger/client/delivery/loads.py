@@ -34,7 +34,7 @@ class Run(NamedTuple):
     twin_id: str
     series: str
     samples: Samples
-    sources: list[Any]
+    sources: Sequence[Any]
 
 
 class Batch(NamedTuple):
@@ -43,7 +43,7 @@ class Batch(NamedTuple):
     twin_id: str
     series: str
     samples: Samples
-    sources: list[Any]
+    sources: Sequence[Any]
     message: telemetry_pb2.Batch
     cost: Cost
 
@@ -161,15 +161,18 @@ def operations_of(load: Iterable[Batch | Change]) -> list[Operation]:
 
 def joined(pieces: Iterable[Run | Batch | Change]) -> dict[Series, Run]:
     """Returns one run for each series."""
-    runs: dict[Series, Run] = {}
+    by_series: dict[Series, list[Run | Batch]] = {}
     for each in pieces:
         if not isinstance(each, Change):
-            if (key := each[:2]) not in runs:
-                runs[key] = Run(*key, checked_samples([], []), [])
-            runs[key].samples.times_us += each.samples.times_us
-            runs[key].samples.values += each.samples.values
-            runs[key].sources.extend(each.sources)
-    return runs
+            by_series.setdefault(each[:2], []).append(each)
+    return {series: _joined(own) for series, own in by_series.items()}
+
+
+def _joined(own: Sequence[Run | Batch]) -> Run:
+    times_us = [*chain.from_iterable(each.samples.times_us for each in own)]
+    values = [*chain.from_iterable(each.samples.values for each in own)]
+    sources = [it for each in own for it in each.sources] if own[1:] else own[0].sources
+    return Run(own[0].twin_id, own[0].series, checked_samples(times_us, values), sources)
 
 
 def times_of(pieces: Iterable[Run | Batch | Change]) -> Times:

@@ -183,7 +183,8 @@ class SampleComparison:
         with suppress(LedgerError):  # the loop below finds the samples
             if all(not route and to_model(each, model_unit) is SAME for each in series.units):
                 value_type = model.compiled.series_type(series.path)
-                for value in hour.values:
+                is_plain = value_type.text == "double" and {*map(type, hour.values)} == {float}
+                for value in () if is_plain else hour.values:
                     value_type.conform(value)
                 return hour
         fitting, units = [], self._comparison.staging.units

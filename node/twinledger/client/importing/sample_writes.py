@@ -1,9 +1,9 @@
 """Packs the samples that the ledger lacks into transactions, all series of a twin by time."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, zip_longest
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from twinledger.client.delivery.loads import (
     Batch,
@@ -26,6 +26,21 @@ _LANES: Final = 8
 """So many groups of twins take turns, since the transactions of one twin wait for each other."""
 
 
+class _Sources(Sequence[Any]):
+    """The file and line of each sample. Only a rejection needs a pair for each."""
+
+    def __init__(self, names: Sequence[str], files: Sequence[int], lines: Sequence[int]) -> None:
+        self._names, self._files, self._lines = names, files, lines
+
+    def __len__(self) -> int:
+        return len(self._lines)
+
+    def __getitem__(self, at: int | slice) -> Any:
+        if isinstance(at, slice):
+            return _Sources(self._names, self._files[at], self._lines[at])
+        return self._names[self._files[at]], self._lines[at]
+
+
 class SamplePacker(NamedTuple):
     """The samples of one import, in one stage of their twins' routes."""
 
@@ -43,11 +58,9 @@ class SamplePacker(NamedTuple):
                 yield from stretches(runs, self.limits)
 
     def _runs(self, series: StagedSeries) -> Iterator[Run]:
-        """Yields its hours. A sample's source is its file and line."""
+        """Yields its hours."""
         for hour in self._outgoing(series):
-            sources = [
-                *zip(map(self.staging.files.__getitem__, hour.files), hour.lines, strict=True)
-            ]
+            sources = _Sources(self.staging.files, hour.files, hour.lines)
             samples = checked_samples(hour.times_us, hour.values)
             yield Run(series.twin_id, series.path, samples, sources)
 

@@ -160,11 +160,12 @@ class Forms:
                 registry.read_operation(each, self._session.limits)
         except LedgerError:  # nodes refuse it, and another form would hide the mistake
             return plan
+        height = self._session.seen.height
         result, do_fit = await self._formed(plan, twin_ids, seconds)
         if refuses and (not do_fit or any(map(self._is_ahead, plan.meant))):
             async with best_effort(self._session, seconds):
-                await self._session.linearize(None)  # another client may just have migrated a twin
-                result, _ = await self._formed(plan, twin_ids, seconds)
+                if await self._session.linearize(None) > height:  # a twin may have been migrated
+                    result, _ = await self._formed(plan, twin_ids, seconds)
                 try:
                     await self._sender.simulate(result.operations, None)
                 except Rejected as rejection:
