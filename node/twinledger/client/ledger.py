@@ -1,21 +1,19 @@
 """`Ledger`, the connected client: the entry point of every call of the SDK."""
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterable, Iterable, Sequence
 from dataclasses import replace
 from functools import cached_property, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Annotated, Final, TypeAlias
 
 from twinledger.arguments.checking import checked_methods
-from twinledger.arguments.forms import Count, FiniteSeconds, Seconds
+from twinledger.arguments.forms import READ_LATER, Count, FiniteSeconds, Seconds
 from twinledger.arguments.names import TwinPrefix
 from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import LedgerWarning, warn
 from twinledger.client.content.opening import Opener, opened_proof
-from twinledger.client.delivery.pipeline import Pipeline, Source, results_of
-from twinledger.client.delivery.window import TransactionResult
 from twinledger.client.exporting.result import Export, ExportProgress
 from twinledger.client.models import Models
 from twinledger.client.operations import Operation
@@ -66,6 +64,8 @@ if TYPE_CHECKING:
     from twinledger.client.approvals import approvals as approvals_module
     from twinledger.client.content import contents
     from twinledger.client.correcting import proving
+    from twinledger.client.delivery import pipeline as pipeline_module
+    from twinledger.client.delivery import window as window_module
     from twinledger.client.importing import imports as imports_module
     from twinledger.client.records import evidence as evidence_records
     from twinledger.client.typed import calls
@@ -74,6 +74,8 @@ else:
     evidence_records = deferred("twinledger.client.records.evidence")
     access_module = deferred("twinledger.client.access")
     approvals_module = deferred("twinledger.client.approvals.approvals")
+    pipeline_module = deferred("twinledger.client.delivery.pipeline")
+    window_module = deferred("twinledger.client.delivery.window")
     contents = deferred("twinledger.client.content.contents")
     proving = deferred("twinledger.client.correcting.proving")
     identities_module = deferred("twinledger.client.identities")
@@ -85,6 +87,8 @@ else:
     calls = deferred("twinledger.client.typed.calls")
     nodes = deferred("twinledger.consortium.operations.nodes")
 
+Source: TypeAlias = Annotated[Iterable[TransactionInput], READ_LATER]
+"""The items of `submit_many`, which may be endless."""
 WINDOW: Final = 1024
 """The default number of transactions that `submit_many` keeps in flight."""
 
@@ -387,7 +391,7 @@ class Ledger:
         window: Count = WINDOW,
         wait: Wait = Wait.COMMITTED,
         timeout_seconds: Seconds | None = None,
-    ) -> AsyncGenerator[TransactionResult, None]:
+    ) -> "AsyncGenerator[window_module.TransactionResult, None]":
         """Sends many transactions quickly, and yields each result when known, in any order.
 
         At most `window` are in flight: more `items` are read only as results are consumed. A plain
@@ -403,7 +407,7 @@ class Ledger:
                 single transaction is in its result.
         """
         pipeline = self.pipeline(window=window, wait=wait, timeout_seconds=timeout_seconds)
-        async for result in results_of(pipeline, items):
+        async for result in pipeline_module.results_of(pipeline, items):
             yield result
 
     def pipeline(
@@ -412,9 +416,11 @@ class Ledger:
         window: Count = WINDOW,
         wait: Wait = Wait.COMMITTED,
         timeout_seconds: Seconds | None = None,
-    ) -> Pipeline:
+    ) -> "pipeline_module.Pipeline":
         """Returns the pipeline behind `submit_many`, for callers that drive it with `sign_many`."""
-        return Pipeline(self._writer, window=window, wait=wait, timeout_seconds=timeout_seconds)
+        return pipeline_module.Pipeline(
+            self._writer, window=window, wait=wait, timeout_seconds=timeout_seconds
+        )
 
     async def transaction(
         self, transaction_id: bytes, *, timeout_seconds: Seconds | None = None

@@ -12,18 +12,23 @@ from collections.abc import Mapping, Sequence
 from datetime import date, datetime
 from decimal import Decimal
 from enum import Enum
-from typing import Annotated, Any, Final, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Annotated, Any, Final, TypeAlias, TypeVar
 
 from google.protobuf.message import Message
 
 from twinledger.arguments.forms import UNCHECKED
-from twinledger.inputs.digits import fits_double
 from twinledger.inputs.times import microseconds, stated_microseconds
 from twinledger.ledger import values
 from twinledger.ledger.canonical import MAX_DEPTH, CanonicalValue, Timestamp
+from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import Limits
 from twinledger.v1 import operation_pb2, telemetry_pb2, value_pb2
+
+if TYPE_CHECKING:
+    from twinledger.inputs import digits
+else:
+    digits = deferred("twinledger.inputs.digits")
 
 PropertyValue: TypeAlias = CanonicalValue
 """A value as reads return it."""
@@ -124,7 +129,7 @@ def _number(value: Decimal) -> float:
         raise LedgerError(Code.NOT_FINITE, str(value))
     if int(value.as_tuple().exponent) >= 0 and -(2**63) <= value < 2**63:
         return int(value)
-    if not fits_double(value):
+    if not digits.fits_double(value):
         detail = f"a double cannot hold all digits of {value}; round it, or write it as a text"
         raise LedgerError(Code.BAD_VALUE, detail)
     return float(value)

@@ -41,13 +41,12 @@ from twinledger.client.connection.session import TIMEOUT_SECONDS
 from twinledger.client.content.contents import Contents
 from twinledger.client.correcting.corrector import Corrected
 from twinledger.client.delivery.batcher import Batcher
-from twinledger.client.delivery.pipeline import Source
 from twinledger.client.delivery.window import TransactionResult
 from twinledger.client.exporting.result import Export, ExportProgress
 from twinledger.client.identities import Identities
 from twinledger.client.importing.imports import Imports
 from twinledger.client.importing.plan import ImportPlan, ImportResult, ProgressCallback
-from twinledger.client.ledger import WINDOW, Ledger
+from twinledger.client.ledger import WINDOW, Ledger, Source
 from twinledger.client.models import AddedModels, Document, Interfaces, Models
 from twinledger.client.operated_node import Leadership, OperatedNode, ShutOut
 from twinledger.client.operations import Change, Operation

@@ -19,10 +19,9 @@ import time
 from collections.abc import AsyncGenerator, AsyncIterable, Coroutine, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Annotated, Final, Self, TypeAlias, cast
+from typing import Final, Self, cast
 
 from twinledger.arguments.checking import checked
-from twinledger.arguments.forms import READ_LATER
 from twinledger.client.connection.attempts import ATTEMPT_SECONDS, LATE_SECONDS, Pauses, Refusals
 from twinledger.client.connection.failures import (
     RETRYABLE,
@@ -67,9 +66,6 @@ _AMENDED_AT_ONCE: Final = 32
 
 _ASKED_AT_ONCE: Final = 512
 """How many transactions share one question for private paths."""
-
-Source: TypeAlias = Annotated[Iterable[TransactionInput], READ_LATER]
-"""The items of `submit_many`, which may be endless."""
 
 
 class Pipeline:
