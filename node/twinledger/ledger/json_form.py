@@ -14,7 +14,7 @@ import dataclasses
 import json
 import math
 from collections import Counter
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, MutableMapping
 from enum import Enum, Flag
 from functools import cache
 from pathlib import PurePath
@@ -158,7 +158,7 @@ def _message_to_json(message: Message) -> Any:
         return value_to_json(values.from_wire(value, _ANY_DEPTH))
     fields: dict[str, Any] = {
         _name(field): [_field_to_json(field, item) for item in content]
-        if is_repeated(field)
+        if is_repeated(field) and not isinstance(content, Mapping)
         else _field_to_json(field, content)
         for field, content in message.ListFields()
     }
@@ -314,8 +314,19 @@ def _set_field(message: Message, field: Any, content: Any, path: str, depth_left
     if field.containing_oneof and (other := message.WhichOneof(field.containing_oneof.name)):
         refuse(path, f"cannot be combined with {_name(message.DESCRIPTOR.fields_by_name[other])}")
     target = getattr(message, field.name)
-    if is_repeated(field) and not isinstance(content, list):
+    if isinstance(target, MutableMapping):  # the contract's maps are all from text to text
+        try:
+            target.update({**content})
+        except (ValueError, TypeError):
+            refuse(path, "expected an object of texts")
+    elif is_repeated(field) and not isinstance(content, list):
         refuse(path, "expected a list")
+    else:
+        _set_items(message, field, content, path, depth_left)
+
+
+def _set_items(message: Message, field: Any, content: Any, path: str, depth_left: int) -> None:
+    nested, target = field.message_type, getattr(message, field.name)
     for index, item in enumerate(content if is_repeated(field) else [content]):
         item_path = f"{path}[{index}]" if is_repeated(field) else path
         if nested is not None:

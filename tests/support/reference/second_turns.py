@@ -20,10 +20,10 @@ from tests.support.reference.second_implementation import (
 )
 from tests.support.reference.second_rules import (
     MISSING,
+    Plan,
     Reading,
     Rule,
     WithRules,
-    WritePlan,
     part_of,
 )
 
@@ -58,7 +58,7 @@ class Moment:
 
 
 class Firing(NamedTuple):
-    plan: WritePlan
+    plan: Plan
     values: list[Any] | None
     """Those of an action with `each`."""
 
@@ -419,7 +419,7 @@ class Deciding(Turn):
             fired[item] = time
         ledger.pay(200)
         self.seed = domain("rule-seed", self.seed) if self.seed else self.first_seed()
-        plan, values, actions = WritePlan(time, self.seed, []), None, rule.tree["actions"]
+        plan, values, actions = Plan(time, self.seed, []), None, rule.tree["actions"]
         try:
             for position, action in enumerate(actions):
                 if "each" not in action:

@@ -203,7 +203,7 @@ def test_the_key_of_an_identity_that_may_have_been_admitted_is_kept(
     async def unknown(*_: object) -> None:
         raise OutcomeUnknown(SignedTransaction(b"id", b"raw", 1))
 
-    monkeypatch.setattr(Sender, "commit", unknown)
+    monkeypatch.setattr(Sender, "sign", unknown)
     key = tmp_path / "new.key"
     done = talk("identity", "add", "utility/new", "--role", "device", "--out", key, "--json")
     assert json.loads(done.stderr)["code"] == "OUTCOME_UNKNOWN"

@@ -11,14 +11,14 @@ from click.testing import CliRunner
 
 from twinledger.cli.shell.lazy_group import LazyGroup
 from twinledger.cli.shell.output import print_json, use_json, warnings_json
-from twinledger.client import LedgerWarning
+from twinledger.client import Finding, LedgerWarning
 from twinledger.client.blocking.loop_thread import LoopThread
 from twinledger.client.connection import warning
 from twinledger.client.connection.warning import warn
 
 
 async def _warning_call() -> None:
-    warn(["mind the gap"])
+    warn([Finding("GAP", "mind the gap", twin="t")])
 
 
 def test_a_warning_from_the_blocking_client_points_at_the_line_that_waits() -> None:
@@ -54,5 +54,14 @@ def test_the_command_line_prints_each_warning_once(form: str) -> None:
     group.hidden_commands["try"] = lambda: _command
     done = CliRunner().invoke(group, ["try", form])
     if form == "object":
-        assert json.loads(done.stdout) == {"warnings": ["mind the gap", "its own"]}
+        coded = {
+            "code": "GAP",
+            "weight": "warn",
+            "message": "mind the gap",
+            "fields": {"twin": "t"},
+        }
+        assert json.loads(done.stdout) == {
+            "warnings": ["mind the gap", "its own"],
+            "findings": [coded],
+        }
     assert done.stderr == ("" if form == "object" else "Warning: mind the gap\n")

@@ -52,6 +52,8 @@ def fill(message: Any, choice: int) -> None:
             target.add(call="now")
         elif field.full_name == "twinledger.v1.AskApproval.operations":
             fill(target.add(), 0)
+        elif field.message_type and field.message_type.GetOptions().map_entry:
+            target["twin"] = "é"
         elif field.message_type:
             fill(target.add() if is_repeated(field) else target, choice)
         elif is_repeated(field):
