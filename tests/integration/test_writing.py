@@ -28,6 +28,7 @@ from twinledger.client import (
 from twinledger.client import operations as ops
 from twinledger.client.connection.failures import rejected
 from twinledger.client.connection.session import Session
+from twinledger.client.delivery.pipeline import Pipeline
 from twinledger.client.ledger import session_of, writer_of
 from twinledger.client.plans import time_checks
 from twinledger.client.plans.planner import Planner
@@ -296,6 +297,38 @@ def test_concurrent_calls_are_signed_in_their_order_although_some_read(
     monkeypatch.setattr(Sender, "sign", noted)
     asyncio.run(run())
     assert signed == [*range(40)]
+
+
+def test_the_last_change_of_an_object_wins_whichever_forms_they_have(plant, ledger, twin):
+    height, changes = ledger.linearize(), [{"o/a": 1}, {"o/a": 2}, {"o": {"a": 3}}]
+    items = [
+        ops.create_twin(twin, set={"o": {}}),
+        *(ops.update_twin(twin, set=it) for it in changes),
+    ]
+    assert not any(each.error for each in [*ledger.submit_many(items)])
+    assert ledger.twins.get(twin).reported == {"o": {"a": 3}}
+
+    async def run() -> None:
+        async with plant.connect() as own:
+            await asyncio.gather(*(own.twins.update(twin, set=each) for each in changes))
+
+    asyncio.run(run())
+    assert (ledger.twins.get(twin).reported, rejections(ledger, height)) == ({"o": {"a": 3}}, 0)
+
+
+def test_a_key_that_fails_for_a_held_item_hides_no_other_result(plant, twin, monkeypatch):
+    monkeypatch.setattr(Pipeline, "sign_again", Mock(side_effect=OSError("unplugged")))
+    held, failed = ops.update_twin(twin, set={"status": "Reused"}), {}
+
+    async def run() -> None:
+        async with plant.connect() as own:
+            items = [ops.create_twin(twin, model=PACK), held, ops.create_twin(f"{twin}-2")]
+            async for each in own.submit_many(items):
+                failed[each.position] = bool(each.error)
+
+    with pytest.raises(OSError, match="unplugged"):
+        asyncio.run(run())
+    assert failed == {0: False, 1: True, 2: False}
 
 
 def test_fitting_mends_no_malformed_operation_and_hides_no_position(ledger, twin):

@@ -6,7 +6,7 @@ value that was read from untyped text may change its kind, since that kind was a
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from enum import StrEnum
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final
@@ -72,11 +72,13 @@ class ResolvedModel:
             return known.get(each)
 
         compiled(model_id)
-        self.compiled = known[model_id]
-        self.parts = {each.path: each for each in all_parts(model_id, models)}
+        self.compiled: CompiledModel = known[model_id]
+        self.parts: Mapping[str, Part] = {each.path: each for each in all_parts(model_id, models)}
         self._relationship_tables: dict[str, Table] = {}
-        self.type_of = lru_cache(_PATHS_KEPT)(self._type_of)
-        self.unit_of = lru_cache(_PATHS_KEPT)(self._unit_of)
+        self.type_of: Callable[[Slot, str], ValueType | None] = lru_cache(_PATHS_KEPT)(
+            self._type_of
+        )
+        self.unit_of: Callable[[Slot, str], str] = lru_cache(_PATHS_KEPT)(self._unit_of)
 
     def _type_of(self, slot: Slot, path: str) -> ValueType | None:
         """Returns the type at a path, or raises MODEL_VIOLATION. A command may have none."""

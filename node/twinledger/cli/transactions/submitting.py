@@ -76,6 +76,8 @@ async def submit_lines(
         groups = _screened(file, screening, report, window)
         while (group := await sending.unless_interrupted(anext(groups, None))) is not None:
             signed = await pipeline.signed([pipeline.draft(line.operations) for line in group])
+            if sending.interrupted.is_set():
+                return
             for line, transaction in zip(group, signed, strict=True):
                 report.add_sent(line, transaction)
                 yield transaction

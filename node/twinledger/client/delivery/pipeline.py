@@ -34,7 +34,9 @@ from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.shared_streams import status_in
 from twinledger.client.delivery.window import Item, TransactionResult, Window
 from twinledger.client.operations import Operation
-from twinledger.client.plans.order import Ticket, changed_twin
+from twinledger.client.plans.fitting import WITH_CHANGES
+from twinledger.client.plans.forms import changed_objects
+from twinledger.client.plans.order import Ticket, needed_twins
 from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.best_effort import best_effort
@@ -89,8 +91,8 @@ class Pipeline:
         """The ids of the transactions from `draft`. Only they may be signed in another form."""
         self._held: dict[bytes, set[str]] = {}
         """Those of them that wait unsigned for a plan of their own, with the twins to read."""
-        self._modelling: dict[str, bytes] = {}
-        """For a twin, the last of them that creates it or gives it another model."""
+        self._shaping: dict[tuple[str, str], bytes] = {}
+        """The drafts under way that give a twin its model, or one of its objects a form."""
         self._queues: dict[str, Ticket] = {}
         self._prove_receipt = writer.reads.prove_receipt if wait is Wait.CERTIFIED else None
         self._refusals = Refusals(session.nodes)
@@ -103,6 +105,7 @@ class Pipeline:
         self._wait_for = wait.to_message()
         self._timeout_seconds = session.seconds(timeout_seconds)
         self._ended = False
+        self._key_error: Exception | None = None
         self._broken: BaseException | None = None
         self._last_failure = LedgerError(Code.CONNECTION_LOST, "no node answered")
         self._probing = False
@@ -169,22 +172,20 @@ class Pipeline:
         }
         while meant and self._held:
             await self._wait_for_change()
+        if self._key_error and meant:
+            raise self._key_error
         await self._warn(bodies)
         doubts = await self._writer.planner.forms.doubts([*meant.values()], self._timeout_seconds)
-        self._modelling = {k: it for k, it in self._modelling.items() if it in self._drafted}
-        doubted, waiting = dict(zip(meant, doubts, strict=True)), set[int]()
-        for at, operations in meant.items():
-            if not self._modelling.keys().isdisjoint(doubted[at]):
-                waiting.add(at)
-            for twin_id in _modelled(operations):
-                self._modelling[twin_id] = drafts[at].id
+        self._shaping = {k: it for k, it in self._shaping.items() if it in self._drafted}
+        doubted = dict(zip(meant, doubts, strict=True))
+        waiting = {at for at in meant if self._depends(meant[at], drafts[at].id, doubted[at])}
         plans = await self._plans(
             {at: (meant[at], it) for at, it in doubted.items() if it and at not in waiting}
         )
         blocked = set[str]()
         for at in meant if waiting or plans else ():
             plan, draft = plans.get(at), cast("Draft", drafts[at])
-            twin_ids = {*map(changed_twin, meant[at])} - {""}
+            twin_ids = needed_twins(meant[at])
             if waits := at in waiting or twin_ids & blocked or (plan and plan.height):
                 blocked |= twin_ids
             if waits or (plan and plan.refusal):
@@ -192,8 +193,24 @@ class Pipeline:
             elif plan and plan.operations != plan.meant:
                 self._drafted.discard(draft.id)
                 ready[at] = self.draft(plan.operations)
-                self._modelling.update(dict.fromkeys(_modelled(plan.meant), ready[at].id))
+                self._depends(plan.operations, ready[at].id, set())
         return sign_together(ready)
+
+    def _depends(self, operations: Sequence[Operation], draft_id: bytes, doubted: set[str]) -> bool:
+        """Notes a draft; returns whether its form depends on another. Its twin is then doubted."""
+        depends = bool(doubted) and any((each, "") in self._shaping for each in doubted)
+        for each in operations:
+            if (kind := each.WhichOneof("kind") or "") in WITH_CHANGES:
+                message = getattr(each, kind)
+                if kind != "update_twin":
+                    self._shaping[message.twin_id, ""] = draft_id
+                for form in changed_objects(message):
+                    other = form[:-1] if form.endswith("/") else f"{form}/"
+                    if self._shaping.get((message.twin_id, other), draft_id) != draft_id:
+                        depends = True
+                        doubted.add(message.twin_id)
+                    self._shaping[message.twin_id, form] = draft_id
+        return depends
 
     async def _plans(
         self, doubted: Mapping[int, tuple[Sequence[Operation], set[str]]]
@@ -239,7 +256,13 @@ class Pipeline:
 
         async def attempt(operations: Sequence[Operation]) -> TransactionStatus:
             nonlocal result
-            result = replace(result, transaction=self.sign_again(result.position, operations))
+            try:
+                result = replace(result, transaction=self.sign_again(result.position, operations))
+            except LedgerError:
+                raise
+            except Exception as error:  # a key that is kept elsewhere may fail
+                self._key_error = error
+                raise NoEffect(Code.INTERNAL, f"it was not signed: {error!r}") from error
             return await self._sender.submit(
                 result.transaction, self._wait, seconds, prove_receipt=self._prove_receipt
             )
@@ -301,6 +324,8 @@ class Pipeline:
         """
         while not self._window.ready and (self._window.unsettled or not self._ended):
             await self._wait_for_change()
+        if self._key_error and not self._window.ready:
+            raise self._key_error
         return self.take_ready()
 
     def take_ready(self) -> list[TransactionResult]:
@@ -533,10 +558,6 @@ class Pipeline:
             self._leave_node()
         delay = max(refusal.retry_after_us / 1e6, _SEND_AGAIN_SECONDS_MIN)
         asyncio.get_running_loop().call_later(delay, self._send, item)
-
-
-def _modelled(operations: Iterable[Operation]) -> Iterable[str]:
-    return filter(None, (it.create_twin.twin_id or it.migrate_twin.twin_id for it in operations))
 
 
 # Feeds a pipeline from the items of `submit_many`, which are signed in groups as they come.

@@ -90,7 +90,7 @@ class Forms:
             is_doubted = (model and not fits(operation, model)) or (
                 kind == "record" and self._is_ahead(operation)
             )
-            if not is_doubted and kind in WITH_CHANGES and (changed := _changed_objects(message)):
+            if not is_doubted and kind in WITH_CHANGES and (changed := changed_objects(message)):
                 far = _off_globe(message)
                 is_doubted = bool(far if is_thorough else far - self._elsewhere)
                 if may_read and not is_doubted:
@@ -216,7 +216,7 @@ class Forms:
         self._reshaped.discard(twin_id)
         if is_reshaped:
             self._reshaped.add(twin_id)
-            for name in {it for each in own for it in _changed_objects(each)}:
+            for name in {it for each in own for it in changed_objects(each)}:
                 del self._alike[name]
 
 
@@ -235,7 +235,7 @@ def _writes(
     return writes
 
 
-def _changed_objects(message: Any) -> set[str]:
+def changed_objects(message: Any) -> set[str]:
     """Returns the properties that may be objects: `site/` if by fields, and `site` if whole."""
     return {
         each.path[: each.path.find("/") + 1 or None]

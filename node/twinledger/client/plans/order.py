@@ -13,6 +13,17 @@ def changed_twin(operation: Operation) -> str:
     return str(getattr(message, "twin_id", "") or getattr(message, "source_id", ""))
 
 
+def needed_twins(operations: Iterable[Operation]) -> set[str]:
+    """Returns the twins that operations change or relate to."""
+    twin_ids = set()
+    for each in operations:
+        twin_ids.add(changed_twin(each))
+        if each.HasField("relate"):
+            twin_ids.add(each.relate.target_id)
+    twin_ids.discard("")
+    return twin_ids
+
+
 class Ticket:
     """A write's position in the queues of its twins, from its making until `leave`.
 
@@ -24,7 +35,7 @@ class Ticket:
 
     def __init__(self, last: dict[str, "Ticket"], operations: Iterable[Operation]) -> None:
         """`last` has the last ticket of each twin's queue."""
-        self._last, self._twin_ids = last, {*filter(None, map(changed_twin, operations))}
+        self._last, self._twin_ids = last, needed_twins(operations)
         self._left: asyncio.Event | None = None
         self.earlier: list[Ticket] = []
         for each in self._twin_ids:

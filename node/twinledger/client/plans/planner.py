@@ -23,7 +23,6 @@ from twinledger.client.plans.plan import WritePlan, stopped
 from twinledger.client.plans.rehearsing.history_guard import HistoryGuard, has_samples
 from twinledger.client.plans.time_checks import TimeChecks
 from twinledger.client.plans.twin_models import TwinModels
-from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.consent import current_consent
@@ -52,7 +51,7 @@ class Planner:
         self._labels = Labels(session)
         self._paid_until = float("-inf")
         """When the thorough writes so far are paid off, by the monotonic clock."""
-        self._queues: dict[str, Ticket] = {}
+        self.queues: dict[str, Ticket] = {}
         self.models: TwinModels = TwinModels(session, reads)
         self.forms: Forms = Forms(session, self.models, sender)
         self.time_checks: TimeChecks = TimeChecks(session)
@@ -81,7 +80,6 @@ class Planner:
         if dry_run:  # otherwise it is checked when it is signed
             check_operations(meant, self._session.time.now_us)
         is_thorough = is_thorough or self._may_be_thorough()
-        ticket = Ticket(self._queues, () if dry_run else meant)
         try:
             findings = await self.of_values(meant, seconds, dry_run=dry_run)
             if twin_ids := (await self.forms.doubts([meant], seconds, is_thorough=is_thorough))[0]:
@@ -95,14 +93,9 @@ class Planner:
                     error := await self.history.refusal([plan.operations], seconds, member)
                 ):
                     plan = stopped(plan, error)
-            if ticket.earlier:
-                async with best_effort(self._session, seconds):
-                    await ticket.wait(then_leaves=True)
         except BaseException:
             self.forget(meant)
             raise
-        finally:
-            ticket.leave()
         if dry_run:
             self.forms.forget(meant)
         return replace(plan, findings=(*plan.findings, *findings)) if findings else plan

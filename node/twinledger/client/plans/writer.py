@@ -18,7 +18,7 @@ from twinledger.client.connection.nodes import RemoteNode
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Operation
-from twinledger.client.plans.order import changed_twin
+from twinledger.client.plans.order import Ticket, changed_twin
 from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.planner import Planner
 from twinledger.client.reading.best_effort import best_effort
@@ -78,8 +78,18 @@ class Writer:
         if ask := current_adapter():
             await ask(self, operations, authors)
         began, seconds = time.monotonic(), self.session.seconds(seconds)
-        plan = await self.planner.plan(operations, seconds, authors)
-        return await self.submit(plan, seconds - min(time.monotonic() - began, seconds / 3), wait)
+        ticket = Ticket(self.planner.queues, operations)
+        try:
+            plan = await self.planner.plan(operations, seconds, authors)
+            if ticket.earlier:
+                async with best_effort(self.session, seconds):
+                    await ticket.wait(then_leaves=not plan.height)
+            if not plan.height:  # otherwise it may yet be read and signed again
+                ticket.leave()
+            seconds -= min(time.monotonic() - began, seconds / 3)
+            return await self.submit(plan, seconds, wait)
+        finally:
+            ticket.leave()
 
     async def apply(
         self,
