@@ -5,10 +5,10 @@ gallon, ton, horsepower and year, are left out on purpose.
 """
 
 import re
-from contextlib import suppress
 from decimal import Decimal
 from fractions import Fraction
 from functools import lru_cache
+from itertools import islice
 from typing import Final, NamedTuple
 
 from twinledger.dtdl.units import units_by_type
@@ -68,10 +68,19 @@ gallonPerMinute gpm GPM, cubicFootPerMinute cfm CFM, milePerHour mph, knot kn,
 metrePerSecondSquared m/s2, degreeOfArc ° deg, radian rad, revolutionPerMinute RPM 1/min U/min,
 percent %RH %rH %rF, newton N, newtonMetre Nm, lux lx, lumen lm, decibel dB, wattPerSquareMetre W/m2
 """
-_PLAIN: Final = str.maketrans("²³º\u03bc", "23°µ", " ^")
-_HEADER_UNIT: Final = re.compile(r"(\([^(]{1,40}\)|\[[^[]{1,40}\]|°[CF]|(?<= in )\S{1,40})$")
-_INNER_UNIT: Final = re.compile(r"\[[^][]{2,40}\]|\([^()]{2,40}\)|(?<![\d ]) ?°[CF]\b")
-"""Before further words, as in "T [°F] avg". The unit in "Density at 15 °C avg" is not its own."""
+_PLAIN: Final = str.maketrans("²³º\u03bc", "23°µ", " ^Δ∆")
+_CANDIDATE: Final = re.compile(
+    r"\([^(]{1,40}\)$|\[[^[]{1,40}\]$|\([^()]{1,40}\)|\[[^][]{1,40}\]|[°º][CF](?![^\W_])"
+    r"|(?<= in )[^\s(\[]\S{0,39}(?!\S)"
+)
+_QUALIFIERS: Final = re.compile(r"(?i)([\W_]+(avg|average|mean|min|max|sum|total|L?\d+|[a-z]))*\W*")
+"""What often follows a header's unit, as in "[psig] avg", and seldom a name in brackets."""
+_BEFORE_LABEL: Final = re.compile(r"(?i)\b(phase|zone|line|tank|room|sensor|channel|pump|type) ?$")
+_BEFORE_CONDITION: Final = re.compile(r"(?i)(\bat|\bbei|@) ?-?[\d.,]+ ?$")
+"""The unit in "Density at 15 °C" is not the column's."""
+_TAG: Final = re.compile(r"\[[A-Z]+-?\d*\]")
+_OR: Final = " or "
+"""Joins the units of a header that has several."""
 _BRACKETED: Final = re.compile(r"\[.*[^\W\d_]|\(\S*[/°²³]\S*$")
 """In a header, this is a unit even if it is unknown, unlike "(inlet)" and "[2]"."""
 _MAY_BE_LABEL: Final = re.compile(r"Δ?\(([A-Za-z]|min|in|day|hour)\)")
@@ -80,7 +89,15 @@ _ELECTRIC: Final = {"[F]": "farad", "(F)": "farad", "[C]": "coulomb", "(C)": "co
 """What a header means by these, if the model has no temperature."""
 _DELTA: Final = "Δ"
 """Before a temperature's unit, it marks a difference: 5 ΔK is 5 in degrees Celsius."""
-_DIFFERENCE: Final = re.compile(r"(?i)[Δ∆]|delta[ _-]?t(emp|\b)|differen[cz]|(?-i:\bdT\b)")
+_DELTAS: Final = frozenset("Δ∆")
+_DIFFERENCE: Final = re.compile(
+    r"(?i)[Δ∆]|differen[czt]|spreizung|hysteres|überhitzung|unterkühlung|delta[ _-]?temp"
+    r"|(?:(?<![a-z])|(?<=temp)|(?<=\bt)|(?-i:(?<=[a-z])(?=[A-Z][a-z])))"  # a word begins
+    r"((?-i:dT)(emp)?|deltat?|diff|spread|superheat|subcool(ing)?|deviation|deadband)"
+    r"(?-i:(?![a-z])(?!(?<=[A-Z]{2})[A-Z]))"  # and ends, unlike "Diffuser" and "SUPERHEATER"
+)
+_OFFSET_NOTE: Final = ", with an offset; if it is a difference, write Δ before its unit"
+_CANDIDATES_MAX: Final = 100
 _MAGNITUDE_MAX: Final = 2**63
 _PREFIXES: Final = {
     "pico": "1e-12",
@@ -163,29 +180,58 @@ SAME: Final = Conversion()
 
 def read_unit(text: str) -> str | None:
     """Returns DTDL's name for a unit or its symbol, which may stand in brackets; else None."""
-    return _NAMES.get(text) or _NAMES.get(text.removeprefix(_DELTA).strip("[]()").translate(_PLAIN))
+    return _NAMES.get(text) or _NAMES.get(text.translate(_PLAIN).strip("[]()"))
 
 
 def unit_in(header: str) -> str:
-    """Returns the unit at the end of a header such as "Flow [l/s]"; empty if none."""
-    stated = (it for it in _HEADER_UNIT.findall(header) if read_unit(it) or _BRACKETED.match(it))
-    inner = (it.strip() for it in _INNER_UNIT.findall(header) if read_unit(it))
-    unit = next(stated, "") or next(inner, "")
-    is_letter = len(unit) == 1 and unit.isascii() and unit.isalpha()  # "Level in A" may name a tank
-    return unit_under(header, f"({unit})" if is_letter else unit)
+    """Returns the unit in a header such as "Flow [l/s] (min)"; empty if none.
+
+    What may be a label counts only if nothing else does. If several units remain, all are
+    returned, and `to_model` chooses or refuses.
+    """
+    units = [*filter(None, map(_candidate, islice(_CANDIDATE.finditer(header), _CANDIDATES_MAX)))]
+    units = [it for it in units if not _MAY_BE_LABEL.fullmatch(it)] or units
+    return _OR.join({read_unit(it) or it: unit_under(header, it) for it in units}.values())
+
+
+def _candidate(match: re.Match[str]) -> str:
+    """Returns a part of a header if it may be its unit. A doubtful letter gets round brackets."""
+    before, text, after = match.string[: match.start()], match[0], match.string[match.end() :]
+    is_last = _QUALIFIERS.fullmatch(after)
+    if not read_unit(text):
+        is_unit = not after or (before and is_last and "[" not in after and not _TAG.match(text))
+        return text if is_unit and _BRACKETED.match(text) else ""
+    symbol = text.strip("[]()")
+    if symbol == text:
+        follows_number = before.rstrip()[-1:].isdigit()
+        needs_end = follows_number or text[0] not in "°º"
+        if _BEFORE_CONDITION.search(before) or (needs_end and not is_last):
+            return ""
+    if len(symbol) > 1 or not (symbol.isascii() and symbol.isalpha()):
+        return text
+    is_plural = text == "(s)" and before[-1:].isalpha()
+    if not is_last and (is_plural or not before or _BEFORE_LABEL.search(before)):
+        return ""
+    # "Level in A" may name a tank, and "Feeder [A] voltage" a feeder.
+    return f"({symbol})" if symbol == text or (symbol.isupper() and not is_last) else text
+
+
+def is_temperature(unit: str) -> bool:
+    """Returns whether it matters to a unit's conversion that a value is a difference."""
+    return read_unit(unit) in ("kelvin", *_ZEROS)
 
 
 def unit_under(header: str, unit: str) -> str:
     """Returns a column's unit, which a header such as "ΔT" makes that of a difference."""
-    is_difference = read_unit(unit) in ("kelvin", *_ZEROS) and _DIFFERENCE.search(header)
-    return _DELTA + unit.removeprefix(_DELTA) if is_difference else unit
+    is_difference = is_temperature(unit) and _DIFFERENCE.search(header)
+    return _DELTA + unit if is_difference and _DELTAS.isdisjoint(unit) else unit
 
 
 def unit_named(text: str) -> str:
     """Returns what `read_unit` does, or raises ValueError."""
     if (name := read_unit(text)) is None:
         raise ValueError(f"{excerpt(text)} is no unit of DTDL, like degreeCelsius, nor its symbol")
-    return _DELTA + name if text.startswith(_DELTA) else name
+    return name if _DELTAS.isdisjoint(text) else _DELTA + name
 
 
 def conversion(unit: str, wanted: str) -> Conversion | None:
@@ -193,7 +239,7 @@ def conversion(unit: str, wanted: str) -> Conversion | None:
 
     If either is empty, numbers stay as they are.
     """
-    is_difference = unit.startswith(_DELTA)
+    is_difference = not _DELTAS.isdisjoint(unit)
     unit, wanted = read_unit(unit) or unit, read_unit(wanted) or wanted
     if not unit or not wanted or unit == wanted:
         return SAME
@@ -210,14 +256,23 @@ def _stated_conversion(unit: str, model_unit: str) -> Conversion | None:
     return conversion(unit, model_unit) or conversion(_ELECTRIC.get(unit, unit), model_unit)
 
 
+def _is_label(unit: str, model_unit: str) -> bool:
+    if not _MAY_BE_LABEL.fullmatch(unit) or _stated_conversion(unit, model_unit):
+        return False
+    return not any(
+        map({read_unit(unit), model_unit}.issubset, units_by_type(extended=True).values())
+    )
+
+
+def _without_labels(unit: str, model_unit: str) -> str:
+    return _OR.join(it for it in unit.split(_OR) if not _is_label(it, model_unit))
+
+
 @lru_cache(maxsize=1024)
 def to_model(unit: str, model_unit: str) -> Conversion:
     """Returns the conversion of a stated unit to a model's, or raises UNIT_MISMATCH."""
-    if change := _stated_conversion(unit, model_unit):
+    if change := _stated_conversion(_without_labels(unit, model_unit), model_unit):
         return change
-    both, kinds = {read_unit(unit), model_unit}, units_by_type(extended=True).values()
-    if _MAY_BE_LABEL.fullmatch(unit) and not any(map(both.issubset, kinds)):
-        return SAME
     detail = f"it is in {excerpt(unit)}, and the model has {model_unit}"
     raise LedgerError(Code.UNIT_MISMATCH, detail)
 
@@ -242,11 +297,12 @@ def unit_note(unit: str, model_unit: str) -> str:
     """Returns what becomes of a stated unit, as the end of a sentence; empty if it is the same."""
     if unit and not model_unit:
         return f"is stored as written, without its unit {excerpt(unit)}: no model gives it a unit"
-    if change := _stated_conversion(unit, model_unit):
-        name = read_unit(unit) if conversion(unit, model_unit) else _ELECTRIC[unit]
-        how = ", as a difference" if unit.startswith(_DELTA) else ""
-        return "" if change is SAME else f"is converted from {name} to {model_unit}{how}"
-    with suppress(LedgerError):  # a refusal speaks for itself
-        to_model(unit, model_unit)
+    stated = _without_labels(unit, model_unit)
+    if unit and not stated:
         return f"is stored as written, in {model_unit}: {excerpt(unit)} is taken for a label"
-    return ""
+    change = _stated_conversion(stated, model_unit)
+    if change is None or change is SAME:  # a refusal speaks for itself
+        return ""
+    name = read_unit(stated) if conversion(stated, model_unit) else _ELECTRIC[stated]
+    how = "" if _DELTAS.isdisjoint(stated) else ", as a difference"
+    return f"is converted from {name} to {model_unit}{_OFFSET_NOTE if change.offset else how}"

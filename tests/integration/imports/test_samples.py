@@ -8,10 +8,11 @@ from pathlib import Path
 import pandas as pd
 import pytest
 
-from tests.support.twins.dtdl import content, interface
+from tests.support.twins.dtdl import UNITS, content, interface
 from twinledger.client import Code, LedgerError, LedgerWarning, Timestamp, to_frame
 from twinledger.client.importing import sample_comparison
 from twinledger.client.importing.delivery import Delivery
+from twinledger.exchange.tables.header import EXPORTED_COLUMNS
 from twinledger.ledger.limits import HOUR_US
 
 START_US = 20_000 * 24 * HOUR_US
@@ -304,3 +305,33 @@ def test_a_unit_is_not_forced_on_a_twin_that_cannot_be_read(command, file):
     words = "twin", "record", "unseen", "temp", "--csv", file("time,temp [°F]", f"{AT},212")
     assert "UNIT_MISMATCH" in command(*words, "--force").stderr
     assert "TWIN_NOT_FOUND" in command(*words, "--force", "--strip-units").stderr
+
+
+def test_an_offset_is_named_before_it_is_recorded(command, file, ledger, oven):
+    ledger.twins.create("chiller", model=oven)
+    path, note = file("time,Lift [K]", f"{AT},5"), "with an offset; if it is a difference"
+    assert note in str(ledger.imports.plan(path, twin="chiller", series="temp"))
+    for options in (["--dry-run"], ["--dry-run", "--json"], []):
+        assert note in command("twin", "record", "chiller", "temp", "--csv", path, *options).stdout
+
+
+def test_a_plan_shows_the_leading_zeros_that_a_string_keeps(file, ledger, oven):
+    ledger.twins.create("mixer", model=oven)
+    plan = ledger.imports.plan(file("time,recipe", f"{AT},0071"), twin="mixer", number=["recipe"])
+    assert '"0071"' in str(plan)
+
+
+def test_a_sample_of_an_earlier_model_is_converted_to_that_models_unit(file, ledger):
+    for version, schema, unit in ((1, "double", "kelvin"), (2, "integer", "degreeCelsius")):
+        temp = content(["Telemetry", "Temperature"], "temp", schema=schema, unit=unit)
+        model = interface(temp, model_id=f"dtmi:utility:Vat;{version}", context=UNITS)
+        ledger.imports.load(file(json.dumps(model), name="vat.json"))
+    Path("export").mkdir()
+    file('{"chain_id": "00", "height": 1, "left_out": []}', name="export/about.json")
+    file(",".join(EXPORTED_COLUMNS), "vat,dtmi:utility:Vat;2,,,", name="export/twins.csv")
+    file("time,twin,series,value", f"{AT},vat,temp,300.5", name="export/samples.csv")
+    more = file("twin,series,time,value,unit", f"vat,temp,{LATER},68.9,°F")
+    plan = ledger.imports.plan("export", more)
+    assert "from degreeFahrenheit to kelvin, with an offset" in str(plan)
+    ledger.imports.run(plan)
+    assert ledger.twins.samples("vat", "temp").values == [300.5, 293.65]

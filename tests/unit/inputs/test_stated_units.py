@@ -63,3 +63,54 @@ def test_a_header_is_read_by_its_models_quantity(header, model_unit, expected, n
 def test_a_letter_of_the_right_quantity_is_never_dropped_as_a_label() -> None:
     with pytest.raises(LedgerError, match="UNIT_MISMATCH"):
         converted(1, unit_in("Power (W)"), "horsepower")
+
+
+@pytest.mark.parametrize(
+    ("model_unit", "expected", "headers"),
+    [
+        ("ampere", 0.005, "Current [mA] (A); Phase [A] current [mA]; I (A) [mA]; I in mA (A)"),
+        ("milliampere", 5, "Phase (A) current; [A] current; Pump [P1] current; I[2] avg"),
+        ("degreeCelsius", -15, "T [°F] (min); T °F (C); T 1 °F avg; T_°F_max; Zone [C] temp (F)"),
+        ("second", 5, "Cycle time [s] (min); Pump(s) runtime [s]; Cycle time [s] (sec)"),
+        ("hour", 5, "Pump(s) runtime; Time in day mode"),
+        ("metre", 0.005, "Level [mm] (in); Level (mm) in A; Level [mm] at 20 °C; [PLC] x [mm]"),
+        ("kilowatt", 0.005, "Power [W] L1; P(W) L1; P (W) (A); P [W] heater; P in W (max)"),
+        ("volt", 5, "Feeder [A] voltage; U (V) (C); U (A) (min); U [L1] [V]; U [L1] (V)"),
+    ],
+)
+def test_a_label_never_beats_the_unit_of_a_header(model_unit, expected, headers) -> None:
+    for header in headers.split("; "):
+        assert converted(5, unit_in(header), model_unit) == expected, header
+
+
+@pytest.mark.parametrize(
+    ("header", "model_unit"),
+    [
+        ("T [°C] [°F]", "degreeCelsius"),
+        ("Cycle time (s) (min)", "second"),
+        ("Cycle time [s] [min]", "second"),
+        ("p [psig] (min)", "bar"),
+        ("Flow [Nm3/h] avg", "litrePerSecond"),
+        ("Energy [kWh] (d)", "second"),
+    ],
+)
+def test_a_header_with_a_doubtful_unit_is_refused(header, model_unit) -> None:
+    with pytest.raises(LedgerError, match="UNIT_MISMATCH"):
+        converted(5, unit_in(header), model_unit)
+
+
+@pytest.mark.parametrize(
+    ("expected", "note", "headers"),
+    [
+        (5, "as a difference", "dT_supply [K]; dT1 [K]; delta_T_1 [K]; temp_delta [K]; Tdiff [K]"),
+        (5, "as a difference", "Temp diff [K]; Spread [K]; Spreizung [K]; Superheat [K] (min)"),
+        (5, "as a difference", "T [ΔK]; T (ΔK); T [∆K] avg; T in ΔK; coilDeltaT [K]; T_DIFF [K]"),
+        (25 / 9, "as a difference", "T [Δ°F]; T Δ°F; Subcooling (F) (min)"),
+        (-268.15, "write Δ", "T [K] avg; Lift [K]; SUPERHEATER [K]; Spreader [K]; Cardiff [K]"),
+        (-268.15, "write Δ", "feedTemp [K]; coldT [K]; Superheated steam [K]; Stadt [K]"),
+    ],
+)
+def test_a_temperature_is_named_as_a_difference_or_with_its_offset(expected, note, headers) -> None:
+    for header in headers.split("; "):
+        assert converted(5, unit_in(header), "degreeCelsius") == expected, header
+        assert note in unit_note(unit_in(header), "degreeCelsius"), header

@@ -217,7 +217,8 @@ def _print_result(subject: str, result: _Recorded, warnings: Sequence[str]) -> N
     if result.simulation is not None:
         more = {"corrected": result.corrected} if result.corrected else {}
         if wants_json():
-            print_json(to_json(result.simulation) | more | warnings_json(warnings))
+            notes = {"notes": content.notes} if content else {}
+            print_json(to_json(result.simulation) | more | notes | warnings_json(warnings))
         else:
             print_simulation(result.simulation, warnings)
         if content and not wants_json():

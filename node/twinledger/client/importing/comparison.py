@@ -16,13 +16,15 @@ from twinledger.exchange.records import Position, Refusal, RelationshipEntry, Tw
 from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.positions import check_positions
-from twinledger.inputs.units import converted, unit_note
+from twinledger.inputs.units import converted, is_temperature, unit_note
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.escapes import path_name
 from twinledger.ledger.limits import Limits
 from twinledger.twins.models.describing import Part, part_at
 
 _UNIT_NOTES_MAX: Final = 10
+_TEMPERATURE_NOTES_MAX: Final = 1_000
+"""Only the user knows which temperatures are differences, so the plan names each."""
 _LISTED_CONFLICTS_MAX: Final = 100_000
 """A wrong time zone makes every sample a conflict, and listing millions would help nobody."""
 
@@ -149,16 +151,17 @@ class Comparison:
         return value
 
     def note_unit(self, path: str, unit: str, model_unit: str) -> None:
-        """Has the plan say what becomes of a stated unit, for the first few paths that have it."""
+        """Has the plan say what becomes of a stated unit, for the first paths that have it."""
         paths = self._unit_paths.setdefault((unit, model_unit), set())
         # Units that no model has are many, and must not hide the conversions.
-        has_room = len(paths) < _UNIT_NOTES_MAX and (
-            model_unit or len(self.notes) < _UNIT_NOTES_MAX
-        )
-        if has_room and path not in paths:
+        if path in paths or (not model_unit and len(self.notes) >= _UNIT_NOTES_MAX):
+            return
+        limit = _TEMPERATURE_NOTES_MAX if is_temperature(model_unit) else _UNIT_NOTES_MAX
+        if len(paths) <= limit:
             paths.add(path)
             if note := unit_note(unit, model_unit):
-                self.notes.append(f"{path_name(path)} {note}")
+                name = path_name(path) if len(paths) <= limit else "all else in this unit"
+                self.notes.append(f"{name} {note}")
 
     def is_retired(self, twin_id: str) -> bool:
         """Returns whether the ledger has a twin as retired."""

@@ -196,6 +196,8 @@ class SampleComparison:
                     fitted = model.fit(Slot.SERIES, series.path, value, unit=unit, text=text)
                     hour.values[index] = fitted
                 elif unit and (old := self._comparison.library.get(route.models[stages[index]])):
+                    old_unit = old.unit_of(Slot.SERIES, series.path)
+                    self._comparison.note_unit(series.path, unit, old_unit)
                     hour.values[index] = old.fit(Slot.SERIES, series.path, value, unit=unit)
                 fitting.append(index)
             except LedgerError as error:

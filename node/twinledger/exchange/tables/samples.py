@@ -297,6 +297,8 @@ class SampleReader:
         run = min(runs, key=lambda each: each.lines[0])
         name = run.series if self._mapping.twin else f"{run.twin}   {run.series}"
         time, value = Timestamp(run.times_us[0]).isoformat(), value_label(run.values[0], 100)
+        if run.texts and type(run.values[0]) is int and re.match(r"0\d", str(run.texts[0])):
+            value += f" ({value_label(run.texts[0], 100)} if its model wants a text)"
         return f"line {run.lines[0]} is read as   {time}   {printable(name, 200)} = {value}"
 
     def _notes(self, example: str | None) -> Iterator[str]:
