@@ -58,6 +58,7 @@ type Ledger struct {
 	unplannedUntil   atomic.Int64  // the same, for questions about models
 	models           cache[string, model]
 	twinModels       cache[string, twinModel]
+	pending          pendingModels
 	public           publicPaths
 	private          privatePaths
 

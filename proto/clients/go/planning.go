@@ -34,6 +34,59 @@ func (m model) typeAt(path string) valueType {
 type twinModel struct {
 	id     string
 	readAt time.Time
+	change *string // the committed creation or migration that told it, if it was not read
+}
+
+// pendingModels has, by twin, the newModel of each creation and migration that may yet take effect.
+type pendingModels struct {
+	sync.Mutex
+	of map[string][]*string
+}
+
+// beginChanges notes that a transaction may change its twins' models at any time until endChanges.
+func (l *Ledger) beginChanges(t *Transaction) {
+	l.pending.Lock()
+	defer l.pending.Unlock()
+	if l.pending.of == nil {
+		l.pending.of = map[string][]*string{}
+	}
+	for _, target := range t.targets {
+		if target.newModel != nil && !slices.Contains(l.pending.of[target.twin], target.newModel) {
+			l.pending.of[target.twin] = append(l.pending.of[target.twin], target.newModel)
+		}
+	}
+}
+
+func (l *Ledger) endChanges(targets []target, isCommitted bool) {
+	l.pending.Lock()
+	defer l.pending.Unlock()
+	for _, target := range targets {
+		if target.newModel == nil {
+			continue
+		} else if isCommitted {
+			l.twinModels.put(target.twin, twinModel{id: *target.newModel, change: target.newModel})
+		} else {
+			l.twinModels.forget(target.twin)
+		}
+		left := slices.DeleteFunc(l.pending.of[target.twin], func(m *string) bool { return m == target.newModel })
+		if l.pending.of[target.twin] = left; len(left) == 0 {
+			delete(l.pending.of, target.twin)
+		}
+	}
+}
+
+// modelOf returns the model that a draft will meet, as read since a time; empty if that is uncertain.
+func (l *Ledger) modelOf(twin string, draft *Transaction, since time.Time) string {
+	l.pending.Lock()
+	defer l.pending.Unlock()
+	known, _ := l.twinModels.get(twin)
+	mayReplace := func(m *string) bool {
+		return *m != known.id && !slices.ContainsFunc(draft.targets, func(own target) bool { return own.newModel == m })
+	}
+	if known.readAt.Before(since) || slices.ContainsFunc(l.pending.of[twin], mayReplace) {
+		return ""
+	}
+	return known.id
 }
 
 // plan fits drafts, and gives an error to each that the ledger would reject for a value or its time.
@@ -41,17 +94,23 @@ func (l *Ledger) plan(ctx context.Context, drafts []Result) {
 	l.lookUp(ctx, drafts, time.Time{})
 	var doubted []*Result
 	for i := range drafts {
-		if f := l.fit(ctx, drafts[i].Transaction); f.isChanged || f.isDoubtful {
+		if f := l.fit(ctx, drafts[i].Transaction, time.Time{}); f.isChanged || f.isDoubtful {
 			doubted = append(doubted, &drafts[i])
 		}
 	}
 	// After a migration, an enum's name may stand for another value.
-	if len(doubted) == 0 || !l.lookUp(ctx, drafts, time.Now().Add(-time.Second)) {
+	since := time.Now().Add(-time.Second)
+	if len(doubted) == 0 || !l.lookUp(ctx, drafts, since) {
 		return
 	}
 	for _, draft := range doubted {
-		if f := l.fit(ctx, draft.Transaction); f.body != nil {
-			if draft.Transaction, draft.Err = newTransaction(f.body); draft.Err == nil && f.isDoubtful {
+		if f := l.fit(ctx, draft.Transaction, since); f.body != nil {
+			fitted, err := newTransaction(f.body)
+			if draft.Err = err; err != nil {
+				continue
+			}
+			fitted.targets = draft.Transaction.targets // they identify its pending changes
+			if draft.Transaction = fitted; f.isDoubtful {
 				draft.Err = l.simulate(ctx, draft.Transaction.id, f.body)
 			}
 		}
@@ -91,6 +150,10 @@ func (l *Ledger) lookUp(ctx context.Context, drafts []Result, since time.Time) b
 			}
 		}
 	}
+	before := map[string]twinModel{}
+	for _, id := range wanted {
+		before[id], _ = l.twinModels.get(id)
+	}
 	return len(wanted) == 0 || l.askOwn(ctx, func(ctx context.Context, n *node) error {
 		for ids := range slices.Chunk(wanted, 100) {
 			page, err := n.twins.ListTwins(ctx, &pb.ListTwinsRequest{TwinIds: ids, PageSize: uint32(len(ids))})
@@ -101,9 +164,14 @@ func (l *Ledger) lookUp(ctx context.Context, drafts []Result, since time.Time) b
 			for _, twin := range page.Twins {
 				models[twin.TwinId] = twin.Model
 			}
+			l.pending.Lock()
 			for _, id := range ids {
-				l.twinModels.put(id, twinModel{models[id], time.Now()})
+				// A change that was noted meanwhile may be newer than the answer.
+				if known, ok := l.twinModels.get(id); !ok || known == before[id] {
+					l.twinModels.put(id, twinModel{id: models[id], readAt: time.Now()})
+				}
 			}
+			l.pending.Unlock()
 		}
 		return nil
 	})
@@ -185,11 +253,11 @@ type fitting struct {
 	isChanged, isDoubtful bool
 }
 
-func (l *Ledger) fit(ctx context.Context, t *Transaction) (f fitting) {
+func (l *Ledger) fit(ctx context.Context, t *Transaction, since time.Time) (f fitting) {
 	newModels := map[string]*string{}
 	for i, target := range t.targets {
-		known, _ := l.twinModels.get(target.twin)
-		newModels[target.twin] = cmp.Or(target.newModel, newModels[target.twin], &known.id)
+		known := l.modelOf(target.twin, t, since)
+		newModels[target.twin] = cmp.Or(target.newModel, newModels[target.twin], &known)
 		m := l.model(ctx, *newModels[target.twin])
 		f.isDoubtful = f.isDoubtful || target.latestUs > l.Now().Add(10*time.Minute).UnixMicro()
 		if f.body == nil && (m != nil || f.isDoubtful) {

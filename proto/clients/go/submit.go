@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -54,6 +55,7 @@ func (l *Ledger) Send(ctx context.Context, t *Transaction) (*Receipt, error) {
 	if t == nil || t.raw == nil {
 		return nil, errorf(ErrBadRequest, "Send needs a transaction from Sign, ParseTransaction or an Error")
 	}
+	l.beginChanges(t)
 	l.submissions.Add(1)
 	// A concurrent Send must not report a refusal while this one may yet deliver it.
 	isRepeated, startedAt := t.open.Add(1) > 1, time.Now()
@@ -69,6 +71,7 @@ func (l *Ledger) Send(ctx context.Context, t *Transaction) (*Receipt, error) {
 	l.submissions.Add(-1)
 	if err == nil {
 		t.open.Add(-1)
+		l.endChanges(t.targets, true)
 		return receipt, nil
 	}
 	l.public.forget(t.values.paths...)
@@ -81,7 +84,11 @@ func (l *Ledger) Send(ctx context.Context, t *Transaction) (*Receipt, error) {
 	}
 	// A node refuses by its own state, while another may have the transaction in a block by now.
 	if t.open.Load() == 0 || failure.verdict == noEffect {
+		l.endChanges(t.targets, false)
 		return nil, failure
+	}
+	if targets := t.targets; slices.ContainsFunc(targets, func(each target) bool { return each.newModel != nil }) {
+		time.AfterFunc(time.UnixMicro(t.expiresAtUs).Sub(l.Now()), func() { l.endChanges(targets, false) })
 	}
 	if isRepeated {
 		sleep(ctx, time.Second-time.Since(startedAt))
@@ -272,13 +279,21 @@ func (l *Ledger) sendDrafts(ctx context.Context, drafts <-chan Result, groupSize
 				return errClosed
 			}
 		}
+		for _, draft := range group {
+			l.beginChanges(draft.Transaction)
+		}
 		l.plan(ctx, group)
 		for _, draft := range group {
 			if draft.Err == nil {
 				unsigned = append(unsigned, draft.Transaction)
+			} else {
+				l.endChanges(draft.Transaction.targets, false)
 			}
 		}
 		if err := signTogether(l.identity, unsigned); err != nil {
+			for _, t := range unsigned {
+				l.endChanges(t.targets, false)
+			}
 			return err
 		}
 		for _, result := range group {

@@ -12,6 +12,7 @@ import { Reads } from "../src/client/reads.js";
 import { Sender } from "../src/client/sender.js";
 import { Session } from "../src/client/session.js";
 import { toHex } from "../src/core/bytes.js";
+import { fromWire, toWire } from "../src/core/values.js";
 import {
   identityOf,
   LedgerError,
@@ -20,7 +21,7 @@ import {
   SignedTransaction,
 } from "../src/index.js";
 import { TransactionStatusSchema } from "../src/v1/ledger_service_pb.js";
-import { SignedTransactionSchema } from "../src/v1/transaction_pb.js";
+import { SignedTransactionSchema, TransactionBodySchema } from "../src/v1/transaction_pb.js";
 import { checkSignatures } from "../src/verify/claims/transactions.js";
 import type { Consortium } from "../src/verify/result.js";
 
@@ -81,7 +82,7 @@ function consortium(...reactions: Reaction[]) {
   const ledger = new Ledger(
     new Sender(session, new Reads(session, new LightClient(session, undefined), false)),
   );
-  return { ledger, received, asked: () => received.map(([id]) => id).join() };
+  return { ledger, nodes, received, asked: () => received.map(([id]) => id).join() };
 }
 
 function committingStream() {
@@ -193,4 +194,58 @@ test("only a node without fields has its sentence read", () => {
   const read = (fields = {}) => fromMessage({ code: "PROPERTY_IS_PRIVATE", message, fields }, 0);
   assert.deepEqual(read().fields, { kept_out: "2" });
   assert.deepEqual(read({ twin: "pump-7", "No name": "x" }).fields, { twin: "pump-7" });
+});
+
+/** The twin `fan` has the model Fan;1. Its mode `eco` is 1 there, and 2 in Fan;2. */
+function withFan() {
+  const { ledger, nodes } = consortium();
+  const sent: unknown[] = [];
+  let model = "dtmi:a:Fan;1";
+  const call = async (
+    { name }: DescMethod,
+    request: { transaction: Uint8Array; modelId: string },
+  ) => {
+    if (name === "ListTwins") return { twins: [{ twinId: "fan", model }] };
+    if (name === "GetModel") {
+      const values = [
+        { name: "eco", value: toWire(BigInt(request.modelId.slice(-1))) },
+        { name: "off", value: toWire(0n) },
+      ];
+      const quantity = { schema: { kind: { case: "complex", value: 0 } } };
+      const contents = [{ name: "mode", kind: { case: "property", value: { quantity } } }];
+      const schemas = [{ kind: { case: "enum", value: { values } } }];
+      return { record: { model: { extends: [], contents, schemas } } };
+    }
+    if (name !== "Submit") return { height: 7n };
+    const { body } = fromBinary(SignedTransactionSchema, request.transaction);
+    for (const { kind } of fromBinary(TransactionBodySchema, body).operations) {
+      if (kind.case === "migrateTwin")
+        model = await new Promise((end) => setImmediate(end, kind.value.model));
+      const change = kind.case === "updateTwin" ? kind.value.changes[0]?.change : undefined;
+      if (change?.case === "set") sent.push(fromWire(change.value));
+    }
+    return { status: statusOf(request.transaction, "COMMITTED") };
+  };
+  for (const node of nodes.all) Object.assign(node, { call });
+  const set = (mode: string | bigint) =>
+    ledger.submit(operations.updateTwin("fan", { set: { mode } }));
+  const migrate = () =>
+    ledger.submit({
+      kind: { case: "migrateTwin", value: { twinId: "fan", model: "dtmi:a:Fan;2" } },
+    });
+  return { sent, set, migrate };
+}
+
+test("a write that waits for a look-up is not overtaken by a later one to its twin", async () => {
+  const { sent, set, migrate } = withFan();
+  await migrate();
+  await Promise.all([set("eco"), set(0n)]);
+  assert.deepEqual(sent, [2n, 0n]);
+});
+
+test("no value is converted while a migration may take effect", async () => {
+  const { sent, set, migrate } = withFan();
+  await Promise.all([migrate(), set("eco")]);
+  await set("eco");
+  assert.deepEqual(sent, ["eco", 2n]);
 });

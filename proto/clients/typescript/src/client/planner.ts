@@ -27,7 +27,7 @@ import { Limit } from "./limit.js";
 import type { RemoteNode } from "./nodes.js";
 import { receiptOf } from "./records.js";
 import type { Session } from "./session.js";
-import type { Draft } from "./signing.js";
+import type { Deliveries, Draft, ModelChange } from "./signing.js";
 
 const TWINS_MAX = 200_000;
 const MODELS_MAX = 256;
@@ -45,18 +45,58 @@ export class Planner {
   /** What each twin had at a time. It is kept until a write to the twin fails. */
   readonly #twins = new Map<string, { model: string; readAt: number }>();
   readonly #models = new Map<string, Model | Promise<Model | undefined>>();
+  /** Each twin's creations and migrations that may yet take effect. */
+  readonly #pending = new Map<string, Set<ModelChange>>();
+  /** For each twin with unfinished plans, the end of them all. */
+  readonly #lastPlans = new Map<string, Promise<unknown>>();
   /** The question that has not begun, which concurrent calls join. */
   #next: { ids: Set<string>; answered: Promise<boolean | undefined> } | undefined;
   #sparedUntil = 0;
 
   constructor(readonly session: Session) {}
 
-  /** Fits a draft. Returns the rejection of a value or of its time; any other is the ledger's. */
-  async plan(draft: Draft, limit: Limit): Promise<Rejected | undefined> {
-    const first = await this.#fit(draft.operations, -Infinity, limit);
+  /**
+   * Fits a draft. Returns the rejection of a value or of its time; any other is the ledger's.
+   * Plans for one twin run at once, to share questions, but end in the order of the calls.
+   */
+  plan(draft: Draft, limit: Limit): Promise<Rejected | undefined> {
+    const twins = draft.operations.flatMap(twinsOf);
+    const earlier = twins.flatMap((id) => this.#lastPlans.get(id) ?? []);
+    this.begin(draft.deliveries);
+    const planned = this.#plan(draft, limit).then(async (rejection) => {
+      if (earlier.length) await waitFor(Promise.all(earlier), limit);
+      return rejection;
+    });
+    const last: Promise<void> = Promise.allSettled([planned, ...earlier]).then(([own]) => {
+      if (own.status === "rejected" || own.value) this.end(draft.deliveries);
+      for (const id of twins) if (this.#lastPlans.get(id) === last) this.#lastPlans.delete(id);
+    });
+    for (const id of twins) this.#lastPlans.set(id, last);
+    return planned;
+  }
+
+  /** Notes that a transaction may change its twins' models at any time until `end`. */
+  begin({ modelChanges }: Deliveries): void {
+    for (const change of modelChanges) {
+      const pending = this.#pending.get(change.twinId) ?? new Set();
+      this.#pending.set(change.twinId, pending.add(change));
+    }
+  }
+
+  end({ modelChanges }: Deliveries, isCommitted = false): void {
+    for (const change of modelChanges) {
+      if (isCommitted) this.#note(change.twinId, change.model, -Infinity);
+      else this.#twins.delete(change.twinId);
+      const pending = this.#pending.get(change.twinId);
+      if (pending?.delete(change) && !pending.size) this.#pending.delete(change.twinId);
+    }
+  }
+
+  async #plan(draft: Draft, limit: Limit): Promise<Rejected | undefined> {
+    const first = await this.#fit(draft, draft.operations, -Infinity, limit);
     if (!first?.isDoubtful && !first?.changes.length) return undefined;
     const body = fromBinary(TransactionBodySchema, draft.body); // the caller's messages stay
-    const fitting = await this.#fit(body.operations, performance.now() - FRESH_MS, limit);
+    const fitting = await this.#fit(draft, body.operations, performance.now() - FRESH_MS, limit);
     for (const change of fitting?.changes ?? []) change();
     draft.encode(body);
     if (!fitting?.isDoubtful) return undefined;
@@ -77,7 +117,7 @@ export class Planner {
   }
 
   /** Fits by the models that twins had at a time or later, if those can be read. */
-  async #fit(operations: readonly Operation[], since: number, limit: Limit) {
+  async #fit(draft: Draft, operations: readonly Operation[], since: number, limit: Limit) {
     const wanted: string[] = [];
     for (const operation of operations) {
       const [id, model] = [targetOf(operation), newModelOf(operation)];
@@ -89,7 +129,7 @@ export class Planner {
     const [fitting, models] = [new Fitting(), new Map<string, string>()];
     for (const operation of operations) {
       const [twin, { kind }] = [targetOf(operation), operation];
-      const id = newModelOf(operation) ?? models.get(twin) ?? this.#twins.get(twin)?.model ?? "";
+      const id = newModelOf(operation) ?? models.get(twin) ?? this.#modelOf(twin, draft, since);
       models.set(twin, id);
       let model = id.startsWith("dtmi:") ? this.#model(id) : undefined;
       if (model instanceof Promise) model = await waitFor(model, limit);
@@ -99,6 +139,16 @@ export class Planner {
       }
     }
     return fitting;
+  }
+
+  /** Returns the model that a draft will meet; empty if that is uncertain. */
+  #modelOf(twinId: string, { deliveries }: Draft, since: number): string {
+    const known = this.#twins.get(twinId);
+    if (!known || known.readAt < since) return "";
+    for (const change of this.#pending.get(twinId) ?? []) {
+      if (change.model !== known.model && !deliveries.modelChanges.includes(change)) return "";
+    }
+    return known.model;
   }
 
   #note(twinId: string, model: string, readAt: number): void {
@@ -111,19 +161,26 @@ export class Planner {
     for (const id of twinIds) ids.add(id);
     const ask = () => {
       this.#next = undefined;
-      return this.#askOwn((node, limit) => this.#list([...ids], node, limit));
+      const before = new Map([...ids].map((id) => [id, this.#twins.get(id)]));
+      return this.#askOwn((node, limit) => this.#list(before, node, limit));
     };
     this.#next ??= { ids, answered: new Promise(setImmediate).then(ask) };
     return this.#next.answered;
   }
 
-  async #list(left: string[], node: RemoteNode, limit: Limit): Promise<true> {
+  /** Reads twins' models. A change that was noted meanwhile may be newer than the answer. */
+  async #list(before: Map<string, unknown>, node: RemoteNode, limit: Limit): Promise<true> {
+    const left = [...before.keys()];
     while (left.length) {
       const twinIds = left.splice(0, ASKED_MAX);
       const request = { twinIds, pageSize: twinIds.length };
       const { twins } = await node.call(TwinService.method.listTwins, request, limit);
       const models = new Map(twins.map(({ twinId, model }) => [twinId, model]));
-      for (const id of twinIds) this.#note(id, models.get(id) ?? "", performance.now());
+      for (const id of twinIds) {
+        const known = this.#twins.get(id);
+        if (!known || known === before.get(id))
+          this.#note(id, models.get(id) ?? "", performance.now());
+      }
     }
     return true;
   }
@@ -164,6 +221,11 @@ function waitFor<T>(answer: Promise<T>, limit: Limit): Promise<T | undefined> {
 function targetOf({ kind }: Operation): string {
   if (kind.case === "relate") return kind.value.properties ? kind.value.sourceId : "";
   return WITH_VALUES.test(kind.case ?? "") ? (kind.value as { twinId: string }).twinId : "";
+}
+
+function twinsOf({ kind: { value } }: Operation): string[] {
+  const { twinId, sourceId, targetId } = value as Record<string, unknown>;
+  return [twinId, sourceId, targetId].filter((id) => typeof id === "string");
 }
 
 function newModelOf({ kind }: Operation): string | undefined {

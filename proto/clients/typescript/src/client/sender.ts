@@ -88,9 +88,14 @@ export class Sender {
   }
 
   /** Signs a draft, in one group with those of concurrent calls. */
-  sign(draft: Draft, limit: Limit): Promise<SignedTransaction> {
-    limit.signal?.throwIfAborted();
-    return limit.race(this.#signing.sign(draft), signerTimedOut);
+  async sign(draft: Draft, limit: Limit): Promise<SignedTransaction> {
+    try {
+      limit.signal?.throwIfAborted();
+      return await limit.race(this.#signing.sign(draft), signerTimedOut);
+    } catch (error) {
+      this.planner.end(draft.deliveries);
+      throw error;
+    }
   }
 
   /** Sends the same bytes until the outcome is known. `oneOfMany` is for `submitMany`. */
@@ -101,6 +106,7 @@ export class Sender {
   ): Promise<Receipt> {
     const { deliveries, bytes } = transaction;
     if (bytes.length > TRANSACTION_BYTES_MAX) {
+      this.planner.end(deliveries);
       fail("TOO_LARGE", `${bytes.length} of ${TRANSACTION_BYTES_MAX} bytes, the protocol's limit`);
     }
     // While a node works through a stream, sending all of it to another would only add load.
@@ -114,14 +120,17 @@ export class Sender {
     );
     this.#calls++;
     deliveries.open++; // for a concurrent call with the same transaction, this one may yet send it
+    this.planner.begin(deliveries);
     try {
-      return await attempts.run(async (asked, each) => {
+      const receipt = await attempts.run(async (asked, each) => {
         const node = await this.#disclosure.recipient(asked, transaction, each);
         const status = await this.#deliver(transaction, node, each, oneOfMany);
         return this.#outcome(transaction, status, node, certified ? each : undefined);
       });
+      this.planner.end(deliveries, true);
+      return receipt;
     } catch (failure) {
-      const { operations } = bodyOf(transaction);
+      const { operations, expiresAtUs } = bodyOf(transaction);
       this.#disclosure.forget(operations);
       this.planner.forget(operations);
       // A node that refused it may have kept it, if too few others confirmed the refusal.
@@ -129,7 +138,14 @@ export class Sender {
       if (failure instanceof Unconfirmed || (isAborted && attempts.refusals.best))
         deliveries.open++;
       // A node refuses by its own state, while another may have the transaction in a block by now.
-      if (failure instanceof NoEffect || deliveries.open === 1) throw failure;
+      if (failure instanceof NoEffect || deliveries.open === 1) {
+        this.planner.end(deliveries);
+        throw failure;
+      }
+      if (deliveries.modelChanges.length) {
+        const leftMs = Math.max(0, Number(expiresAtUs - this.session.nowUs) / 1000);
+        setTimeout(() => this.planner.end(deliveries), leftMs).unref();
+      }
       throw new OutcomeUnknown(transaction, failure);
     } finally {
       this.#calls--;

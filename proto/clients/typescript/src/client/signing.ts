@@ -30,6 +30,9 @@ import { checkText } from "./values.js";
 /** An operation: a message from `operations` or from the stubs, or a plain object of its form. */
 export type OperationInput = MessageInitShape<typeof OperationSchema>;
 
+/** A creation or a migration. */
+export type ModelChange = { readonly twinId: string; readonly model: string };
+
 const SALT_BYTES = 16;
 /** The beginning of the salt of a transaction that is declared public. */
 export const PUBLIC_SALT: Uint8Array = Buffer.from("PUB!");
@@ -79,12 +82,17 @@ export class SignedTransaction {
 export class Deliveries {
   /** Whether the transaction's own effect may make nodes refuse its sender. */
   readonly mayEndKeys: boolean;
+  readonly modelChanges: ModelChange[] = [];
 
   constructor(
     operations: readonly Operation[],
     public open = 0,
   ) {
     this.mayEndKeys = operations.some(({ kind }) => !kind.case || ENDING_KEYS.includes(kind.case));
+    for (const { kind } of operations) {
+      if (kind.case !== "createTwin" && kind.case !== "migrateTwin") continue;
+      this.modelChanges.push({ twinId: kind.value.twinId, model: kind.value.model });
+    }
   }
 
   /** Records the failure of a delivery. */
@@ -120,7 +128,7 @@ export class Draft {
   id!: string;
   /** As the caller gave them. */
   readonly operations: readonly Operation[];
-  readonly #deliveries: Deliveries;
+  readonly deliveries: Deliveries;
 
   constructor(
     chainId: Uint8Array,
@@ -144,7 +152,7 @@ export class Draft {
       operations,
     });
     this.encode(body);
-    [this.operations, this.#deliveries] = [operations, new Deliveries(operations)];
+    [this.operations, this.deliveries] = [operations, new Deliveries(operations)];
   }
 
   encode(body: TransactionBody): void {
@@ -163,7 +171,7 @@ export class Draft {
   withSignatures(signatures: Uint8Array[]): SignedTransaction {
     writer.tag(1, WireType.LengthDelimited).bytes(this.body);
     for (const signature of signatures) writer.tag(2, WireType.LengthDelimited).bytes(signature);
-    return new SignedTransaction(this.id, writer.finish(), this.#deliveries);
+    return new SignedTransaction(this.id, writer.finish(), this.deliveries);
   }
 }
 
