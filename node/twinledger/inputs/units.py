@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from twinledger.dtdl.units import units_by_type
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.ledger.untrusted import excerpt
+from twinledger.ledger.untrusted import excerpt, printable
 
 # Each row has units of one kind: DTDL's name, its size in the row's first unit, and its symbols.
 _TABLE: Final = """
@@ -273,7 +273,7 @@ def to_model(unit: str, model_unit: str) -> Conversion:
     """Returns the conversion of a stated unit to a model's, or raises UNIT_MISMATCH."""
     if change := _stated_conversion(_without_labels(unit, model_unit), model_unit):
         return change
-    detail = f"it is in {excerpt(unit)}, and the model has {model_unit}"
+    detail = f"it is in {_quoted(unit)}, and the model has {model_unit}"
     raise LedgerError(Code.UNIT_MISMATCH, detail)
 
 
@@ -296,13 +296,17 @@ def converted(value: CanonicalValue, unit: str, model_unit: str) -> CanonicalVal
 def unit_note(unit: str, model_unit: str) -> str:
     """Returns what becomes of a stated unit, as the end of a sentence; empty if it is the same."""
     if unit and not model_unit:
-        return f"is stored as written, without its unit {excerpt(unit)}: no model gives it a unit"
+        return f"is stored as written, without its unit {_quoted(unit)}: no model gives it a unit"
     stated = _without_labels(unit, model_unit)
     if unit and not stated:
-        return f"is stored as written, in {model_unit}: {excerpt(unit)} is taken for a label"
+        return f"is stored as written, in {model_unit}: {_quoted(unit)} is taken for a label"
     change = _stated_conversion(stated, model_unit)
     if change is None or change is SAME:  # a refusal speaks for itself
         return ""
     name = read_unit(stated) if conversion(stated, model_unit) else _ELECTRIC[stated]
     how = "" if _DELTAS.isdisjoint(stated) else ", as a difference"
     return f"is converted from {name} to {model_unit}{_OFFSET_NOTE if change.offset else how}"
+
+
+def _quoted(unit: str) -> str:
+    return f"'{printable(unit, 40)}'"
