@@ -9,6 +9,7 @@ import pytest
 from tests.support.lengths import only_full
 from tests.support.walks.simulated import TWIN, SimulatedWorld, simulated
 from twinledger.client import Ledger
+from twinledger.client.plans.planner import Planner
 
 
 @pytest.fixture(params=[*only_full([0.15, 0.3]), 0.6])
@@ -88,8 +89,9 @@ def test_writes_go_on_six_round_trips_and_a_timeout_after_the_leader_died(world)
 
 
 @pytest.mark.slow
-def test_busy_near_nodes_hold_nothing_back_from_a_caller_who_waits_for_it() -> None:
+def test_busy_near_nodes_hold_nothing_back_from_a_caller_who_waits_for_it(monkeypatch) -> None:
     """A plain write takes three of these units, a held commit five more, and a pause fifty."""
+    monkeypatch.setattr(Planner, "_may_be_thorough", lambda _: False)  # such a write reads first
 
     def after_other_writes(world: SimulatedWorld, work: Awaitable[object]) -> float:
         world.run(asyncio.sleep(2))  # nobody hurries any more
@@ -100,6 +102,7 @@ def test_busy_near_nodes_hold_nothing_back_from_a_caller_who_waits_for_it() -> N
     with simulated(round_trip_s=0.004, tick_ms=20) as world:
         world.check()
         with world.connected(world.leader) as leader, world.connected(world.follower) as follower:
+            world.run(world.write(follower))  # it learns the twin's model and the rules
             assert after_other_writes(world, world.write(follower)) < 5.5
             assert after_other_writes(world, world.write(leader, certified=True)) < 6.5
             assert after_other_writes(world, leader.twins.get(TWIN)) < 3.5

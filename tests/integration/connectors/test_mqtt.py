@@ -14,8 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.connectors.plant import SIGNER, Connector, settings_file
 from tests.support.cli.user import User
+from tests.support.connectors.plant import SIGNER, Connector, settings_file
 from tests.support.lengths import endurance
 from tests.support.nodes.devnets import running_devnet
 from tests.support.nodes.single_node import free_address

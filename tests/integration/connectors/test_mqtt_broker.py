@@ -14,7 +14,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from tests.integration.connectors.in_process import (
+from tests.support.connectors.in_process import (
     BARE,
     connector,
     outbox_of,
@@ -22,7 +22,7 @@ from tests.integration.connectors.in_process import (
     receive,
     until,
 )
-from tests.integration.connectors.plant import settings_file
+from tests.support.connectors.plant import settings_file
 from tests.support.servers.mosquitto import DEADLINE_S, Mosquitto
 from twinledger.client import Code, LedgerError
 from twinledger.client.connection.failures import cancel_and_wait

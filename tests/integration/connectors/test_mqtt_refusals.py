@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.connectors.in_process import Run, connector, until
-from tests.integration.connectors.plant import SIGNER, settings_file
+from tests.support.connectors.in_process import Run, connector, until
+from tests.support.connectors.plant import SIGNER, settings_file
 from tests.support.nodes.devnets import running_devnet
 from tests.support.servers.mosquitto import DEADLINE_S, Broker, Device, Mosquitto, find_program
 from twinledger.client import Code, connect, connect_sync

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.connectors.in_process import (
+from tests.support.connectors.in_process import (
     BARE,
     connector,
     outbox_of,
@@ -17,7 +17,7 @@ from tests.integration.connectors.in_process import (
     receive,
     until,
 )
-from tests.integration.connectors.plant import SIGNER, settings_file
+from tests.support.connectors.plant import SIGNER, settings_file
 from tests.support.servers.mosquitto import Broker, Device, Mosquitto
 from twinledger.client import Code
 from twinledger.client.connection.failures import cancel_and_wait

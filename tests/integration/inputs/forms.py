@@ -11,8 +11,8 @@ import requests
 from websockets.sync.client import ClientConnection, connect
 
 from tests.integration.inputs.rows import ERASED, PRIVATE, Row
-from tests.integration.mirror.web.sockets import SOCKET, read_until
 from tests.support.cli.user import WITHIN_S
+from tests.support.mirror.sockets import SOCKET, read_until
 from twinledger.client import Code
 
 Element = dict[str, Any]

@@ -18,8 +18,6 @@ from zoneinfo import ZoneInfo
 
 import requests
 
-from tests.integration.connectors.in_process import BARE, connector, until
-from tests.integration.connectors.plant import settings_file
 from tests.integration.inputs import forms
 from tests.integration.inputs.forms import InexpressibleError
 from tests.integration.inputs.rows import Row
@@ -27,6 +25,8 @@ from tests.support.cli import commands, user
 from tests.support.cli.user import WITHIN_S
 from tests.support.clients.drivers import ClientError, running_driver
 from tests.support.clients.values import Native
+from tests.support.connectors.in_process import BARE, connector, until
+from tests.support.connectors.plant import settings_file
 from tests.support.mirror.signing import PASSWORD, SigningMirror
 from tests.support.servers.mosquitto import Device, Mosquitto
 from twinledger.client import Code, LedgerError, SyncLedger, Timestamp

@@ -7,8 +7,8 @@ from contextlib import contextmanager
 
 import pytest
 
-from tests.integration.mirror.web.served import PASSWORD, serving, wait_until
-from tests.integration.mirror.web.sockets import POLLING
+from tests.support.mirror.served import PASSWORD, serving, wait_until
+from tests.support.mirror.sockets import POLLING
 from twinledger.client import operations as op
 from twinledger.portal import request_log
 from twinledger.portal.access_log import AccessLog

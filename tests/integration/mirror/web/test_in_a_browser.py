@@ -5,9 +5,9 @@ from fastapi import FastAPI
 from fastapi.responses import HTMLResponse
 from playwright.sync_api import Page, expect
 
-from tests.integration.mirror.web.served import PASSWORD, in_a_thread, serving
 from tests.support.certificates.web_certificate import write_certificate
 from tests.support.mirror.browser import DEADLINE_MS, chromium, settle, watched
+from tests.support.mirror.served import PASSWORD, in_a_thread, serving
 from tests.support.proofs.files import published_files
 from tests.support.proofs.html_verifier import HtmlVerifier
 from twinledger.files import html_verifier

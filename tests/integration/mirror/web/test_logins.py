@@ -14,8 +14,10 @@ from click.testing import CliRunner
 from nicegui import Client
 from websockets.exceptions import ConnectionClosed, InvalidStatus
 
-from tests.integration.mirror.web.served import DEADLINE_S, PASSWORD, Served, serving, wait_until
-from tests.integration.mirror.web.sockets import (
+from tests.support.cli.commands import answer, refusal
+from tests.support.execution.chain import MAKER, signer
+from tests.support.mirror.served import DEADLINE_S, PASSWORD, Served, serving, wait_until
+from tests.support.mirror.sockets import (
     POLLING,
     call,
     handshake,
@@ -23,8 +25,6 @@ from tests.integration.mirror.web.sockets import (
     read_until,
     socket_of,
 )
-from tests.support.cli.commands import answer, refusal
-from tests.support.execution.chain import MAKER, signer
 from twinledger.cli.root import root
 from twinledger.client.operations import (
     admit_identity,

@@ -7,8 +7,8 @@ import pytest
 import requests
 from websockets.exceptions import InvalidStatus
 
-from tests.integration.mirror.web.served import ALLOWED, OWN_IDENTITY, serving, wait_until
-from tests.integration.mirror.web.sockets import POLLING, handshake, open_page, socket_of
+from tests.support.mirror.served import ALLOWED, OWN_IDENTITY, serving, wait_until
+from tests.support.mirror.sockets import POLLING, handshake, open_page, socket_of
 from twinledger.portal.api import events, tables
 from twinledger.portal.web import connections, guard, server
 

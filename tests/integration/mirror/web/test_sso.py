@@ -12,8 +12,8 @@ import requests
 from fastapi import Request
 from joserfc.jwk import ECKey
 
-from tests.integration.mirror.web.served import PASSWORD, Served, serving
 from tests.support.execution.chain import signer
+from tests.support.mirror.served import PASSWORD, Served, serving
 from tests.support.servers.mock_provider import (
     CLIENT_ID,
     CLIENT_SECRET,

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.integration.mirror.web.served import PASSWORD, serving
+from tests.support.mirror.served import PASSWORD, serving
 from twinledger.client.operations import create_twin
 from twinledger.ledger.errors import LedgerError
 from twinledger.portal.web.public_url import PublicUrl

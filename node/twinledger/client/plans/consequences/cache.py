@@ -26,13 +26,14 @@ if TYPE_CHECKING:
     from twinledger.client.plans.consequences import rulebook
     from twinledger.client.reading import model_records, twin_rules
     from twinledger.client.records import rules as rule_records
+    from twinledger.twins.rules import definitions as rule_definitions
     from twinledger.twins.rules import expressions, well_formed
-    from twinledger.twins.rules.definitions import Definition
 else:
     rulebook = deferred("twinledger.client.plans.consequences.rulebook")
     model_records = deferred("twinledger.client.reading.model_records")
     twin_rules = deferred("twinledger.client.reading.twin_rules")
     rule_records = deferred("twinledger.client.records.rules")
+    rule_definitions = deferred("twinledger.twins.rules.definitions")
     expressions = deferred("twinledger.twins.rules.expressions")
     well_formed = deferred("twinledger.twins.rules.well_formed")
 
@@ -269,7 +270,7 @@ async def all_rules(reads: Reads, timeout_seconds: float | None) -> "list[rule_r
             return rules
 
 
-def read_along(definition: "Definition") -> set[str]:
+def read_along(definition: "rule_definitions.Definition") -> set[str]:
     """Returns the relationships whose only target a rule reads."""
     related = (each for each in definition.paths if each.startswith(expressions.RELATED))
     return {expressions.related_path(each)[0] for each in related}

@@ -9,7 +9,7 @@ from typing import Any
 
 from websockets.sync.client import ClientConnection, connect
 
-from tests.integration.mirror.web.served import DEADLINE_S, Served
+from tests.support.mirror.served import DEADLINE_S, Served
 
 SOCKET = "/_nicegui_ws/socket.io/?EIO=4"
 POLLING = f"{SOCKET}&transport=polling"

@@ -5,7 +5,7 @@ import uuid
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 
-from tests.integration.connectors.plant import SIGNER
+from tests.support.connectors.plant import SIGNER
 from tests.support.servers.mosquitto import DEADLINE_S, Broker, Device
 from twinledger.client import Code
 from twinledger.client.connection.failures import cancel_and_wait
