@@ -74,7 +74,7 @@ _CANDIDATE: Final = re.compile(
     r"|(?<= in )[^\s(\[]\S{0,39}(?!\S)"
 )
 _QUALIFIERS: Final = re.compile(r"(?i)([\W_]+(avg|average|mean|min|max|sum|total|L?\d+|[a-z]))*\W*")
-"""What often follows a header's unit, as in "[psig] avg", and seldom a name in brackets."""
+"""Words that often follow a header's unit, as in "[psig] avg", and seldom a name in brackets."""
 _BEFORE_LABEL: Final = re.compile(r"(?i)\b(phase|zone|line|tank|room|sensor|channel|pump|type) ?$")
 _BEFORE_CONDITION: Final = re.compile(r"(?i)(\bat|\bbei|@) ?-?[\d.,]+ ?$")
 """The unit in "Density at 15 °C" is not the column's."""
@@ -86,7 +86,7 @@ _BRACKETED: Final = re.compile(r"\[.*[^\W\d_]|\(\S*[/°²³]\S*$")
 _MAY_BE_LABEL: Final = re.compile(r"Δ?\(([A-Za-z]|min|in|day|hour)\)")
 """As in the headers "Voltage (A)" and "Flow (min)": a unit only if it is of the right kind."""
 _ELECTRIC: Final = {"[F]": "farad", "(F)": "farad", "[C]": "coulomb", "(C)": "coulomb"}
-"""What a header means by these, if the model has no temperature."""
+"""The units that these symbols mean if the model has no temperature."""
 _DELTA: Final = "Δ"
 """Before a temperature's unit, it marks a difference: 5 ΔK is 5 in degrees Celsius."""
 _DELTAS: Final = frozenset("Δ∆")

@@ -1,4 +1,4 @@
-"""What a client has read about rules, models and twins in order to warn."""
+"""Caches the rules, models and twins that a client reads for its warnings."""
 
 import asyncio
 import math

@@ -21,7 +21,7 @@ _NO_ORIGIN: Final = Origin(TransactionId(b""), (), None, 0, 0, 0)
 
 
 class Standing(NamedTuple):
-    """What decides on a twin's rules. Without an id, it stands for future twins."""
+    """The facts that select a twin's rules. Without an id, it stands for future twins."""
 
     id: str
     owner: str
