@@ -1,16 +1,31 @@
 """Compares a file of samples with its series: which are new, which correct one, which conflict."""
 
-from collections import Counter, defaultdict
 from collections.abc import Mapping
-from typing import NamedTuple
+from functools import partial
+from typing import Final, NamedTuple
 
 from twinledger.cli.shell.sample_files import SampleFile
 from twinledger.client import Ledger, PropertyValue, SampleChange, Samples, Timestamp
 from twinledger.client.internal.connection import redirected
 from twinledger.client.internal.reading import FormerSamples, former_samples, sample_identity
+from twinledger.client.internal.writing import Clash, Dialect, classify
 from twinledger.exchange.tables.cells import value_label
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.proofs.wording.phrases import plural
+
+_DIALECT: Final = Dialect(partial(sample_identity, 0))
+_ENDINGS: Final = {
+    Clash.DIFFERS: "where {} is recorded. Both would count",
+    Clash.UNCLEAR: (
+        "where {} is recorded. That time has several values, so it is not clear which to correct"
+    ),
+    Clash.UNDOES: (
+        "which a correction has replaced by {}. --correct with --on-conflict write undoes that, but"
+        " also brings back withdrawn samples"
+    ),
+    Clash.WITHDRAWN: "which a correction has withdrawn. It would count again",
+    Clash.REPLACED: "which a correction has replaced. It would count again",
+}
 
 
 class Compared(NamedTuple):
@@ -48,44 +63,17 @@ async def recorded_before(
 def compared(
     file: SampleFile, known: Samples, former: FormerSamples, *, corrects: bool, may_undo: bool
 ) -> Compared:
-    """Compares a file with the known samples, each of which stands for one line.
-
-    A file may have two values for one time, so a resumed import meets times that are already
-    recorded, without any conflict. A value that a correction replaced is a conflict unless
-    `may_undo`, because an old file would undo that correction.
-    """
-    lines = [*map(sample_identity, file.times_us, file.values)]
-    counts, missing = Counter(sample_identity(*sample) for sample in known), []
-    for index, line in enumerate(lines):
-        if counts.get(line):
-            counts[line] -= 1
+    """Compares a file with the known samples, as `classify` does."""
+    lacking, clashes = classify(
+        file.times_us, file.values, known, former, _DIALECT, corrects=corrects, may_undo=may_undo
+    )
+    changes, conflicts = {}, {}
+    for index, (clash, others) in clashes.items():
+        if clash is Clash.CORRECTS:
+            changes[index] = SampleChange(file.times_us[index], others[0], file.values[index])
         else:
-            missing.append(index)
-    in_file, others = set(lines), defaultdict[int, list[PropertyValue]](list)
-    for time_us, value in known if missing else ():
-        if sample_identity(time_us, value) not in in_file:
-            others[time_us].append(value)
-    new_counts, result = Counter(file.times_us[each] for each in missing), Compared([], [], {})
-    for index in missing:
-        time_us, values = file.times_us[index], others.get(file.times_us[index], [])
-        undoes = not may_undo and lines[index] in former.every
-        if corrects and not undoes and len(values) == new_counts[time_us] == 1:
-            result.changes.append(SampleChange(time_us, values[0], file.values[index]))
-            continue
-        result.indexes.append(index)
-        if values and undoes:
-            result.conflicts[index] = (
-                f"which a correction has replaced by {_text(values[-1])}. --correct with"
-                " --on-conflict write undoes that, but also brings back withdrawn samples"
-            )
-        elif values:
-            doubt = "That time has several values, so it is not clear which to correct"
-            outcome = doubt if corrects else "Both would count"
-            result.conflicts[index] = f"where {_text(values[-1])} is recorded. {outcome}"
-        elif lines[index] in former.every:
-            change = "withdrawn" if lines[index] in former.withdrawn else "replaced"
-            result.conflicts[index] = f"which a correction has {change}. It would count again"
-    return result
+            conflicts[index] = _ENDINGS[clash].format(*map(_text, others[-1:]))
+    return Compared([it for it in lacking if it not in changes], [*changes.values()], conflicts)
 
 
 def conflict_error(file: SampleFile, conflicts: Mapping[int, str]) -> LedgerError:

@@ -6,8 +6,8 @@ ledger itself, so it may start from another file or after any interruption.
 
 Read in this order: ``imports`` (the calls), ``plan`` (what they return), ``importer`` (the steps),
 ``staging`` and ``spool`` (the data that was read), ``planning`` with ``lookups`` (what the ledger
-has), ``comparison`` and its three parts for twins, relationships and samples, and then
-``sample_writes`` and ``delivery`` with its ``journal``. ``findings`` and ``refused_file`` report
-what is left out. ``routes``, ``routing`` and ``route_steps`` replay the migrations of exported
-twins.
+has), ``comparison`` and its three parts for twins, relationships and samples (``classifying``), and
+then ``sample_writes`` and ``delivery`` with its ``journal``. ``findings`` and ``refused_file``
+report what is left out. ``routes``, ``routing`` and ``route_steps`` replay the migrations of
+exported twins.
 """

@@ -14,6 +14,7 @@ from typing import Any, Final, TypeAlias
 
 from twinledger.client.connection.session import Session
 from twinledger.client.content.private_paths import has_private_name
+from twinledger.client.importing.classifying import Clash, Dialect, classify
 from twinledger.client.importing.comparison import Comparison, identity
 from twinledger.client.importing.corrections import CORRECTIONS_MAX
 from twinledger.client.importing.findings import TWIN_REFUSED, cause_and_detail, value_text
@@ -33,7 +34,6 @@ from twinledger.client.reading.series.corrected_hours import (
     corrections_of_hours,
     former_samples,
     hour_of,
-    sample_identity,
 )
 from twinledger.client.reading.series.recorded_samples import read_samples
 from twinledger.client.reading.verified_reads import Reads
@@ -56,7 +56,6 @@ _Recorded: TypeAlias = Sequence[tuple[int, Any]]
 _WINDOW_SAMPLES: Final = 100_000
 """About so many samples are compared at a time."""
 _PRUNED: Final = "the ledger has other samples in this hour, and no node keeps their blocks"
-_WITHDRAWN: Final = "the sample was withdrawn by a correction"
 _REPLACED: Final = (
     "a correction has replaced this value; --on-conflict skip keeps the correction; --correct with"
     " --on-conflict write undoes it, but also brings back withdrawn samples and replaces properties"
@@ -65,8 +64,17 @@ _PRIVATE: Final = (
     "the series has the name of a private property; --public shows it to every member for ever, and"
     " --ignore leaves it out"
 )
-_UNCLEAR: Final = "the time has several values, so it is not clear which to correct"
 _TOO_MANY: Final = f"an import corrects at most {CORRECTIONS_MAX:,} samples; check zone and unit"
+_CAUSES: Final = {
+    Clash.CORRECTS: _TOO_MANY,
+    Clash.DIFFERS: "the time already has another value in the ledger",
+    Clash.UNCLEAR: "the time has several values, so it is not clear which to correct",
+    Clash.UNDOES: _REPLACED,
+    Clash.IN_FILE: "the time has different values in the import itself",
+    Clash.WITHDRAWN: "the sample was withdrawn by a correction",
+}
+_OF_EXPORTS: Final = Dialect(identity, surplus_conflicts=True, replaced_may_return=True)
+_OF_TABLES: Final = _OF_EXPORTS._replace(one_value_a_time=True)
 
 
 class SampleComparison:
@@ -86,6 +94,8 @@ class SampleComparison:
         self._session = session
         self._reads = reads
         self._note = note
+        self._corrects = bool(comparison.corrections.reason)
+        self._may_undo = self._corrects and comparison.on_conflict is OnConflict.WRITE
         self._new_series = Counter[str]()
 
     async def add(self, series: StagedSeries) -> None:
@@ -226,8 +236,7 @@ class SampleComparison:
                 position = self._position(hour, 0)
                 self._comparison.refuse(position, _PRUNED, str(series), count=len(hour.lines))
             else:
-                missing = self._missing(series, hour, of_hour, former)
-                new.append(self._unless_withdrawn(series, missing, former))
+                new.append(self._missing(series, hour, of_hour, former))
         return [each for each in new if each.lines]
 
     async def _former(self, series: StagedSeries, totals: dict[int, Totals]) -> FormerSamples:
@@ -235,19 +244,6 @@ class SampleComparison:
         hours = {(series.path, start): each for start, each in totals.items() if each.revisions}
         corrections = await corrections_of_hours(self._reads, series.twin_id, hours)
         return former_samples(chain.from_iterable(corrections.values()))
-
-    def _unless_withdrawn(self, series: StagedSeries, hour: Hour, former: FormerSamples) -> Hour:
-        """Makes conflicts of withdrawn samples, or a repeated import would bring them back."""
-        if not former.withdrawn:
-            return hour
-        kept = []
-        for index, (time_us, value) in enumerate(zip(hour.times_us, hour.values, strict=True)):
-            if sample_identity(time_us, value) in former.withdrawn:
-                detail = f"{series} at {Timestamp(time_us).isoformat()} was {value_text(value)}"
-                if not self._comparison.conflict(self._position(hour, index), _WITHDRAWN, detail):
-                    continue
-            kept.append(index)
-        return selected(hour, kept)
 
     async def _totals(self, series: StagedSeries, hours: list[Hour]) -> dict[int, Totals]:
         """Returns the totals of the hours in a window that ever had samples in the ledger."""
@@ -304,61 +300,39 @@ class SampleComparison:
                 recorded, hour.times_us, hour.values, strict=False
             )
         )
-        if begins_alike and (series.is_from_ledger or not _has_equal_times(hour)):
+        may_clash = former.withdrawn or (not series.is_from_ledger and _has_equal_times(hour))
+        if begins_alike and not may_clash:
             self._comparison.present["samples"] += count
             return Hour._make([column[count:] for column in hour]) if count else hour
-        by_time = defaultdict[int, list[Any]](list)
-        for time_us, value in recorded:
-            by_time[time_us].append(value)
-        missing: list[int] = []
-        for time_us, group in groupby(range(len(hour.lines)), hour.times_us.__getitem__):
-            missing += self._missing_at(series, hour, [*group], by_time.get(time_us, []), former)
-        return selected(hour, missing)
+        dialect = _OF_EXPORTS if series.is_from_ledger else _OF_TABLES
+        terms = {"corrects": self._corrects, "may_undo": self._may_undo}
+        lacking, clashes = classify(hour.times_us, hour.values, recorded, former, dialect, **terms)
+        self._comparison.present["samples"] += len(hour.lines) - len(lacking)
+        left_out = set[int]()
+        for _, group in groupby(clashes, hour.times_us.__getitem__):
+            indexes = [*group]
+            if not self._settle(series, hour, indexes, *clashes[indexes[-1]]):
+                left_out.update(indexes)
+        return selected(hour, [each for each in lacking if each not in left_out])
 
-    def _missing_at(
-        self,
-        series: StagedSeries,
-        hour: Hour,
-        indexes: list[int],
-        recorded: list[Any],
-        former: FormerSamples,
-    ) -> list[int]:
-        """Does the same for the samples of one time. Each recorded one stands for one of them."""
-        unmatched, missing = Counter(map(identity, recorded)), []
-        for index in indexes:
-            if unmatched[key := identity(hour.values[index])]:
-                unmatched[key] -= 1
-                self._comparison.present["samples"] += 1
-            else:
-                missing.append(index)
-        if not missing:
-            return []
-        time_us, value = hour.times_us[missing[-1]], hour.values[missing[-1]]
-        position = self._position(hour, missing[-1])
-        planned = self._comparison.corrections
-        may_undo = bool(planned.reason) and self._comparison.on_conflict is OnConflict.WRITE
-        if others := [each for each in recorded if unmatched[identity(each)]]:
-            cause, other = "the time already has another value in the ledger", others[0]
-            if not may_undo and sample_identity(time_us, value) in former.every:
-                cause = _REPLACED
-            elif planned.reason:
-                is_clear = unmatched.total() == len(missing) == 1
-                if is_clear and planned.count < CORRECTIONS_MAX:
-                    planned.add(series, position, SampleChange(time_us, other, value))
-                    return []
-                cause = _TOO_MANY if is_clear else _UNCLEAR
-        elif len(indexes) > 1 and not series.is_from_ledger:
-            cause = "the time has different values in the import itself"
-            other = hour.values[next(each for each in indexes if each != missing[-1])]
-        else:
-            return missing
-        both = "{} in the ledger and {} in the import" if others else "{} and {}"
-        values = both.format(value_text(other), value_text(value))
-        detail = f"{series} at {Timestamp(time_us).isoformat()} is {values}"
-        if may_undo:  # whoever corrects does not want both values to count
-            self._comparison.refuse(position, cause, detail, count=len(missing))
-            return []
-        return missing if self._comparison.conflict(position, cause, detail) else []
+    def _settle(
+        self, series: StagedSeries, hour: Hour, indexes: list[int], clash: Clash, others: list[Any]
+    ) -> bool:
+        """Notes the correction or conflict of one time. Returns whether its samples are added."""
+        time_us, value = hour.times_us[indexes[-1]], hour.values[indexes[-1]]
+        position, planned = self._position(hour, indexes[-1]), self._comparison.corrections
+        if clash is Clash.CORRECTS and planned.count < CORRECTIONS_MAX:
+            planned.add(series, position, SampleChange(time_us, others[0], value))
+            return False
+        both = (
+            "is {} and {}" if clash is Clash.IN_FILE else "is {} in the ledger and {} in the import"
+        )
+        values = (both if others else "was {}").format(*map(value_text, (*others[:1], value)))
+        detail = f"{series} at {Timestamp(time_us).isoformat()} {values}"
+        if self._may_undo and others:  # whoever corrects does not want both values to count
+            self._comparison.refuse(position, _CAUSES[clash], detail, count=len(indexes))
+            return False
+        return self._comparison.conflict(position, _CAUSES[clash], detail)
 
     def _position(self, hour: Hour, index: int) -> Position:
         return Position(self._comparison.staging.files[hour.files[index]], hour.lines[index])

@@ -31,6 +31,9 @@ from twinledger.client.delivery.outcomes import settle as settle
 from twinledger.client.delivery.pipeline import Pipeline as Pipeline
 from twinledger.client.delivery.pipeline import results_of as results_of
 from twinledger.client.delivery.recording import readings as readings
+from twinledger.client.importing.classifying import Clash as Clash
+from twinledger.client.importing.classifying import Dialect as Dialect
+from twinledger.client.importing.classifying import classify as classify
 from twinledger.client.importing.plan import Choices as Choices
 from twinledger.client.importing.plan import OnConflict as OnConflict
 from twinledger.client.importing.plan import ProgressCallback as ProgressCallback
