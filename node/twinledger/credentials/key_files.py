@@ -124,11 +124,11 @@ def read_public(path: Path, purpose: Purpose) -> StoredKey:
 
 
 def _decoded(file: KeyFile, purpose: Purpose) -> StoredKey:
-    path = file.path
+    path, text = file.path, file.secret_text()
     try:
-        stored = StoredKey.decode(file.secret_text())
+        stored = StoredKey.decode(text)
     except LedgerError as error:
-        if error.code is not Code.CONFIG_INVALID or str(path) in error.detail:
+        if error.code is not Code.CONFIG_INVALID:
             raise
         raise unusable(path, error.detail) from error
     if stored.purpose is not purpose:

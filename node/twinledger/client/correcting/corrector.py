@@ -100,11 +100,16 @@ class SeriesCorrector:
     on_corrected: Callable[[int, Sequence[TransactionReceipt]], None] | None = None
     """Gets the number of changes and the receipts of each correction, as soon as it is made."""
 
-    async def run(self, wanted: Iterable[Wanted], *, dry_run: bool = False) -> Corrected:
-        """Checks all changes against their hours, and then submits or simulates them."""
+    async def run(
+        self, wanted: Iterable[Wanted], *, dry_run: bool = False, refuses: bool = False
+    ) -> Corrected:
+        """Checks all changes against their hours, and then submits or simulates them.
+
+        A dry run only warns of old samples that would command a machine, unless it `refuses`.
+        """
         if (ask := current_adapter()) and not dry_run:
             await ask(self.writer, await self.for_approval(wanted), self.authors)
-        result, recountings, warnings = await self._checked(wanted, dry_run=dry_run)
+        result, recountings, warnings = await self._checked(wanted, dry_run=dry_run and not refuses)
         if recountings and dry_run:
             result = replace(result, simulation=await self._simulate(recountings[0]))
         elif recountings:

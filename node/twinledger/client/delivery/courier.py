@@ -73,9 +73,9 @@ class Courier(ABC):
     async def _give_up(self, load: Load, rejection: Rejected, /) -> None:
         """Accounts for a rejected load that is divided no further."""
 
+    @abstractmethod
     async def _note_late(self, late: Sequence[tuple[Change, str]], /) -> None:
-        """Accounts for the paths that were left out of changes. Samples are never late."""
-        raise NotImplementedError
+        """Accounts for the paths that were left out of changes."""
 
     async def _deliver(self, queue: deque[Load]) -> None:
         """Sends loads until none is left."""

@@ -202,6 +202,9 @@ class Recorder(Courier):
     async def _give_up(self, load: Load, rejection: Rejected) -> None:
         self._rejected += _unrecorded(load, rejection)
 
+    async def _note_late(self, _late: Sequence[tuple[Change, str]]) -> None:
+        """Has nothing to note, since samples are never late."""
+
     async def begin(self, transaction: SignedTransaction) -> None:
         """See `Journal`."""
         self._in_flight = transaction

@@ -167,9 +167,6 @@ class Signer:
                 if action.trial is None:
                     plan = await ledger.plan(*meant)
                     simulation = await _simulated(ledger, plan)
-        for each in warnings:
-            if each.weight is Weight.STOP:
-                raise LedgerError(Code(each.code), each.fields.get("detail", ""))
         plan = replace(plan, findings=tuple(warnings), meant=meant)
         return Draft(actor.identity, plan, simulation, action)
 

@@ -170,7 +170,7 @@ def stop(firings: "Sequence[rule_records.RuleFirings]", *, dry_run: bool) -> Non
         if not dry_run:
             raise error
         text = f"This needs --allow-commands, because of its old samples: {error.detail}."
-        warn([Finding(error.code, text, Weight.STOP, detail=error.detail)])
+        warn([Finding(error.code, text, Weight.STOP, **error.fields)])
 
 
 def has_samples(transaction: Iterable[Operation]) -> bool:

@@ -154,7 +154,7 @@ def correct(
         return SeriesCorrector(writer.session, writer, writer.reads, *names, reason)
 
     async def build(ledger: Ledger, _is_draft: bool) -> list[Operation]:
-        changes = (await corrector(ledger).run(wanted, dry_run=True)).changes
+        changes = (await corrector(ledger).run(wanted, dry_run=True, refuses=True)).changes
         return [operations.correct_samples(twin_id, series, changes, reason)]
 
     async def send(ledger: Ledger) -> TransactionReceipt:
