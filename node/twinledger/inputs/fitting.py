@@ -9,13 +9,13 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from enum import StrEnum
 from functools import lru_cache
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from twinledger.inputs.times import rfc_3339
 from twinledger.inputs.values import BOOLEANS
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
 from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import value_from_json
 from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.ledger.names import Section
@@ -52,6 +52,47 @@ class Slot(StrEnum):
     """A property of a relationship, whose path is NAME/KEY."""
 
 
+class Target(NamedTuple):
+    """One place that takes a value: a path of a model, or a field of a form.
+
+    Attributes:
+        path: Its path, whose name may say that a temperature is a difference.
+        unit: Its unit; empty if it has none.
+        schema: Its schema, which may refer to the `schemas` of its model.
+        conform: Returns a value as it is stored, or raises if it does not fit as it is.
+    """
+
+    path: str
+    unit: str
+    schema: Schema
+    schemas: Sequence[ComplexSchema]
+    conform: Callable[[CanonicalValue], CanonicalValue]
+
+    @classmethod
+    def standard(cls, kind: str, path: str, unit: str, misfit: Code) -> "Target":
+        """Returns one for a standard schema, which needs no model."""
+
+        def conform(value: CanonicalValue) -> CanonicalValue:
+            if (stored := STANDARD[kind].fit(value)) is None:
+                raise LedgerError(misfit, f"it is not {STANDARD[kind].expected}")
+            return stored
+
+        return cls(path, unit, Schema(standard=kind), (), conform)
+
+    def fit(self, value: CanonicalValue, unit: str = "", text: str = "") -> CanonicalValue:
+        """See `ResolvedModel.fit`."""
+        if text and value == text and self.schema.standard in NUMERIC:
+            value, own_unit = _measure(text, takes_unit=bool(self.unit))
+            unit = own_unit or unit
+        if unit:
+            value = units.converted(value, units.unit_under(self.path, unit), self.unit)
+        try:
+            return self.conform(value)
+        except LedgerError:
+            value = _adapted(value, self.schema, self.schemas, text)
+        return self.conform(value)
+
+
 class ResolvedModel:
     """A model with all that it inherits and contains, ready to fit values."""
 
@@ -79,6 +120,7 @@ class ResolvedModel:
             self._type_of
         )
         self.unit_of: Callable[[Slot, str], str] = lru_cache(_PATHS_KEPT)(self._unit_of)
+        self._targets = lru_cache(_PATHS_KEPT)(self._target)
 
     def _type_of(self, slot: Slot, path: str) -> ValueType | None:
         """Returns the type at a path, or raises MODEL_VIOLATION. A command may have none."""
@@ -144,18 +186,15 @@ class ResolvedModel:
         Raises:
             LedgerError: MODEL_VIOLATION or UNIT_MISMATCH.
         """
+        target = self._targets(slot, path)
+        return target.fit(value, unit, text) if target else value
+
+    def _target(self, slot: Slot, path: str) -> Target | None:
         if (value_type := self.type_of(slot, path)) is None:
-            return value
-        if text and value == text and value_type.text in NUMERIC:
-            value, own_unit = _measure(text, takes_unit=bool(self.unit_of(slot, path)))
-            unit = own_unit or unit
-        if unit:
-            value = units.converted(value, unit, self.unit_of(slot, path))
-        try:
-            return value_type.conform(value)
-        except LedgerError:
-            quantity, schemas = _declared(self.parts, slot, path)
-        return value_type.conform(_adapted(value, quantity.schema, schemas, text))
+            return None
+        quantity, schemas = _declared(self.parts, slot, path)
+        unit = quantity.unit and self.unit_of(slot, path)
+        return Target(path, unit, quantity.schema, schemas, value_type.conform)
 
 
 def _declared(
@@ -182,7 +221,7 @@ def _adapted(
 ) -> CanonicalValue:
     """Returns a value in the form that a schema asks for, at any depth, or else unchanged."""
     if not schema.HasField("complex"):
-        return standard_form(_retyped(value, schema.standard, text), schema.standard)
+        return _standard_form(_retyped(value, schema.standard, text), schema.standard)
     inner = schemas[schema.complex]
     if isinstance(value, list):
         return [_adapted(item, inner.array, schemas) for item in value]
@@ -197,10 +236,12 @@ def _adapted(
     # A text that is one value of an enum and the name of another is the value.
     if isinstance(word, str) and (word in named or word in named.values()):
         return word if word in named.values() else named[word]
-    return standard_form(_measure(text, takes_unit=False)[0] if value == text else value, "integer")
+    return _standard_form(
+        _measure(text, takes_unit=False)[0] if value == text else value, "integer"
+    )
 
 
-def standard_form(value: CanonicalValue, kind: str) -> CanonicalValue:
+def _standard_form(value: CanonicalValue, kind: str) -> CanonicalValue:
     """Returns a value in the form that a standard schema asks for, or else unchanged."""
     if kind in ("integer", "long") and isinstance(value, float):
         return int(value) if value.is_integer() and abs(value) <= _EXACT_MAX else value

@@ -16,7 +16,7 @@ from twinledger.exchange.records import Position, Refusal, RelationshipEntry, Tw
 from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.positions import check_positions
-from twinledger.inputs.units import converted, is_temperature, unit_note
+from twinledger.inputs.units import converted, is_temperature, unit_note, unit_under
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.escapes import path_name
 from twinledger.ledger.limits import Limits
@@ -144,7 +144,7 @@ class Comparison:
     ) -> Any:
         if isinstance(units, str):
             self.note_unit(path, units, model_unit := part.unit(keys) if part else "")
-            return converted(value, units, model_unit)
+            return converted(value, unit_under(path, units), model_unit)
         value = value.copy()
         for key, inner in units.items():
             value[key] = self._converted(path, value[key], inner, part, (*keys, key))
@@ -152,6 +152,7 @@ class Comparison:
 
     def note_unit(self, path: str, unit: str, model_unit: str) -> None:
         """Has the plan say what becomes of a stated unit, for the first paths that have it."""
+        unit = unit_under(path, unit)
         paths = self._unit_paths.setdefault((unit, model_unit), set())
         # Units that no model has are many, and must not hide the conversions.
         if path in paths or (not model_unit and len(self.notes) >= _UNIT_NOTES_MAX):

@@ -7,6 +7,7 @@ import pytest
 
 from tests.support.twins import build
 from twinledger.client import Code, LedgerError, Timestamp
+from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.portal.explorer.acting.uploads import plain_name
 from twinledger.portal.explorer.editing import import_options, shapes
 from twinledger.portal.explorer.editing.entries import ABSENT, Entry, Locale
@@ -72,7 +73,7 @@ def test_a_text_is_read_as_the_type_of_its_field(kind, text, locale, value):
         ("double", "NaN", ENGLISH, "not a number"),
         ("double", "1e999", ENGLISH, "too large"),
         ("double", "9" * 399, ENGLISH, "too large"),
-        ("long", "12.5", ENGLISH, "not a whole number"),
+        ("long", "12.5", ENGLISH, "not an integer"),
         ("long", "9" * 19, ENGLISH, "not a whole number"),
         ("integer", "3000000000", ENGLISH, "32 bits"),
         ("boolean", "2", ENGLISH, "none of its options"),
@@ -99,6 +100,15 @@ def test_a_field_converts_a_typed_unit_or_refuses_it():
     assert entry.read({"v.0": "212 degreeFahrenheit"}) == 100
     with pytest.raises(LedgerError, match="UNIT_MISMATCH"):
         entry.read({"v.0": "3 bar"})
+
+
+def test_a_field_and_its_model_both_see_a_difference_of_temperatures_in_a_name():
+    model = build.model("dtmi:acme:Pump;1", build.prop("deltaT", "double"))
+    model.contents[0].property.quantity.unit = "degreeCelsius"
+    resolved = ResolvedModel(model.id, {model.id: model}, {})
+    shape = Shapes(Vocabulary(model.id, parts=resolved.parts)).of_key("reported/deltaT")
+    fitted = resolved.fit(Slot.REPORTED, "deltaT", 9, unit="°F")
+    assert Entry("v", shape, ENGLISH).read({"v.0": "9 °F"}) == fitted == 5
 
 
 def test_only_the_touched_fields_of_an_object_replace_those_of_its_newest_value():

@@ -9,11 +9,10 @@ from datetime import tzinfo
 from enum import Enum
 from typing import Final, NamedTuple, TypeAlias
 
-from twinledger.inputs.fitting import NUMERIC, standard_form
+from twinledger.inputs.fitting import NUMERIC, Target
 from twinledger.inputs.numbers import DOUBLES, read_number
 from twinledger.inputs.numerals import ANY_UNIT, numeral_of
 from twinledger.inputs.times import iso_time
-from twinledger.inputs.units import converted
 from twinledger.inputs.values import json_value
 from twinledger.inputs.zones import instants, zone_name
 from twinledger.ledger import json_form
@@ -21,7 +20,6 @@ from twinledger.ledger.canonical import INT_MAX, INT_MIN, CanonicalValue, Timest
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
 from twinledger.portal.explorer.editing.shapes import Shape
-from twinledger.twins.models.standard import STANDARD
 
 TEXT_MAX: Final = 20_000
 
@@ -101,15 +99,13 @@ class Entry:
         return result if is_touched else ABSENT
 
     def _value(self, leaf: Leaf, text: str, old: Maybe) -> Maybe:
-        kind = leaf.shape.kind
-        if kind == "string" and (text or not leaf.keys):
+        if leaf.shape.kind == "string" and (text or not leaf.keys):
             return text
         if not text.strip():
             return ABSENT
         try:
-            value = _parsed(leaf.shape, text.strip(), self.locale)
-            if kind in STANDARD and STANDARD[kind].fit(value) is None:
-                raise _UnreadableError(f"is not {STANDARD[kind].expected}", leaf.shape.misfit)  # noqa: TRY301
+            path = "/".join((self.shape.path, *leaf.keys))
+            value = _parsed(leaf.shape, path, text.strip(), self.locale)
         except _UnreadableError as error:
             detail = f"{excerpt(text)} in “{leaf.shape.label}” {error}"
             raise LedgerError(error.code, detail) from None
@@ -174,7 +170,7 @@ def _clock_text(value: CanonicalValue, zone: tzinfo) -> str:
     return local.isoformat(timespec="seconds" if local.second else "minutes") if local else ""
 
 
-def _parsed(shape: Shape, text: str, locale: Locale) -> CanonicalValue:
+def _parsed(shape: Shape, path: str, text: str, locale: Locale) -> CanonicalValue:
     match shape.kind:
         case "json":
             try:
@@ -191,13 +187,15 @@ def _parsed(shape: Shape, text: str, locale: Locale) -> CanonicalValue:
             return options[text]
         case "dateTime":
             return _instant(text, locale.zone)
-        case kind if kind in NUMERIC:
-            return _number(text, shape, locale)
-        case kind:
-            return standard_form(text, kind)
+    value, unit = _measure(text, shape, locale) if shape.kind in NUMERIC else (text, "")
+    try:
+        return Target.standard(shape.kind, path, shape.unit, shape.misfit).fit(value, unit)
+    except LedgerError as error:
+        raise _UnreadableError(f"does not fit: {error.detail}", error.code) from None
 
 
-def _number(text: str, shape: Shape, locale: Locale) -> CanonicalValue:
+def _measure(text: str, shape: Shape, locale: Locale) -> tuple[CanonicalValue, str]:
+    """Returns a number as the viewer's language writes it, and the unit that follows it."""
     numeral, is_whole = numeral_of(text, ANY_UNIT), shape.kind in ("integer", "long")
     if not math.isfinite(read_number(text, DOUBLES) or 0):
         raise _UnreadableError("is too large, or not a number", Code.NOT_FINITE)
@@ -213,15 +211,10 @@ def _number(text: str, shape: Shape, locale: Locale) -> CanonicalValue:
         raise _UnreadableError(f"may have thousands or decimals: write {advice}")
     if not math.isfinite(double := float(str(readings[0]))):
         raise _UnreadableError("is too large", Code.NOT_FINITE)
-    try:
-        number = converted(readings[0] if is_whole else double, numeral.unit, shape.unit)
-    except LedgerError as error:
-        raise _UnreadableError(f"cannot be converted: {error.detail}", error.code) from None
-    number = standard_form(number, shape.kind)
-    if is_whole and not (isinstance(number, int) and INT_MIN <= number <= INT_MAX):
-        code = Code.BAD_VALUE if isinstance(number, int) else shape.misfit
-        raise _UnreadableError("is not a whole number of at most 18 digits", code)
-    return number
+    number = readings[0] if is_whole else double
+    if isinstance(number, int) and not INT_MIN <= number <= INT_MAX:
+        raise _UnreadableError("is not a whole number of at most 18 digits")
+    return number, numeral.unit
 
 
 def _instant(text: str, zone: tzinfo) -> Timestamp:

@@ -62,6 +62,7 @@ class Shape:
         choices: The words and the value of each option.
         fields: An object's fields, by name.
         misfit: The code of a value that is of another kind.
+        path: The path of a whole value in its model.
     """
 
     kind: str
@@ -72,6 +73,7 @@ class Shape:
     choices: tuple[tuple[str, CanonicalValue], ...] = ()
     fields: Mapping[str, "Shape"] = field(default_factory=dict)
     misfit: Code = Code.BAD_VALUE
+    path: str = ""
 
 
 def plain(kind: str, label: str) -> Shape:
@@ -96,10 +98,10 @@ class Shapes:
 
     def of_key(self, key: str) -> Shape | None:
         """Returns the shape of `reported/PATH` or `telemetry/SERIES`; None if it is undefined."""
-        part, keys = describing.part_at(self._model.parts, key.partition("/")[2])
+        part, keys = describing.part_at(self._model.parts, path := key.partition("/")[2])
         if part is None or not (quantity := part.quantity_at(keys)).schema.WhichOneof("kind"):
             return None
-        shape = self._of_quantity(part.model, quantity, self._model.name(key))
+        shape = replace(self._of_quantity(part.model, quantity, self._model.name(key)), path=path)
         return shape if keys else _described(shape, part.content.labels)
 
     def of_request(self, command: describing.Part) -> Shape | None:
@@ -108,7 +110,8 @@ class Shapes:
         if not request.name:
             return None
         label = describing.plain_label(request.labels.display_name) or request.name
-        return _described(self._of_quantity(command.model, request.quantity, label), request.labels)
+        shape = self._of_quantity(command.model, request.quantity, label)
+        return _described(replace(shape, path=command.path), request.labels)
 
     def of_value(self, value: CanonicalValue, label: str) -> Shape:
         """Returns the shape that keeps the types in a value without a model."""
