@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.support.twins import build
 from twinledger.client import Code, LedgerError, Role, Timestamp, operations
 from twinledger.client.importing.plan import Choices, OnConflict
 from twinledger.exchange.tables.mapping import TableMapping
@@ -133,6 +134,16 @@ def test_a_confirmed_change_is_not_made_over_another_but_beside_samples(rig):
     rig.write(operations.record(twin_id, {"level": [(Timestamp(1_773_388_800_000_000), 9.0)]}))
     rig.run(rig.signer.confirm(ana, draft))
     assert rig.read(twin_id).reported == {"flow": 5.0}
+
+
+def test_a_value_that_was_entered_for_one_model_is_not_written_under_another(rig):
+    ana, twin_id = rig.actor(), rig.twin(flow=1.0)
+    update = twins.update(twin_id, [operations.set_property("flow", 5.0)])
+    draft = rig.run(rig.signer.draft(ana, twins.if_model(update, twin_id, rig.read(twin_id).model)))
+    model = build.model("dtmi:acme:Later;1", build.prop("flow", "double"))
+    rig.write(operations.register_model(model))
+    rig.write(operations.migrate_twin(twin_id, model.id))
+    assert refusal(rig, rig.signer.confirm(ana, draft)).code is Code.VERSION_MISMATCH
 
 
 def test_buttons_follow_the_rights_at_each_path(rig):

@@ -69,7 +69,7 @@ def _form(visit: Visit, twin_id: str, model: Vocabulary, name: str) -> None:
         await confirm(
             visit,
             f"Send a command to {twin_id}",
-            action,
+            actions.if_model(action, twin_id, model.model),
             verb="Send",
             then=then,
             within=_WAITS[wait],

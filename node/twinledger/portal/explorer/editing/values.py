@@ -162,6 +162,7 @@ class _ValueForm:
         section, _, path = key.partition("/")
         if is_series(key):
             action = actions.record(self._id, {path: [(Timestamp(words.now_us()), value)]})
+            action = actions.if_model(action, self._id, self._model.model)
             await confirm(self._visit, f"Record a reading of {self._id}", action, verb="Record")
             return
         stored = await self._unchanged(key)
@@ -170,6 +171,7 @@ class _ValueForm:
         # Without named readers it keeps those that it has, and a new one is for the own member.
         update = actions.update(self._id, changes, readers=() if is_private else None)
         action = actions.if_unchanged(update, self._id, key, stored.mark)
+        action = actions.if_model(action, self._id, self._model.model)
         row = wording.Row(self._model.name(key), wording.whole(self._model, key, value))
         details = partial(wording.add_rows, [row]) if is_private else None
         await confirm(self._visit, f"Change {self._id}", action, verb="Save", details=details)

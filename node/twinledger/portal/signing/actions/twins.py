@@ -1,6 +1,6 @@
 """The actions that change a twin. Ids and paths are in the ledger's form or own names."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
@@ -13,6 +13,7 @@ from twinledger.client import (
     PropertyValue,
     Simulation,
     TransactionReceipt,
+    Twin,
     Value,
     operations,
 )
@@ -87,12 +88,29 @@ def if_unchanged(action: Action, twin_id: str, key: str, mark: frozenset[object]
     is checked just before signing, so it misses a change that is on its way at that moment.
     """
 
-    async def build(ledger: Ledger, is_draft: bool) -> list[Operation]:
-        await session_of(ledger).linearize(None)
-        twin = await PlainReads(session_of(ledger)).twin(twin_id, None)
+    def check(twin: Twin) -> None:
         public = {f"{each.section}/{each.path}": each.value for each in twin.properties}
         if mark_of(key, public, twin.contents) != mark:
             raise LedgerError(Code.VALUE_CHANGED, f"{key} of {twin_id}")
+
+    return _checking(action, twin_id, check)
+
+
+def if_model(action: Action, twin_id: str, model_id: str) -> Action:
+    """Raises VERSION_MISMATCH unless a twin still has the model whose units a form has shown."""
+
+    def check(twin: Twin) -> None:
+        if twin.model != model_id:
+            detail = f"{twin_id} has got another model meanwhile, so open the form again"
+            raise LedgerError(Code.VERSION_MISMATCH, detail)
+
+    return _checking(action, twin_id, check)
+
+
+def _checking(action: Action, twin_id: str, check: Callable[[Twin], None]) -> Action:
+    async def build(ledger: Ledger, is_draft: bool) -> list[Operation]:
+        await session_of(ledger).linearize(None)
+        check(await PlainReads(session_of(ledger)).twin(twin_id, None))
         return [*await action.build(ledger, is_draft)]
 
     return replace(action, build=build, send=None)
