@@ -53,7 +53,7 @@ def naming_file(path: Path) -> Iterator[None]:
     try:
         yield
     except LedgerError as error:
-        if error.detail.startswith(f"{path}:"):
+        if isinstance(error.__cause__, OSError):  # `errors_naming` has named it
             raise
         raise LedgerError(error.code, f"{path}: {error.detail}") from error
 

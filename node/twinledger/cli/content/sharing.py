@@ -16,15 +16,11 @@ from twinledger.cli.shell.dry_runs import dry_run_option, print_result, submit_o
 from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.output import confirm, print_sentence
 from twinledger.client import (
-    Code,
     Content,
     Ledger,
-    LedgerError,
     Simulation,
     TransactionReceipt,
-    Twin,
 )
-from twinledger.client.internal.reading import is_within
 from twinledger.client.internal.writing import erasing, sharing, unsharing
 from twinledger.inputs.findings import findings
 from twinledger.ledger.catalogue.steps import Step
@@ -34,7 +30,6 @@ _NOT_TAKEN_BACK: Final = (
     "what was read cannot be taken back. A member that is no reader any more gets no new version "
     "and is asked to destroy its copies, but nobody can force it."
 )
-_LOOK_SECONDS: Final = 10.0
 _NAME = click.argument("name", callback=escaping(escape_path))
 _READERS = click.argument("readers", nargs=-1, required=True, metavar="READER...")
 
@@ -125,51 +120,19 @@ def erase(
     if bool(name) == everything:
         raise click.UsageError("say what to erase: either a NAME or --all")
 
-    async def look(ledger: Ledger) -> tuple[list[Content], list[str]]:
-        contents = await ledger.content.find(twin_id, name, allow_uncertified=True)
-        try:
-            twin = await ledger.twins.get(twin_id, timeout_seconds=_LOOK_SECONDS)
-        except LedgerError as error:  # such as while certification stalls; erasing needs none
-            return contents, [f"public values cannot be erased; none was looked for: {error.code}."]
-        return contents, _unerasable_warnings(twin, name)
-
     async def work(ledger: Ledger) -> TransactionReceipt | Simulation:
         if asking_terms():
             await ask(ledger, await erasing(ledger.content, twin_id, name, None))
         return await ledger.content.erase(twin_id, name, everything=everything, dry_run=dry_run)
 
-    contents, warnings = connection.run(look)
-    if warnings and not contents:
-        raise LedgerError(Code.CONTENT_NOT_FOUND, f"{name or twin_id}; {warnings[0]}")
+    contents = connection.run(lambda it: it.content.find(twin_id, name, allow_uncertified=True))
     present = [each for each in contents if not each.erased]
     if present and not (yes or dry_run):
         _confirm(twin_id, present)
     result = connection.run(work)
     erased = f"Erased {', '.join(content_name(each.path) for each in present)}."
     notes = [erased, f"To see who has confirmed: {_await_step(name)}"]
-    print_result(result, findings("STILL_STORED", warnings, twin=twin_id), notes=notes)
-
-
-def _unerasable_warnings(twin: Twin, name: str) -> list[str]:
-    """Returns warnings about what an erasure at or below a name leaves in the twin."""
-    keys = [
-        *((each.section.value, each.path) for each in twin.properties),
-        *(("telemetry", each.name) for each in twin.series),
-    ]
-    public = [
-        content_name(f"{top}/{path}")
-        for top, path in keys
-        if not name or is_within(path, name) or is_within(f"{top}/{path}", name)
-    ]
-    warnings = []
-    if public:
-        warnings.append(
-            "public values cannot be erased, since every member's node keeps them in its blocks."
-            f" These stay: {', '.join(public)}."
-        )
-    if twin.partial:
-        warnings.append("this identity may not read all of the twin, and erases only what it sees.")
-    return warnings
+    print_result(result, [], notes=notes)
 
 
 def _confirm(twin_id: str, contents: list[Content]) -> None:

@@ -12,6 +12,7 @@ from twinledger.arguments.forms import Count, Seconds, Time
 from twinledger.arguments.names import PathName, TwinName
 from twinledger.client import operations
 from twinledger.client.connection.session import Session
+from twinledger.client.connection.warning import warn
 from twinledger.client.content.holders import Patience, held_paths
 from twinledger.client.content.opening import Opener, put_by
 from twinledger.client.content.private_paths import certified_twin, own_twin, private_paths_of
@@ -488,19 +489,26 @@ async def erasing(
     contents: Contents, twin_id: str, name: str, seconds: float | None
 ) -> list[Operation]:
     """Returns the operations of `Contents.erase`; without a name, for everything."""
-    records = await _changeable(contents, twin_id, name or None, seconds)
+    twin = await contents._newest(twin_id, seconds)  # noqa: SLF001 - its own module
+    records, left = selecting.records_named(twin, name), selecting.left_by_erasure(twin, name)
+    if left and not records:
+        raise LedgerError(Code.CONTENT_NOT_FOUND, f"{name or twin_id}; {left[0]}")
+    records = _unerased(records, twin_id, name)
+    warn(left, may_raise=False)  # nothing may hold up an erasure
     return [operations.erase_content(twin_id, each.path) for each in records]
 
 
 async def _changeable(
-    contents: Contents, twin_id: str, name: str | None, seconds: float | None
+    contents: Contents, twin_id: str, name: str, seconds: float | None
 ) -> list[Content]:
-    """Returns the newest records at or below a name (None: all) that are not erased."""
-    if name == "":
+    """Returns the newest records at or below a name that are not erased."""
+    if not name:
         raise LedgerError(Code.BAD_REQUEST, "the name of the content is empty")
-    records = await contents.find(
-        twin_id, name or "", allow_uncertified=True, timeout_seconds=seconds
-    )
+    records = await contents.find(twin_id, name, allow_uncertified=True, timeout_seconds=seconds)
+    return _unerased(records, twin_id, name)
+
+
+def _unerased(records: Sequence[Content], twin_id: str, name: str) -> list[Content]:
     if all(each.erased for each in records):
         code = Code.CONTENT_ERASED if records else Code.CONTENT_NOT_FOUND
         raise LedgerError(code, f"{name or 'the content'} of {twin_id}")

@@ -6,6 +6,7 @@ from twinledger.client import operations
 from twinledger.client.content.private_paths import is_within
 from twinledger.client.operations import Operation
 from twinledger.client.records.twins import Twin
+from twinledger.inputs.findings import Finding, findings
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.twins.content.records import Content
 
@@ -17,6 +18,28 @@ def records_named(twin: Twin, name: str) -> list[Content]:
         return exact
     bare = [each for each in twin.contents if is_within(each.path.partition("/")[2], name)]
     return bare or exact
+
+
+def left_by_erasure(twin: Twin, name: str) -> list[Finding]:
+    """Returns warnings about what an erasure at or below a name leaves in the twin."""
+    keys = [
+        *((each.section.value, each.path) for each in twin.properties),
+        *(("telemetry", each.name) for each in twin.series),
+    ]
+    public = [
+        f"{top}/{path}".removeprefix("reported/")
+        for top, path in keys
+        if not name or is_within(path, name) or is_within(f"{top}/{path}", name)
+    ]
+    texts = []
+    if public:
+        texts.append(
+            "public values cannot be erased, since every member's node keeps them in its blocks."
+            f" These stay: {', '.join(public)}."
+        )
+    if twin.partial:
+        texts.append("this identity may not read all of the twin, and erases only what it sees.")
+    return findings("STILL_STORED", texts, twin=twin.id)
 
 
 def sharing_changes(
