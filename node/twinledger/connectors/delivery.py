@@ -45,6 +45,7 @@ from twinledger.connectors.readings import Kind, Row
 from twinledger.connectors.screening import Screening
 from twinledger.connectors.store import Pending, Store
 from twinledger.connectors.turns import Group, Turns, by_subject, in_order, in_step
+from twinledger.inputs.fitting import Slot
 from twinledger.inputs.positions import check_positions
 from twinledger.ledger.canonical import Timestamp, decode
 from twinledger.ledger.errors import Code, LedgerError
@@ -278,13 +279,24 @@ class Delivery(Courier):
         """Fits the rows that have a unit or no type, and sets aside those for which that fails."""
         models, results = self._writer.planner.models, {row.id: row for row in rows}
         subjects = [(own, self._is_untyped(own[0])) for own in by_subject(rows).values()]
-        twin_ids = {own[0].twin for own, is_untyped in subjects if is_untyped}
-        if unknown := [each for each in twin_ids if each not in models.hints]:
-            await models.look_up(unknown, None, is_thorough=False)
+        if twin_ids := {own[0].twin for own, it in subjects if await self._needs_look(own, it)}:
+            await models.look_up(twin_ids, None, is_thorough=False)
         for of_subject, is_untyped in subjects:
             if own := [row for row in of_subject if is_untyped or row.unit]:
                 await self._fit_subject(own, results, is_untyped=is_untyped)
         return [*results.values()]
+
+    async def _needs_look(self, rows: list[Row], is_untyped: bool) -> bool:
+        """Returns whether a subject's values depend on a model that a migration may have ended."""
+        models, first = self._writer.planner.models, rows[0]
+        if (hint := models.hints.get(first.twin)) is None:
+            return is_untyped
+        if not any(row.unit for row in rows):
+            return is_untyped and models.is_trusted(first.twin)
+        # A migration is refused if it changes the unit of a series that has samples.
+        has_samples = first.kind == Kind.SAMPLE and first.subject in self._turns.recorded
+        model = await models.hinted(hint, None) if has_samples else None
+        return not (model and model.unit_of(Slot.SERIES, first.name))
 
     async def _fit_subject(
         self, rows: list[Row], by_id: dict[int, Row], *, is_untyped: bool
@@ -299,7 +311,7 @@ class Delivery(Courier):
         if model:
             for row in rows:
                 try:
-                    by_id[row.id] = fitted(row, model, is_untyped=is_untyped)
+                    by_id[row.id] = fitted(row, model, self._log_once, is_untyped=is_untyped)
                 except LedgerError as error:
                     failed.append(row)
                     reason = error

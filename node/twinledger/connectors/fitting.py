@@ -4,14 +4,14 @@ All other fitting, and the refusal of a value that fits in no form, is left to t
 """
 
 import json
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from twinledger.client import Ledger
 from twinledger.client.internal.writing import TwinModels, planner_of
 from twinledger.connectors.readings import Kind, Row
 from twinledger.inputs.fitting import ResolvedModel, Slot
-from twinledger.inputs.units import converted
+from twinledger.inputs.units import converted, unit_under
 from twinledger.inputs.values import is_json
 from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.errors import Code, suppress_codes
@@ -34,10 +34,17 @@ async def model_to_fit(models: TwinModels, rows: Sequence[Row]) -> ResolvedModel
     return await models.of_twin(first.twin, age_seconds=_REMEMBER_SECONDS)
 
 
-def fitted(row: Row, model: ResolvedModel, *, is_untyped: bool) -> Row:
-    """Returns a row with its value in the model's unit and kind, or raises UNIT_MISMATCH."""
-    slot = _SLOTS[row.kind]
-    value = converted(decode(row.value), row.unit, model.unit_of(slot, row.name))
+def fitted(row: Row, model: ResolvedModel, log: Callable[[str], None], *, is_untyped: bool) -> Row:
+    """Returns a row with its value in the model's unit and kind, or raises UNIT_MISMATCH.
+
+    Nobody can be asked about a doubtful temperature, and released connectors convert it.
+    """
+
+    def doubt(reason: str) -> None:
+        log(f"{row.name} is converted as a temperature, but {reason}")
+
+    slot, unit = _SLOTS[row.kind], unit_under(row.name, row.unit)
+    value = converted(decode(row.value), unit, model.unit_of(slot, row.name), doubt)
     if is_untyped:
         if isinstance(value, str):
             text = "" if is_json(value) else value  # "5" must have stood in quotes

@@ -10,7 +10,7 @@ _NUMBER: Final = (
 )
 SHORT_UNIT: Final = re.compile(_NUMBER + r"((?:[^\W\d_]|[%°‰€$£℃])\S{0,11}(?: [A-Z])?)?")
 """For a cell, which may as well be a text that begins with a digit."""
-ANY_UNIT: Final = re.compile(_NUMBER + r"((?:[^\W\d_]|[%°‰€$£℃℉])\S*(?: [A-Z])?)?")
+ANY_UNIT: Final = re.compile(_NUMBER + r"((?:abs |delta )?(?:[^\W\d_]|[%°‰€$£℃℉∆])\S*(?: [A-Z])?)?")
 """For a text that must be a number, such as 212 degreeFahrenheit."""
 _WITH_MARK: Final = {
     ".": re.compile(r"[+-]?(\d*|[1-9]\d{0,2}([,' ])\d{3}(\2\d{3})*)(\.\d*)?", re.ASCII),

@@ -4,7 +4,9 @@ A unit that is not in the table converts only to itself. Those whose size is dis
 gallon, ton, horsepower and year, are left out on purpose.
 """
 
+import math
 import re
+from collections.abc import Callable
 from decimal import Decimal
 from fractions import Fraction
 from functools import lru_cache
@@ -12,9 +14,11 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from twinledger.dtdl.units import units_by_type
+from twinledger.inputs.temperatures import KELVIN_MIN, Mark, mark_by_name, split_mark
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt, printable
+from twinledger.proofs.wording.units import symbol
 
 # Each row has units of one kind: DTDL's name, its size in the row's first unit, and its symbols.
 _TABLE: Final = """
@@ -36,7 +40,7 @@ volt 1 V, millivolt 1e-3 mV, kilovolt 1e3 kV;
 ampere 1 A, milliampere 1e-3 mA;
 coulomb 1, ampereHour 3600 Ah;
 voltAmpere 1; voltAmpereHour 1; voltAmpereReactive 1; voltAmpereReactiveHour 1;
-ohm 1; farad 1; henry 1; becquerel 1; gray 1; sievert 1;
+newton 1; newtonMetre 1; ohm 1; farad 1; henry 1; becquerel 1; gray 1; sievert 1;
 hertz 1 Hz, kilohertz 1e3 kHz;
 litre 1 l L, millilitre 1e-3 ml, cubicMetre 1e3 m3 m³, cubicCentimetre 1e-3,
     cubicInch 0.016387064, cubicFoot 28.316846592;
@@ -68,7 +72,7 @@ gallonPerMinute gpm GPM, cubicFootPerMinute cfm CFM, milePerHour mph, knot kn,
 metrePerSecondSquared m/s2, degreeOfArc ° deg, radian rad, revolutionPerMinute RPM 1/min U/min,
 percent %RH %rH %rF, newton N, newtonMetre Nm, lux lx, lumen lm, decibel dB, wattPerSquareMetre W/m2
 """
-_PLAIN: Final = str.maketrans("²³º\u03bc", "23°µ", " ^Δ∆")
+_PLAIN: Final = str.maketrans("²³₂º\u03bc\u2126", "232°µΩ", " ^·")
 _CANDIDATE: Final = re.compile(
     r"\([^(]{1,40}\)$|\[[^[]{1,40}\]$|\([^()]{1,40}\)|\[[^][]{1,40}\]|[°º][CF](?![^\W_])"
     r"|(?<= in )[^\s(\[]\S{0,39}(?!\S)"
@@ -83,20 +87,23 @@ _OR: Final = " or "
 """Joins the units of a header that has several."""
 _BRACKETED: Final = re.compile(r"\[.*[^\W\d_]|\(\S*[/°²³]\S*$")
 """In a header, this is a unit even if it is unknown, unlike "(inlet)" and "[2]"."""
-_MAY_BE_LABEL: Final = re.compile(r"Δ?\(([A-Za-z]|min|in|day|hour)\)")
+_MAY_BE_LABEL: Final = re.compile(r"\(([A-Za-z]|min|in|day|hour)\)")
 """As in the headers "Voltage (A)" and "Flow (min)": a unit only if it is of the right kind."""
-_ELECTRIC: Final = {"[F]": "farad", "(F)": "farad", "[C]": "coulomb", "(C)": "coulomb"}
-"""The units that these symbols mean if the model has no temperature."""
-_DELTA: Final = "Δ"
-"""Before a temperature's unit, it marks a difference: 5 ΔK is 5 in degrees Celsius."""
-_DELTAS: Final = frozenset("Δ∆")
-_DIFFERENCE: Final = re.compile(
-    r"(?i)[Δ∆]|differen[czt]|spreizung|hysteres|überhitzung|unterkühlung|delta[ _-]?temp"
-    r"|(?:(?<![a-z])|(?<=temp)|(?<=\bt)|(?-i:(?<=[a-z])(?=[A-Z][a-z])))"  # a word begins
-    r"((?-i:dT)(emp)?|deltat?|diff|spread|superheat|subcool(ing)?|deviation|deadband)"
-    r"(?-i:(?![a-z])(?!(?<=[A-Z]{2})[A-Z]))"  # and ends, unlike "Diffuser" and "SUPERHEATER"
+_HOMONYMS: Final = {"F": "farad", "C": "coulomb", "g": "gForce", "B": "bel"}
+"""The units that these symbols mean if the usual one is not of the model's quantity."""
+_WHICH_TEMPERATURE: Final = (
+    "it may be a temperature or a difference of two; give its unit as 'abs {0}' or 'delta {0}'"
 )
-_OFFSET_NOTE: Final = ", with an offset; if it is a difference, write Δ before its unit"
+_FOREIGN: Final = re.compile(
+    r"(?i)\(((psi|m?bar|[kmh]?pa)[ -]?([gad]|abs|ü)|atm|m?torr|(mm|cm|m|in|ft) ?(h2o|w[cgs]|hg)"
+    r"|[sa]cf[mh]?|[ns]m3|[km]*btuh?|[kmg]cal|therms?|[mc]cf|mgd|gp[hd]|lp[hms]|cfs|fp[ms]|bbl"
+    r"|mils?|ips|kph|kts?|yd|kgf|m(bar|pa|wh?|hz|v|va|varh?)|k[gmv]|[kmg]b(ps)?|hrs|mins|msec)\)"
+)
+"""Units of trades, and symbols whose case leaves their size open."""
+_GAUGE: Final = re.compile(r"(?i)(?:(?<=psi|bar)|(?<=pa))[(-]?[gadü]$")
+_WITH_ANY_PREFIX: Final = ("pascal", "newton", "newtonMetre", "litre", "ohm", "ampere", "volt")
+_LETTERS: Final = 2
+"""Case matters in a symbol this short, in a first M or N, and in the B of bytes."""
 _CANDIDATES_MAX: Final = 100
 _MAGNITUDE_MAX: Final = 2**63
 _PREFIXES: Final = {
@@ -106,6 +113,7 @@ _PREFIXES: Final = {
     "milli": "1e-3",
     "centi": "1e-2",
     "deca": "10",
+    "hecto": "100",
     "kilo": "1e3",
     "mega": "1e6",
     "giga": "1e9",
@@ -120,7 +128,7 @@ _UNITS: Final = [
 ]
 _NAMES: Final = {
     **{name: name for units in units_by_type(extended=True).values() for name in units},
-    **{symbol: name for _, (name, _, *symbols) in _UNITS for symbol in symbols},
+    **{it: name for _, (name, _, *symbols) in _UNITS for it in symbols},
     **{it: name for name, *others in map(str.split, _SPELLINGS.split(",")) for it in others},
 }
 _SIZES: Final = {
@@ -128,9 +136,27 @@ _SIZES: Final = {
         prefix + name: (kind, Fraction(size) * Fraction(multiple))
         for kind, (name, size, *_) in _UNITS
         for prefix, multiple in _PREFIXES.items()
-        if prefix + name in _NAMES
+        if prefix + name in _NAMES or name in _WITH_ANY_PREFIX
     },
     **{name: (kind, Fraction(size)) for kind, (name, size, *_) in _UNITS},
+}
+_PRINTED: Final = {
+    **{symbol(it).translate(_PLAIN): it for it in (*_SIZES, *_NAMES.values()) if symbol(it)},
+    "B": "byte",
+}
+"""The symbols that pages print. In a header, those that `_NAMES` lacks may be labels."""
+_CASELESS: Final = {
+    **{
+        it.lower(): name
+        for it, name in (_PRINTED | _NAMES).items()
+        if len(it) > _LETTERS and it[0] not in "mMnN" and "B" not in it
+    },
+    **{name.lower(): name for name in _PRINTED.values()},
+    "feet": "foot",
+    "inches": "inch",
+    "amp": "ampere",
+    "lbs": "massPound",
+    "pounds": "massPound",
 }
 _ZEROS: Final = {"degreeCelsius": Fraction("273.15"), "degreeFahrenheit": Fraction("459.67")}
 """How many of its own degrees a scale begins above absolute zero."""
@@ -178,9 +204,23 @@ class Conversion(NamedTuple):
 SAME: Final = Conversion()
 
 
+@lru_cache(maxsize=1024)
 def read_unit(text: str) -> str | None:
     """Returns DTDL's name for a unit or its symbol, which may stand in brackets; else None."""
-    return _NAMES.get(text) or _NAMES.get(text.translate(_PLAIN).strip("[]()"))
+    if name := _NAMES.get(text) or _NAMES.get(text := _symbol(text)):
+        return name
+    word = text.lower().replace("meter", "metre").replace("liter", "litre")
+    name = _PRINTED.get(re.sub("^u", "µ", text)) or _CASELESS.get(word)
+    return name or _CASELESS.get(word.removesuffix("s"))
+
+
+def _symbol(text: str) -> str:
+    return split_mark(text)[1].translate(_PLAIN).strip("[]()")
+
+
+def states_known_unit(text: str) -> bool:
+    """Returns whether a result of `unit_in` has a known unit, alone or among others."""
+    return any(map(read_unit, text.split(_OR)))
 
 
 def unit_in(header: str) -> str:
@@ -190,8 +230,14 @@ def unit_in(header: str) -> str:
     returned, and `to_model` chooses or refuses.
     """
     units = [*filter(None, map(_candidate, islice(_CANDIDATE.finditer(header), _CANDIDATES_MAX)))]
-    units = [it for it in units if not _MAY_BE_LABEL.fullmatch(it)] or units
+    units = [it for it in units if not _may_be_label(it)] or units
     return _OR.join({read_unit(it) or it: unit_under(header, it) for it in units}.values())
+
+
+def _may_be_label(unit: str) -> bool:
+    bare = split_mark(unit)[1]
+    is_rare = bare.startswith("(") and bare[1:-1].isalpha() and _symbol(bare) not in _NAMES
+    return bool(_MAY_BE_LABEL.fullmatch(bare) or (is_rare and read_unit(bare)))
 
 
 def _candidate(match: re.Match[str]) -> str:
@@ -200,20 +246,22 @@ def _candidate(match: re.Match[str]) -> str:
     is_last = _QUALIFIERS.fullmatch(after)
     if not read_unit(text):
         is_unit = not after or (before and is_last and "[" not in after and not _TAG.match(text))
-        return text if is_unit and _BRACKETED.match(text) else ""
-    symbol = text.strip("[]()")
-    if symbol == text:
+        return text if is_unit and (_BRACKETED.match(text) or _FOREIGN.fullmatch(text)) else ""
+    letters = text.strip("[]()")
+    if letters == text:
         follows_number = before.rstrip()[-1:].isdigit()
         needs_end = follows_number or text[0] not in "°º"
         if _BEFORE_CONDITION.search(before) or (needs_end and not is_last):
             return ""
-    if len(symbol) > 1 or not (symbol.isascii() and symbol.isalpha()):
+        if letters.isalpha() and letters not in _NAMES:
+            return f"({letters})"
+    if len(letters) > 1 or not (letters.isascii() and letters.isalpha()):
         return text
     is_plural = text == "(s)" and before[-1:].isalpha()
     if not is_last and (is_plural or not before or _BEFORE_LABEL.search(before)):
         return ""
     # "Level in A" may name a tank, and "Feeder [A] voltage" a feeder.
-    return f"({symbol})" if symbol == text or (symbol.isupper() and not is_last) else text
+    return f"({letters})" if letters == text or (letters.isupper() and not is_last) else text
 
 
 def is_temperature(unit: str) -> bool:
@@ -221,17 +269,20 @@ def is_temperature(unit: str) -> bool:
     return read_unit(unit) in ("kelvin", *_ZEROS)
 
 
-def unit_under(header: str, unit: str) -> str:
-    """Returns a column's unit, which a header such as "ΔT" makes that of a difference."""
-    is_difference = is_temperature(unit) and _DIFFERENCE.search(header)
-    return _DELTA + unit if is_difference and _DELTAS.isdisjoint(unit) else unit
+@lru_cache(maxsize=16_384)
+def unit_under(name: str, unit: str) -> str:
+    """Returns a unit with the mark that a header or a path such as "ΔT" gives a temperature."""
+    mark, bare = split_mark(unit)
+    if mark in (Mark.NONE, Mark.DOUBTFUL) and is_temperature(bare):
+        return (mark_by_name(name) or mark) + bare
+    return unit
 
 
 def unit_named(text: str) -> str:
     """Returns what `read_unit` does, or raises ValueError."""
     if (name := read_unit(text)) is None:
         raise ValueError(f"{excerpt(text)} is no unit of DTDL, like degreeCelsius, nor its symbol")
-    return name if _DELTAS.isdisjoint(text) else _DELTA + name
+    return split_mark(text)[0] + name
 
 
 def conversion(unit: str, wanted: str) -> Conversion | None:
@@ -239,7 +290,7 @@ def conversion(unit: str, wanted: str) -> Conversion | None:
 
     If either is empty, numbers stay as they are.
     """
-    is_difference = not _DELTAS.isdisjoint(unit)
+    is_difference = Mark.DIFFERENCE in (split_mark(unit)[0], split_mark(wanted)[0])
     unit, wanted = read_unit(unit) or unit, read_unit(wanted) or wanted
     if not unit or not wanted or unit == wanted:
         return SAME
@@ -253,11 +304,18 @@ def conversion(unit: str, wanted: str) -> Conversion | None:
 
 
 def _stated_conversion(unit: str, model_unit: str) -> Conversion | None:
-    return conversion(unit, model_unit) or conversion(_ELECTRIC.get(unit, unit), model_unit)
+    return conversion(unit, model_unit) or conversion(_other_reading(unit, model_unit), model_unit)
+
+
+def _other_reading(unit: str, model_unit: str) -> str:
+    """A model does not say whether a pressure is gauge, so barg is taken only for its own bar."""
+    if read_unit(_GAUGE.sub("", _symbol(unit))) == model_unit:
+        return model_unit
+    return unit if unit in ("C", "F") else _HOMONYMS.get(_symbol(unit), unit)
 
 
 def _is_label(unit: str, model_unit: str) -> bool:
-    if not _MAY_BE_LABEL.fullmatch(unit) or _stated_conversion(unit, model_unit):
+    if not _may_be_label(unit) or _stated_conversion(unit, model_unit):
         return False
     return not any(
         map({read_unit(unit), model_unit}.issubset, units_by_type(extended=True).values())
@@ -277,8 +335,23 @@ def to_model(unit: str, model_unit: str) -> Conversion:
     raise LedgerError(Code.UNIT_MISMATCH, detail)
 
 
-def converted(value: CanonicalValue, unit: str, model_unit: str) -> CanonicalValue:
+@lru_cache(maxsize=1024)
+def _doubted_below(unit: str, model_unit: str) -> float:
+    """Returns the number below which a temperature may as well be a difference."""
+    mark, bare = split_mark(_without_labels(unit, model_unit))
+    if mark is Mark.ABSOLUTE or not to_model(unit, model_unit).offset:
+        return -math.inf
+    if mark is Mark.DOUBTFUL:
+        return math.inf
+    return KELVIN_MIN if read_unit(bare) == "kelvin" else -math.inf
+
+
+def converted(
+    value: CanonicalValue, unit: str, model_unit: str, doubt: Callable[[str], None] | None = None
+) -> CanonicalValue:
     """Returns a value in the model's unit; unchanged if the source or the model names none.
+
+    A temperature that may be a difference is refused, unless `doubt` takes the reason.
 
     Raises:
         LedgerError: UNIT_MISMATCH.
@@ -287,6 +360,11 @@ def converted(value: CanonicalValue, unit: str, model_unit: str) -> CanonicalVal
         return value
     if isinstance(value, bool) or not isinstance(value, int | float):
         raise LedgerError(Code.UNIT_MISMATCH, f"only a number can be converted to {model_unit}")
+    if value < _doubted_below(unit, model_unit):
+        reason = _WHICH_TEMPERATURE.format(_symbol(_without_labels(unit, model_unit)))
+        if doubt is None:
+            raise LedgerError(Code.UNIT_MISMATCH, reason)
+        doubt(reason)
     top, bottom = change.ratio(value)
     if abs(top) >= _MAGNITUDE_MAX * bottom:
         raise LedgerError(Code.UNIT_MISMATCH, f"it is too large in {model_unit}")
@@ -301,12 +379,19 @@ def unit_note(unit: str, model_unit: str) -> str:
     if unit and not stated:
         return f"is stored as written, in {model_unit}: {_quoted(unit)} is taken for a label"
     change = _stated_conversion(stated, model_unit)
-    if change is None or change is SAME:  # a refusal speaks for itself
-        return ""
-    name = read_unit(stated) if conversion(stated, model_unit) else _ELECTRIC[stated]
-    how = "" if _DELTAS.isdisjoint(stated) else ", as a difference"
-    return f"is converted from {name} to {model_unit}{_OFFSET_NOTE if change.offset else how}"
+    mark, bare = split_mark(stated)
+    if change is None or change is SAME or (mark is Mark.DOUBTFUL and change.offset):
+        return ""  # a refusal speaks for itself
+    name = read_unit(stated) if conversion(stated, model_unit) else _other_reading(bare, model_unit)
+    how = (
+        ", as a difference"
+        if mark is Mark.DIFFERENCE
+        else ", as a temperature"
+        if change.offset
+        else ""
+    )
+    return f"is converted from {name} to {model_unit}{how}"
 
 
 def _quoted(unit: str) -> str:
-    return f"'{printable(unit, 40)}'"
+    return f"'{printable(unit.replace(Mark.DOUBTFUL, ''), 40)}'"

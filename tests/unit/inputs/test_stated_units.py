@@ -1,5 +1,9 @@
 """Readings are converted to their model's unit only where that is certain."""
 
+from contextlib import nullcontext
+from twinledger.inputs.units import read_unit
+from twinledger.proofs.wording.units import symbol
+from twinledger.dtdl.units import units_by_type
 import pytest
 
 from twinledger.client import LedgerError
@@ -106,11 +110,53 @@ def test_a_header_with_a_doubtful_unit_is_refused(header, model_unit) -> None:
         (5, "as a difference", "Temp diff [K]; Spread [K]; Spreizung [K]; Superheat [K] (min)"),
         (5, "as a difference", "T [ΔK]; T (ΔK); T [∆K] avg; T in ΔK; coilDeltaT [K]; T_DIFF [K]"),
         (25 / 9, "as a difference", "T [Δ°F]; T Δ°F; Subcooling (F) (min)"),
-        (-268.15, "write Δ", "T [K] avg; Lift [K]; SUPERHEATER [K]; Spreader [K]; Cardiff [K]"),
-        (-268.15, "write Δ", "feedTemp [K]; coldT [K]; Superheated steam [K]; Stadt [K]"),
+        (5, "as a difference", "T [delta K]; Lift [delta_K]; Temperature difference coil [K]"),
+        (-15, "as a temperature", "T [°F] avg; SUPERHEATER [°F]; Spreader [°F]; Cardiff [°F]"),
+        (-15, "as a temperature", "feedTemp [°F]; coldT [°F]; Superheated steam [°F]; Stadt [°F]"),
+        (-268.15, "as a temperature", "T [abs K]; Lift [abs K]; Temp diff [abs K]"),
     ],
 )
 def test_a_temperature_is_named_as_a_difference_or_with_its_offset(expected, note, headers) -> None:
     for header in headers.split("; "):
         assert converted(5, unit_in(header), "degreeCelsius") == expected, header
         assert note in unit_note(unit_in(header), "degreeCelsius"), header
+
+
+@pytest.mark.parametrize(
+    "header",
+    ["Lift [K]", "Pinch (K)", "Temp rise [°F]", "Delta plant T [°F]", "Differential oil temp (F)"],
+)
+def test_a_temperature_that_may_be_a_difference_is_refused_where_that_matters(header) -> None:
+    with pytest.raises(LedgerError, match=r"'abs (\S+)' or 'delta \1'"):
+        converted(5, unit_in(header), "degreeCelsius")
+    assert converted(5, unit_in(header), read_unit(unit_in(header))) == 5
+
+
+def test_every_symbol_that_a_page_prints_is_read_as_its_unit() -> None:
+    for name in set().union(*units_by_type(extended=True).values()) - {"unity"}:
+        for header in (f"x ({symbol(name)})", f"x [{symbol(name)}]"):
+            assert unit_in(header), header
+            assert (converted(5, unit_in(header), name), unit_note(unit_in(header), name)) == (5, "")
+
+
+@pytest.mark.parametrize(
+    ("header", "model_unit", "expected"),
+    [
+        ("R (kΩ)", "ohm", 5000),
+        ("I (uA)", "milliampere", 0.005),
+        ("p (MPa)", "bar", 50),
+        ("p (KPA)", "bar", 0.05),
+        ("p [barg]", "bar", 5),
+        ("Power (Watts)", "kilowatt", 0.005),
+        ("Depth in meters", "centimetre", 500),
+        ("Valve (MV)", "percent", 5),
+        ("Voltage (SEC)", "volt", 5),
+        ("p (psig)", "bar", None),
+        ("p (atm)", "bar", None),
+        ("Energy (MWH)", "kilowattHour", None),
+        ("Q (MVAR)", "voltAmpereReactive", None),
+    ],
+)
+def test_a_rare_spelling_in_a_header_is_not_dropped(header, model_unit, expected) -> None:
+    with nullcontext() if expected else pytest.raises(LedgerError, match="UNIT_MISMATCH"):
+        assert converted(5, unit_in(header), model_unit) == expected

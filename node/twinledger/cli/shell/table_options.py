@@ -29,6 +29,7 @@ _HELP: Final = {
     "ignore": ("COL", "Leave this column out. Repeatable."),
     "text": ("COL", "Read this column or series as texts, such as 0071. Repeatable."),
     "number": ("COL", "Read this column or series as numbers. Repeatable."),
+    "unit": ("COL=UNIT", "The unit of this column or series, whatever the file says. Repeatable."),
     "strip_units": ("", "Read 12 bar as a number with a unit."),
     "gap": ("TEXT", "A value that marks a missing reading, such as -9999. Repeatable."),
     "tags": ("FILE", "A table with the columns tag, twin and series."),
@@ -47,7 +48,7 @@ _HELP: Final = {
 _TYPES: Final[dict[str, Any]] = {"header_row": click.IntRange(min=0), "tags": FILE}
 _OF_ONE_SERIES: Final = (
     *("column", "time", "time_format", "zone", "sheet", "encoding", "separator", "decimal"),
-    *("header_row", "strip_units", "gap", "quality", "good"),
+    *("header_row", "unit", "strip_units", "gap", "quality", "good"),
 )
 
 

@@ -7,7 +7,7 @@ from twinledger.client import Ledger, PropertyValue, Samples
 from twinledger.client.internal.writing import planner_of
 from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS
 from twinledger.inputs.fitting import ResolvedModel, Slot
-from twinledger.inputs.units import SAME, to_model, unit_note
+from twinledger.inputs.units import SAME, to_model, unit_note, unit_under
 from twinledger.inputs.values import read_value
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import path_name
@@ -52,7 +52,10 @@ async def fitted_file(
             source, next((it.value for it in twin.series if it.name == series), None)
         )
     model_unit = model.unit_of(Slot.SERIES, series) if model else ""
-    notes = (unit_note(each, model_unit) for each in dict.fromkeys(file.units.values()))
+    notes = (
+        unit_note(unit_under(series, each), model_unit)
+        for each in dict.fromkeys(file.units.values())
+    )
     return replace(file, notes=[*file.notes, *(f"{path_name(series)} {it}" for it in notes if it)])
 
 

@@ -80,6 +80,10 @@ class TwinModels:
         self._trusted[twin_id] = twin.model, time.monotonic()
         return twin
 
+    def is_trusted(self, twin_id: str) -> bool:
+        """Returns whether `of_twin` may answer from memory."""
+        return twin_id in self._trusted
+
     def note(self, twin_id: str, model_id: str) -> None:
         """Takes a hint."""
         if len(self.hints) >= _TWINS_MAX:

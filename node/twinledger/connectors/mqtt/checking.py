@@ -11,7 +11,7 @@ from twinledger.connectors.mqtt.publishing import require_features
 from twinledger.connectors.mqtt.session import Limits, Session, open_session
 from twinledger.connectors.mqtt.settings import ReadingMapping, Settings
 from twinledger.connectors.mqtt.topics import fill, names_in
-from twinledger.inputs.units import converted
+from twinledger.inputs.units import to_model
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import escape_path, escape_twin_id
 
@@ -99,5 +99,5 @@ async def _check_mapping(ledger: Ledger, mapping: ReadingMapping) -> str:
                 raise LedgerError(Code.TWIN_NOT_FOUND, f"none fits {mapping.twin}")
         return f"goes to {name} of {mapping.twin}; each twin is checked with its first reading"
     unit = await model_unit(ledger, escape_twin_id(mapping.twin), escape_path(name))
-    converted(0, mapping.unit or "", unit)
+    to_model(mapping.unit or "", unit)
     return f"goes to {name} of {mapping.twin}" + (f", in {unit}" if unit else "")

@@ -202,7 +202,7 @@ def find_layout(
     if one_series is None:
         _check_twin(table, mapping, layout, doubts)
     if layout.series is None:  # in a wide table, a "unit" may be a part of a plant
-        units = columns.mostly(read_unit, (each for each in units if each not in layout.values))
+        units = columns.mostly(_is_unit, (each for each in units if each not in layout.values))
     layout.unit = units[0] if units and len(layout.values) == 1 else None
     layout.unused += (each for each in columns.free if each != layout.unit)
     return layout
@@ -431,3 +431,8 @@ def _check_twin(table: Table, mapping: TableMapping, layout: Layout, doubts: Dou
             doubts.add(f"{option} contradicts the column {label}: drop it, or add --ignore {label}")
     if mapping.twin and mapping.tags:
         doubts.add("--twin contradicts --tags, which names each tag's twin: drop one of them")
+
+
+def _is_unit(cell: str) -> bool:
+    """Next to A, the letter B is a part of a plant, and not the byte."""
+    return cell not in ("B", "G", "H", "T") and bool(read_unit(cell))

@@ -8,12 +8,18 @@ from collections.abc import Mapping
 from dataclasses import dataclass, fields, replace
 from datetime import tzinfo
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from twinledger.files.text import plain_text
 from twinledger.files.user_files import errors_naming, replace_file
+from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
+
+if TYPE_CHECKING:
+    from twinledger.inputs import units as unit_names
+else:
+    unit_names = deferred("twinledger.inputs.units")
 
 MAPPING_BYTES_MAX: Final = 2**20
 
@@ -56,6 +62,7 @@ class TableMapping:
     name_column: str | None = None
     target_column: str | None = None
     relationship: str | None = None
+    unit: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, options: Mapping[str, object]) -> "TableMapping":
@@ -122,6 +129,17 @@ class TableMapping:
         """Returns this mapping with the options that `other` gives in place of its own."""
         return replace(self, **other.given())
 
+    def units(self) -> dict[str, str]:
+        """Returns the units of `unit` by column or series, or raises BAD_REQUEST."""
+        units = {}
+        for each in self.unit:
+            name, _, unit = map(str.strip, each.rpartition("="))
+            if not (name and unit_names.read_unit(unit)):
+                detail = f"--unit takes COL=UNIT with a unit such as °F or bar, not {excerpt(each)}"
+                raise LedgerError(Code.BAD_REQUEST, detail)
+            units[name] = unit
+        return units
+
     def given(self) -> dict[str, Any]:
         """Returns the options that are given, by name."""
         values = {key: getattr(self, key) for key in _DEFAULTS}
@@ -133,7 +151,7 @@ _DEFAULTS: Final = {each.name: each.default for each in fields(TableMapping)}
 
 def _converted(key: str, value: object) -> Any:
     if isinstance(_DEFAULTS[key], tuple):
-        if isinstance(value, Mapping) and key in ("column", "relate"):
+        if isinstance(value, Mapping) and key in ("column", "relate", "unit"):
             return tuple(f"{_text(key, left)}={_text(key, it)}" for left, it in value.items())
         items = value if isinstance(value, list | tuple | set | frozenset) else [value]
         return tuple(_text(key, each) for each in items)

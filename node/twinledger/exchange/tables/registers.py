@@ -1,8 +1,8 @@
 """Turns tables without times into records: registers of twins, relationships, and tags."""
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Any, Final
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, Final, TypeVar
 
 from twinledger.exchange.records import Loss, Note, Position, Record, RelationshipEntry, TwinEntry
 from twinledger.exchange.tables.cells import (
@@ -182,16 +182,7 @@ class RegisterReader:
                 yield RelationshipEntry(position, twin, name, target)
 
 
-def _forced_kinds(table: Table, mapping: TableMapping, columns: Iterable[int]) -> dict[int, Kind]:
-    """Returns the columns that --number and --text name; `*` stands for all of `columns`."""
-    forced: dict[int, Kind] = {}
-    for option, kind, names in (
-        ("--number", Kind.NUMBER, mapping.number),
-        ("--text", Kind.WORD, mapping.text),
-    ):
-        for name in names:
-            forced |= dict.fromkeys(columns if name == "*" else [table.index(name, option)], kind)
-    return forced
+_Choice = TypeVar("_Choice")
 
 
 class _PropertyColumns:
@@ -210,11 +201,18 @@ class _PropertyColumns:
         blocks: Callable[[], Iterator[Block]],
     ) -> None:
         self._table, self._names, self._blocks = table, names, blocks
-        self._forced = _forced_kinds(table, mapping, names) if names else {}
+        self._forced = self._by_column("--number", dict.fromkeys(mapping.number, Kind.NUMBER))
+        self._forced |= self._by_column("--text", dict.fromkeys(mapping.text, Kind.WORD))
+        self._given_units = self._by_column("--unit", mapping.units())
         self.units: dict[str, str] = {}
         self.reader = ValueReader(
             table, mapping, Style.REGISTER, doubts, self._all_cells, self._subject
         )
+
+    def _by_column(self, option: str, given: dict[str, _Choice]) -> dict[int, _Choice]:
+        """Returns an option's choices; `*` stands for all other columns."""
+        rest = dict.fromkeys(self._names, given.pop("*")) if "*" in given else {}
+        return rest | {self._table.index(it, option): given[it] for it in given if self._names}
 
     def _subject(self, column: int) -> Subject:
         return Subject(self._table.label(column), self._forced.get(column))
@@ -227,7 +225,8 @@ class _PropertyColumns:
         """Yields the values of each row by column. A value may be a `Fault`."""
         columns = {each: self._column(each, block.columns[each]) for each in self._names}
         for index, name in self._names.items():
-            if unit := self.reader.unit(index, self._table.unit(index)):
+            given = self._given_units.get(index)
+            if unit := given or self.reader.unit(index, self._table.unit(index)):
                 self.units[name] = unit_under(self._table.header[index], unit)
         for row in range(len(block.lines)):
             yield {index: values[row] for index, values in columns.items()}

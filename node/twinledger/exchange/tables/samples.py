@@ -6,7 +6,7 @@ from collections.abc import Hashable, Iterator, Mapping, Sequence
 from functools import cache, lru_cache
 from itertools import chain, compress, groupby
 from operator import itemgetter
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
 
 from twinledger.exchange.records import Gaps, Loss, Note, Record, SampleRun
 from twinledger.exchange.tables.cells import (
@@ -47,6 +47,9 @@ Tags: TypeAlias = Mapping[str, tuple[str, str]]
 """The twin and the series of each tag."""
 
 
+_Choice = TypeVar("_Choice")
+
+
 class _Key(NamedTuple):
     """A series as the table names it: with tags, the series is a tag and the twin is empty."""
 
@@ -85,7 +88,9 @@ class SampleReader:
         is_own = is_own and all(OWN_TIME.fullmatch(written(it)) for it in first.columns[0][:100])
         style = Style.EXACT if is_own or self._is_one_series else Style.SAMPLES
         self._values = ValueReader(table, mapping, style, doubts, self._all_cells, self._subject)
-        self._forced = self._forced_kinds()
+        self._forced = self._by_subject("--number", dict.fromkeys(mapping.number, Kind.NUMBER))
+        self._forced |= self._by_subject("--text", dict.fromkeys(mapping.text, Kind.WORD))
+        self._given_units = self._by_subject("--unit", mapping.units())
         self._good = {each.strip().casefold() for each in mapping.good}
         self._name_in = lru_cache(maxsize=65_536, typed=True)(name_in)
         self._keys: set[_Key] = set()
@@ -108,6 +113,9 @@ class SampleReader:
             self._doubts.stop_if_any()
             example = example or self._example(records)
             yield from records
+        for name in self._given_units.keys() - {it for key in self._keys for it in key[1:]}:
+            label = quoted(name) if isinstance(name, str) else self._table.label(name)
+            self._doubts.add(f"--unit names {label}, which has no samples: correct or remove it")
         self._doubts.stop_if_any()
         yield from map(Note, self._notes(example))
 
@@ -189,24 +197,19 @@ class SampleReader:
                 if self._tags is None or key.series in self._tags:
                     yield key, _picked(block.lines, rows), _picked(block.columns[key.column], rows)
 
-    def _forced_kinds(self) -> dict[int | str, Kind]:
-        """Returns the kinds that options give to columns, and in a long table also to series."""
-        forced: dict[int | str, Kind] = {}
-        for option, kind, names in (
-            ("--number", Kind.NUMBER, self._mapping.number),
-            ("--text", Kind.WORD, self._mapping.text),
-        ):
-            for name in names:
-                if name == "*":
-                    forced |= dict.fromkeys(self.layout.values, kind)
-                elif self.layout.series is None:
-                    forced[self._table.index(name, option)] = kind
-                else:
-                    index = self._table.find(name)
-                    forced[index if index is not None and index in self.layout.values else name] = (
-                        kind
-                    )
-        return forced
+    def _by_subject(self, option: str, given: dict[str, _Choice]) -> dict[int | str, _Choice]:
+        """Returns an option's choices by column, and in a long table also by series."""
+        choices: dict[int | str, _Choice] = {}
+        for name, choice in given.items():
+            if name == "*":
+                choices = dict.fromkeys(self.layout.values, choice) | choices
+            elif self.layout.series is None:
+                choices[self._table.index(name, option)] = choice
+            else:
+                index = self._table.find(name)
+                is_column = index in self.layout.values
+                choices[index if is_column and index is not None else name] = choice
+        return choices
 
     def _subject(self, key: _Key) -> Subject:
         forced = self._forced.get(key.series) or self._forced.get(key.column)
@@ -252,13 +255,18 @@ class SampleReader:
             times_us, values, lines, texts, units = (list(compress(it, keep)) for it in columns)
             if is_from_mirror(self._table) and self._table.separator:
                 values = [_MIRROR_GUARD.sub("", it) if type(it) is str else it for it in values]
-        start, above = 0, self._unit_above(key.column)
+        start = 0
         counts = [(unit, len(list(equal))) for unit, equal in groupby(units)]
         for beside, count in counts or [("", len(values))] if values else ():
             part = slice(start, start := start + count)
-            unit = unit_under(key.series, self._values.unit(key, beside, above))
+            unit = unit_under(key.series, self._unit(key, beside))
             samples = times_us[part], values[part], lines[part]
             yield SampleRun(self._table.name, *names, *samples, unit=unit, texts=texts[part])
+
+    def _unit(self, key: _Key, beside: str) -> str:
+        if given := self._given_units.get(key.series) or self._given_units.get(key.column):
+            return unit_under(self._table.header[key.column], given)
+        return self._values.unit(key, beside, self._unit_above(key.column))
 
     def _unlisted_tag(self, tag: str, count: int) -> Loss:
         if len(self._unlisted) < _NAMED_MAX:

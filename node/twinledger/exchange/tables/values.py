@@ -25,7 +25,7 @@ from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Doubts, Table, listed, quoted
 from twinledger.inputs.digits import REGISTER_CODE, SAMPLE_CODE, VERSION
 from twinledger.inputs.numerals import Numeral, numeral_of
-from twinledger.inputs.units import SAME, conversion, read_unit
+from twinledger.inputs.units import SAME, conversion, states_known_unit
 from twinledger.inputs.values import BOOLEANS, json_value
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.errors import Code, LedgerError
@@ -182,7 +182,12 @@ class ValueReader:
             if conversion(other, unit) not in (None, SAME):
                 self._doubts.add(f"{quoted(unit)} contradicts the unit {quoted(other)}: remove one")
         # Cells with units cannot be read without the option, so there it is no wish to drop one.
-        if unit and self._strips_units and key not in self.cell_units and not read_unit(unit):
+        if (
+            unit
+            and self._strips_units
+            and key not in self.cell_units
+            and not states_known_unit(unit)
+        ):
             note = f"the unit {quoted(unit)} is not known, and --strip-units removes it"
             if note not in self.notes and len(self.notes) < _NOTES_MAX:
                 self.notes.append(note)

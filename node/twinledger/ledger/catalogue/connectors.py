@@ -148,7 +148,7 @@ CONNECTORS: dict[Code, Entry] = {
     ),
     Code.UNIT_MISMATCH: Entry(
         "A value cannot be converted to the unit that is needed",
-        "Write the value in a unit of the model's quantity. "
+        "Write the value in a unit of the model's quantity. For a table, add --unit COL=UNIT. "
         "In a question, choose twins or a period with one kind of unit. For a reading, correct the "
         "device's unit, or the connector's; if the model is wrong, migrate the twin and retry the "
         "rejected readings.",
