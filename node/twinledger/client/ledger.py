@@ -278,6 +278,7 @@ class Ledger:
                 return await self._writer.commit_all(what, timeout_seconds, authors, wait)
         if authors or public or allow_commands:
             raise LedgerError(Code.BAD_REQUEST, "pass authors, public and allow_commands to `plan`")
+        await self._writer.planner.forms.check_current(what, timeout_seconds)
         if ask := current_adapter():
             await ask(self._writer, what, ())
         with consenting(what.public):
@@ -340,6 +341,7 @@ class Ledger:
             LedgerError: it would be refused; ACCESS_DENIED if this identity may not simulate it.
         """
         if isinstance(what := plan_or_operations(operations), WritePlan):
+            await self._writer.planner.forms.check_current(what, timeout_seconds)
             public |= what.public
             co_authors = co_authors or self._writer.co_authors(what.authors)
         with consenting(public):

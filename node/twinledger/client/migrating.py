@@ -1,22 +1,25 @@
 """Migrates a twin: lists what it holds, tries again if that changes, and explains a misfit.
 
 The ledger's refusal has room for one part that does not fit, so the others are found here, with the
-same checks. Execution knows no units: that none changes under a stored value is checked only here.
+same checks. That no stored value changes its meaning is checked only here.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, cast
 
 from twinledger.client import operations
 from twinledger.client.connection.failures import Rejected
+from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Change, Operation
 from twinledger.client.plans.fitting import fitted
+from twinledger.client.plans.meanings import misread, reinterpreted
 from twinledger.client.plans.objects import reshaped
 from twinledger.client.plans.writer import Attempt, Result, Writer
 from twinledger.client.records.twins import ChangedProperty, Twin
 from twinledger.client.wire import PropertyValue
+from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.ledger.canonical import encode
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
@@ -26,11 +29,11 @@ from twinledger.ledger.names import Section
 from twinledger.ledger.untrusted import printable
 from twinledger.twins.access_rules import RELATIONSHIPS
 from twinledger.twins.models import ValueType
-from twinledger.twins.models.describing import unit_at
 from twinledger.twins.records import Action
 from twinledger.v1 import operation_pb2
 
 _ATTEMPTS: Final = 5
+_NAMED_MAX: Final = 100
 _SPARE_BYTES: Final = 1_024
 """With an eighth of their size, the room for values to grow until the migration is in a block."""
 
@@ -93,8 +96,10 @@ class Migration:
         while True:
             attempts_left -= 1
             twin = await self._twin(self.twin_id)
-            if await self._changed_units(twin):
+            if await self._misread(twin):
                 raise DoesNotFit(await self._misfits())
+            if attempts_left == _ATTEMPTS - 1:
+                await self._warn_of_writers(twin)
             transaction = await self._operations(twin)
             try:
                 return await attempt(transaction)
@@ -104,6 +109,18 @@ class Migration:
                 is_outdated = rejected.code in (Code.MIGRATION_OUTDATED, Code.VERSION_MISMATCH)
                 if not is_outdated or not attempts_left:
                     raise
+
+    async def _warn_of_writers(self, twin: Twin) -> None:
+        """No operation can expect a model, so a value that was made for the old one may follow."""
+        old = await self.writer.planner.models.get(twin.model)
+        new = old and await self._model_after(self.twin_id)
+        if old and new and (paths := reinterpreted(old.parts, new.parts)[:_NAMED_MAX]):
+            text = (
+                f"The new model changes the unit or the enum values of {', '.join(paths)}. Update"
+                " writers that send bare values, and check any that arrive during the migration."
+            )
+            finding = Finding("MEANING_CHANGES", text, twin=self.twin_id, path=" ".join(paths))
+            warn([finding], may_raise=False)
 
     async def _twin(self, twin_id: str) -> Twin:
         return await self.writer.reads.twin(twin_id, self.timeout_seconds)
@@ -176,15 +193,15 @@ class Migration:
                     refusals[f"{RELATIONSHIPS}/{name}/{target_id}"] = error
                 elif error.code is not Code.TWIN_NOT_FOUND:  # only the ledger sees a hidden target
                     raise
-        rules = await self._changed_units(twin)
+        rules = await self._misread(twin)
         rules |= {
             key: "{path} {problem}".format_map(it.fields) if "problem" in it.fields else it.detail
             for key, it in refusals.items()
         }
         return [Misfit(key, rules[key]) for key in sorted(rules)]
 
-    async def _changed_units(self, twin: Twin) -> dict[str, str]:
-        """Returns, by key, a rule for each value that stays and would be read in another unit."""
+    async def _misread(self, twin: Twin) -> dict[str, str]:
+        """Returns, by key, a rule for each value that stays and would mean something else."""
         old = await self.writer.planner.models.get(twin.model)
         if not (old and (new := await self._model_after(self.twin_id))):
             return {}
@@ -209,22 +226,12 @@ class Migration:
             if it.properties and (it.name, it.target_id) not in self.unrelate
         ]
         return {
-            key: f"{inner} is in {before}, and would be read as {after}; {advice}"
+            key: f"{sentence}; {advice}"
             for key, path, value, advice in kept
-            for inner in _paths_in(path, value)
-            if (before := unit_at(old.parts, inner)) and (after := unit_at(new.parts, inner))
-            if before != after
+            for sentence in misread(old.parts, new.parts, path, value)
         }
 
     async def _model_after(self, twin_id: str) -> ResolvedModel | None:
         """Returns the model that a twin has after the migration; None for a free label."""
         model_id = self.model if twin_id == self.twin_id else (await self._twin(twin_id)).model
         return await self.writer.planner.models.get(model_id)
-
-
-def _paths_in(path: str, value: PropertyValue) -> Iterator[str]:
-    """Yields the path of a value, and those of the fields and entries inside it."""
-    yield path
-    if isinstance(value, dict):
-        for key, inner in value.items():
-            yield from _paths_in(f"{path}/{key}", inner)

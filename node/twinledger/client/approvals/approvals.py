@@ -93,8 +93,10 @@ class Approvals:
         """
         terms = AskingTerms(reason, tuple(approvers), expires_seconds, dry_run, timeout_seconds)
         refuse_if_asking("it is about an approval itself")
+        if isinstance(what := plan_or_operations(operations), WritePlan):
+            await self._writer.planner.forms.check_current(what, timeout_seconds)
         with consenting(public, allow_commands):
-            return await Asker(self._writer, terms).ask(plan_or_operations(operations))
+            return await Asker(self._writer, terms).ask(what)
 
     async def ask_for(
         self,

@@ -178,7 +178,7 @@ class Forms:
         self, plan: WritePlan, twin_ids: Collection[str], seconds: float | None
     ) -> tuple[WritePlan, bool]:
         """Also returns whether all values fit. What cannot be read is left to the ledger."""
-        operations, do_fit, heights = [*plan.meant], True, []
+        operations, do_fit, heights, models = [*plan.meant], True, [], []
         deadline = Deadline(self._session.seconds(seconds))
         for twin_id in sorted(twin_ids):
             twin, named = None, []
@@ -195,6 +195,7 @@ class Forms:
                     do_fit = do_fit and (model is None or fits(named[-1], model))
             objects.check_geometries(operations, twin_id, twin)
             if len(named) == len(operations):
+                models += [(twin_id, twin.model)] if twin and named != operations else []
                 operations = objects.reshaped(named, twin_id, twin)
                 self._note_form(twin_id, named, is_reshaped=operations != named)
                 given, needed = map(objects.expected_versions, (named, operations))
@@ -206,7 +207,17 @@ class Forms:
             room = packing.Room.of(limits)
             if heights and sum(room.share(packing.Cost.of(it, limits)) for it in operations) > 1:
                 raise LedgerError(Code.TOO_LARGE, "with each object written whole")
-        return replace(plan, operations=tuple(operations), height=min(heights, default=0)), do_fit
+        height = min(heights, default=0)
+        return replace(plan, operations=(*operations,), height=height, models=(*models,)), do_fit
+
+    async def check_current(self, plan: WritePlan, seconds: float | None) -> None:
+        """Raises VERSION_MISMATCH if a plan was kept while one of its `models` was replaced."""
+        if plan.models:
+            await self._session.linearize(seconds)
+        for twin_id, model_id in plan.models:
+            if (await self._models.twin(twin_id)).model != model_id:
+                detail = f"the plan's values are for {model_id}, and {twin_id} was migrated since"
+                raise LedgerError(Code.VERSION_MISMATCH, detail, next_step="Plan it again.")
 
     def _note_form(self, twin_id: str, meant: Sequence[Operation], *, is_reshaped: bool) -> None:
         if len(self._reshaped) + len(self._elsewhere) >= _REMEMBERED_MAX:

@@ -23,6 +23,7 @@ class WritePlan:
         refusal: The error of the first finding that stops it; None if it may be sent.
         meant: The operations as they were given, if the SDK may still give them another form.
         height: The height at which it read the twins whose versions it expects; else 0.
+        models: Each twin whose values were converted, with its model at that time.
     """
 
     operations: tuple[Operation, ...]
@@ -32,6 +33,7 @@ class WritePlan:
     refusal: LedgerError | None = None
     meant: tuple[Operation, ...] = field(default=(), repr=False)
     height: int = field(default=0, repr=False)
+    models: tuple[tuple[str, str], ...] = field(default=(), repr=False)
 
     def check(self) -> None:
         """Raises its `refusal`, if it has one."""

@@ -1,0 +1,91 @@
+"""Finds the values that two models both accept, but with different meanings. It is pure.
+
+Execution knows neither units nor the names of an enum, so only clients can see this.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from twinledger.client.wire import PropertyValue, from_message
+from twinledger.twins.models.describing import Part, part_at
+from twinledger.v1.model_pb2 import ComplexSchema, Quantity
+
+
+def misread(
+    old: Mapping[str, Part], new: Mapping[str, Part], path: str, value: PropertyValue
+) -> Iterator[str]:
+    """Yields a sentence for each part of a stored value that the new model would misread."""
+    (before, keys), (after, _) = part_at(old, path), part_at(new, path)
+    for inner, item in _items((), value):
+        if before and after:
+            at, name = (*keys, *inner), "/".join([path, *map(str, inner)])
+            was, becomes = before.unit(at), after.unit(at)
+            if was and becomes and was != becomes:
+                yield f"{name} is in {was}, and would be read as {becomes}"
+            schemas = (_complex(it, it.quantity_at(at)) for it in (before, after))
+            for stored, was, becomes in _renumbered(*schemas):
+                if stored == item:
+                    yield f"{name} is {was}, and would be read as {becomes}"
+
+
+def reinterpreted(old: Mapping[str, Part], new: Mapping[str, Part]) -> list[str]:
+    """Returns the paths at which some value means something else in the new model."""
+    return [path for path, part in old.items() if path in new and _differs(part, new[path])]
+
+
+def _differs(before: Part, after: Part) -> bool:
+    pairs, seen = _matched(_quantities(before), _quantities(after)), set[tuple[int, int]]()
+    while pairs:
+        was, becomes = pairs.pop()
+        if was.unit and becomes.unit and was.unit != becomes.unit:
+            return True
+        key = was.schema.complex, becomes.schema.complex
+        if (
+            was.schema.HasField("complex")
+            and becomes.schema.HasField("complex")
+            and key not in seen
+        ):
+            seen.add(key)
+            schemas = _complex(before, was), _complex(after, becomes)
+            if _renumbered(*schemas):
+                return True
+            pairs += _matched(*map(_inside, schemas))
+    return False
+
+
+def _matched(old: dict[str, Quantity], new: dict[str, Quantity]) -> list[tuple[Quantity, Quantity]]:
+    return [(old[key], new[key]) for key in old.keys() & new.keys()]
+
+
+def _quantities(part: Part) -> dict[str, Quantity]:
+    command = part.content.command
+    own = {"": part.quantity_at(()), ">": command.request.quantity, "<": command.response.quantity}
+    return own | {it.name: it.quantity for it in part.content.relationship.properties}
+
+
+def _inside(schema: ComplexSchema) -> dict[str, Quantity]:
+    fields = {each.name: each.quantity for each in schema.object.fields}
+    return fields | {"*": schema.map, "[]": Quantity(schema=schema.array)}
+
+
+def _complex(part: Part, quantity: Quantity) -> ComplexSchema:
+    schema = quantity.schema
+    return part.model.schemas[schema.complex] if schema.HasField("complex") else ComplexSchema()
+
+
+def _renumbered(old: ComplexSchema, new: ComplexSchema) -> list[tuple[object, str, str]]:
+    """Returns each enum value whose name moves to or from another, with its old and new name."""
+    was: dict[object, str] = {from_message(it.value): it.name for it in old.enum.values}
+    becomes: dict[object, str] = {from_message(it.value): it.name for it in new.enum.values}
+    kept = {*was.values()} & {*becomes.values()}
+    changed = [(it, name, becomes[it]) for it, name in was.items() if becomes.get(it, name) != name]
+    return [each for each in changed if not kept.isdisjoint(each[1:])]
+
+
+def _items(
+    keys: Sequence[str | int], value: PropertyValue
+) -> Iterator[tuple[Sequence[str | int], PropertyValue]]:
+    """Yields a value and all that is inside it, each with its keys."""
+    yield keys, value
+    if isinstance(value, dict | list):
+        for key, inner in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from _items((*keys, key), inner)
