@@ -85,6 +85,16 @@ async def test_a_private_value_reads_like_any_other_until_it_is_erased(proxy: Ly
 
 
 @looped
+async def test_an_erasure_names_what_stays_and_goes_on_if_warnings_are_errors(proxy: LyingNode):
+    async with connected(proxy) as ledger:
+        await ledger.twins.create("ward-1", set={"vitals/ward": 7})
+        await ledger.content.set("ward-1", {"vitals/pulse": 72})
+        with patch("warnings.showwarning") as show:
+            await ledger.content.erase("ward-1", "vitals")
+        assert show.call_args.args[0].finding.code == "STILL_STORED"
+
+
+@looped
 async def test_a_plain_write_of_a_value_known_to_be_private_is_never_sent(proxy: LyingNode):
     calls: list[str] = []
     async with connected(proxy) as writer, connected(proxy) as reader:

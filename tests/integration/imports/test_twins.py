@@ -39,6 +39,12 @@ def test_models_twins_and_relationships_go_in_whatever_the_order_of_files(comman
     assert frame.loc["Kühler-1", "serial"] == "71"
 
 
+def test_an_unlikely_position_is_named_also_far_down_in_a_register(file, ledger):
+    rows = (f"far-{n},{151 if n == 2_000 else 48}" for n in range(2_001))
+    plan = ledger.imports.plan(file("Tag,lat", *rows), id="Tag")
+    assert [each.code for each in plan.warnings] == ["POSITION_DOUBTFUL"]
+
+
 def test_a_changed_property_is_a_conflict_and_a_new_one_is_added(file, ledger):
     ledger.twins.create("changed", set={"a": 1, "b": True, "site": {"town": "Ulm"}})
     name = file("Tag,a,b,site/town,site/floor", "changed,1.0,1,Ulm,2")

@@ -143,10 +143,6 @@ class Pipeline:
             self._drafted.add(draft.id)
         return draft
 
-    async def warn_before(self, items: Sequence[TransactionInput]) -> None:
-        """Warns of the traps of items that the caller signs and adds by itself."""
-        await self._warn([self._body(self._writer.sender.draft_of(each)) for each in items])
-
     def _body(self, item: Draft | SignedTransaction) -> TransactionBody:
         """Returns an empty body for what was looked at before, and would repeat only itself."""
         if isinstance(item, Draft):

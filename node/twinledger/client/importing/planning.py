@@ -59,6 +59,7 @@ _Item = TypeVar("_Item")
 
 _TRIED_MAX: Final = 50
 """So many operations of each kind are simulated."""
+_DOUBTS_MAX: Final = 8
 _EXAMINED_MAX: Final = 2_000
 _TURN: Final = 100
 """After so many twins the event loop gets a turn: for Ctrl-C, or for a mirror's other requests."""
@@ -334,16 +335,24 @@ class Planner:
             packer.packed(each for each in firsts.values() if each[0].twin_id not in is_new),
         ]
         for phase in phases:
-            if writes := next(phase, None):
-                await self._simulate(comparison, writes)
-        for writes in (
-            comparison.creations[:_EXAMINED_MAX],
-            comparison.changes[:_EXAMINED_MAX],
-            [each for stretch in firsts.values() for each in stretch],
-        ):
-            examined = operations_of(writes)
-            early = filter(None, starmap(early_warning, stated_times(examined).items()))
-            comparison.warnings += [*doubts(examined, self._session.time.now_us), *islice(early, 1)]
+            writes = next(phase, ())
+            rejection = await self._rejection(operations_of(writes)) if writes else None
+            if rejection and rejection.code is not Code.RULE_TOO_COSTLY:  # that is sent in parts
+                _refuse(comparison, writes, rejection)
+        samples = [each for stretch in firsts.values() for each in stretch]
+        for writes in (comparison.creations, comparison.changes, samples):
+            comparison.warnings += await self._doubts(writes)
+
+    async def _doubts(self, writes: Sequence[Write | Batch]) -> list[Finding]:
+        """Returns the first few warnings about times and positions, wherever they stand."""
+        doubted, early = dict[Finding, None](), list[Finding]()
+        for start in range(0, len(writes), _TURN):
+            part = operations_of(writes[start : start + _TURN])
+            if len(doubted) < _DOUBTS_MAX:
+                doubted |= dict.fromkeys(doubts(part, self._session.time.now_us))
+            early = early or [*filter(None, starmap(early_warning, stated_times(part).items()))]
+            await asyncio.sleep(0)
+        return [*islice(doubted, _DOUBTS_MAX), *early[:1]]
 
     async def _try_routes(self, comparison: Comparison, models: Sequence[Write]) -> None:
         """Simulates every step of the routes, and the first samples of each stage."""
@@ -372,21 +381,16 @@ class Planner:
                 if error.code is not Code.ACCESS_DENIED:  # not every writer may simulate
                     raise
 
-    async def _simulate(self, comparison: Comparison, writes: Sequence[Write | Batch]) -> None:
-        async with best_effort(self._session, self._seconds):  # not every writer may simulate
-            try:
-                await self._writer.simulate_as_is(operations_of(writes), self._seconds)
-            except Rejected as rejection:
-                if rejection.code is Code.RULE_TOO_COSTLY:  # they will be sent in parts
-                    return
-                if position := refused_position(writes, rejection):
-                    comparison.refuse(position, cause_of(rejection), rejection.detail)
-                    return
-                is_known = not isinstance(writes[0], Batch)
-                index = (rejection.receipt.failed_operation or 0) if is_known else 0
-                position = position_of(writes[min(index, len(writes) - 1)])
-                where = "" if is_known else " (a sample from this line on)"
-                comparison.refuse(position, cause_of(rejection), rejection.detail + where)
+
+def _refuse(comparison: Comparison, writes: Sequence[Write | Batch], rejection: Rejected) -> None:
+    """Notes the write for which a simulation was rejected."""
+    position, detail = refused_position(writes, rejection), rejection.detail
+    if position is None:
+        is_known = not isinstance(writes[0], Batch)
+        index = (rejection.receipt.failed_operation or 0) if is_known else 0
+        position = position_of(writes[min(index, len(writes) - 1)])
+        detail += "" if is_known else " (a sample from this line on)"
+    comparison.refuse(position, cause_of(rejection), detail)
 
 
 def _model_writes(models: Sequence[Model], comparison: Comparison) -> Iterator[list[Write]]:

@@ -4,21 +4,21 @@ import csv
 import json
 import re
 from collections.abc import Iterator, Sequence
-from datetime import datetime, timedelta
 from itertools import groupby
 from typing import Any, Final
 
 from twinledger.exchange.records import Position, SampleRun
 from twinledger.exchange.tables.cells import cell_text
+from twinledger.inputs.dates import iso_times
+from twinledger.inputs.times import microseconds, read_iso
 from twinledger.inputs.values import json_value
-from twinledger.ledger.canonical import EPOCH, INT_MAX, INT_MIN, CanonicalValue, Timestamp
+from twinledger.ledger.canonical import INT_MAX, INT_MIN, CanonicalValue, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import MINUTE_US, SECOND_US
 from twinledger.ledger.untrusted import excerpt
 
 COLUMNS: Final = ("time", "twin", "series", "value")
 _NUMBERS: Final = re.compile(r"[-+.0-9eE,]+")
-_MICROSECOND: Final = timedelta(microseconds=1)
 
 
 def time_cells(times_us: Sequence[int]) -> list[str]:
@@ -94,11 +94,15 @@ def _columns(lines: Sequence[str]) -> tuple[Sequence[str], Sequence[str], list[i
     if len(flat) != len(lines) * len(COLUMNS):
         raise ValueError("a row takes one line")
     times, twins, series, cells = (flat[start :: len(COLUMNS)] for start in range(len(COLUMNS)))
+    return twins, series, _times_us(times), _numbers(cells) or _values(cells)
+
+
+def _times_us(cells: list[str]) -> list[int]:
+    by_cell, has_zone = iso_times(cells) or ({}, False)
     try:
-        times_us = [(each - EPOCH) // _MICROSECOND for each in map(datetime.fromisoformat, times)]
-    except (TypeError, ValueError):
+        return [by_cell[it] if has_zone else microseconds(read_iso(it)) for it in cells]
+    except (LedgerError, ValueError):
         raise ValueError("a time is written like 2026-03-01T08:00:00Z") from None
-    return twins, series, times_us, _numbers(cells) or _values(cells)
 
 
 def _numbers(cells: Sequence[str]) -> list[Any]:

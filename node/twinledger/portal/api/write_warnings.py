@@ -1,4 +1,9 @@
-"""The warnings for a posted transaction, from what its principal may read in the mirror."""
+"""The warnings for a posted transaction, from what its principal may read in the mirror.
+
+It gives the mirror's rows to the planner's pure checks. The comparison of consequences is not among
+them: that asks nodes as the writer, whose key the mirror lacks, and asking as the mirror would
+disclose policies and values that the principal may not read.
+"""
 
 from collections.abc import Iterator, Sequence
 from functools import cache, partial
@@ -36,7 +41,7 @@ def may_have_any(operations: Sequence[Operation]) -> bool:
 
 
 def of_operations(view: View, operations: Sequence[Operation]) -> tuple[tuple[Finding, ...], int]:
-    """Returns the warnings that the SDK would give before signing, and the height that was read."""
+    """Returns the warnings about labels, times and binding rules, and the height that was read."""
     labels = labels_of(operations)[:_PARTS_MAX]
     model_ids = model_scope.parents(view) if labels else {}
     findings: list[Finding | None] = [

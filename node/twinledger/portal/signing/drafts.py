@@ -5,7 +5,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from twinledger.client import Operation, Simulation, WritePlan
-from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.names import IdentityName
 from twinledger.portal.signing.actions import Action
@@ -30,16 +29,6 @@ class Draft:
     action: Action = field(repr=False)
     key: str = field(default_factory=secrets.token_hex, repr=False)
 
-    @property
-    def operations(self) -> tuple[Operation, ...]:
-        """The plan's operations."""
-        return self.plan.operations
-
-    @property
-    def warnings(self) -> tuple[Finding, ...]:
-        """Why the action may not do what was meant."""
-        return self.plan.findings
-
     def confirmed(self, transaction: Sequence[Operation]) -> list[Operation]:
         """Returns a transaction of the action in the form that was confirmed.
 
@@ -47,11 +36,11 @@ class Draft:
             LedgerError: CONFIRMATION_OUTDATED if the action now comes to other operations.
         """
         given = deciding(transaction)
-        if [*map(_fixed, given)] == [*map(_fixed, self.operations)]:
+        if [*map(_fixed, given)] == [*map(_fixed, self.plan.operations)]:
             return [*transaction]
         if [*map(_fixed, given)] != [*map(_fixed, self.plan.meant)]:
             raise LedgerError(Code.CONFIRMATION_OUTDATED)
-        forms = zip(given, self.plan.meant, self.operations, strict=True)
+        forms = zip(given, self.plan.meant, self.plan.operations, strict=True)
         recounts = [each for each in transaction if each.HasField("recount_samples")]
         return recounts + [
             own if own != meant or meant == final else final for own, meant, final in forms

@@ -186,13 +186,19 @@ class Signer:
         """
         if draft.identity != actor.identity:
             raise LedgerError(Code.CONFIRMATION_OUTDATED, f"it was made for {draft.identity}")
-        return await self._submit(actor, draft.action, Idempotency(draft.key, b""), draft)
+        return await self.submit(actor, draft.action, Idempotency(draft.key, b""), draft)
 
-    async def submit(self, actor: Actor, action: Action, once: Idempotency | None = None) -> Result:
+    async def submit(
+        self,
+        actor: Actor,
+        action: Action,
+        once: Idempotency | None = None,
+        draft: Draft | None = None,
+    ) -> Result:
         """Signs and sends an action, and returns when it is in a block.
 
         With `once`, a repetition gets the first receipt. After an attempt without effect, it is a
-        new attempt.
+        new attempt. With a `draft`, nothing else is signed.
 
         Raises:
             Rejected: it had no effect. Its receipt has height 0 if it is in no block.
@@ -200,7 +206,21 @@ class Signer:
             LedgerError: NO_SIGNING_KEY, ADMIN_KEY_REFUSED, IDEMPOTENCY_KEY_REUSED,
                 IDEMPOTENCY_UNAVAILABLE, the actor's own error, or one of the action's call.
         """
-        return await self._submit(actor, action, once, None)
+        actor.check()
+        async with self._clients.of(actor.identity) as ledger:
+            if once is None:
+                return await _act(action, ledger, _ActorSender(ledger, actor))
+            name = once.name(actor.identity)
+            async with self._turns.setdefault(name, asyncio.Lock()):
+                if stored := self._store.find(name):
+                    if stored.fingerprint != once.fingerprint:
+                        raise LedgerError(Code.IDEMPOTENCY_KEY_REUSED)
+                    if isinstance(stored, Unchanged):
+                        raise NothingToChange(stored.version, is_repetition=True)
+                    if receipt := await outcome_of(stored, actor.identity, ledger, self._mirror):
+                        return Result(receipt, is_repetition=True)
+                    await self._store.remove(name)
+                return await self._act_once(actor, action, ledger, once, draft)
 
     @asynccontextmanager
     async def _lent(self, actor: Actor, *, signs: bool) -> AsyncIterator[Ledger]:
@@ -236,25 +256,6 @@ class Signer:
         """Closes the clients and the stored requests."""
         await self._clients.close()
         await self._store.close()
-
-    async def _submit(
-        self, actor: Actor, action: Action, once: Idempotency | None, draft: Draft | None
-    ) -> Result:
-        actor.check()
-        async with self._clients.of(actor.identity) as ledger:
-            if once is None:
-                return await _act(action, ledger, _ActorSender(ledger, actor))
-            name = once.name(actor.identity)
-            async with self._turns.setdefault(name, asyncio.Lock()):
-                if stored := self._store.find(name):
-                    if stored.fingerprint != once.fingerprint:
-                        raise LedgerError(Code.IDEMPOTENCY_KEY_REUSED)
-                    if isinstance(stored, Unchanged):
-                        raise NothingToChange(stored.version, is_repetition=True)
-                    if receipt := await outcome_of(stored, actor.identity, ledger, self._mirror):
-                        return Result(receipt, is_repetition=True)
-                    await self._store.remove(name)
-                return await self._act_once(actor, action, ledger, once, draft)
 
     async def _act_once(
         self, actor: Actor, action: Action, ledger: Ledger, once: Idempotency, draft: Draft | None

@@ -223,7 +223,7 @@ def test_a_draft_shows_the_form_in_which_an_object_is_written(rig):
     receipt = rig.run(rig.signer.confirm(ana, draft)).receipt
     assert rig.run(rig.signer.followed(receipt))
     stored = rig.run(rig.mirror.ask(ana.identity, chain.transaction, receipt.transaction_id))
-    assert stored.operations == draft.operations != draft.plan.meant
+    assert stored.operations == draft.plan.operations != draft.plan.meant
     assert rig.read(twin_id).reported == {"motor": {"rpm": 2, "volts": 230}}
 
 
@@ -254,7 +254,7 @@ def test_a_correction_a_command_and_a_photo_with_a_closing_are_confirmed(rig):
         twins.attach(twin_id, b"photo", name="seal.png", then=[closing]),
     ):
         draft = rig.run(rig.signer.draft(ana, action))
-        kinds += [each.WhichOneof("kind") for each in draft.operations]
+        kinds += [each.WhichOneof("kind") for each in draft.plan.operations]
         assert rig.run(rig.signer.confirm(ana, draft)).receipt.committed
     assert kinds == ["correct_samples", "send_command", "put_content", "close_alarm"]
     assert rig.read(twin_id).series[0].value == 19.0
@@ -267,7 +267,7 @@ def test_one_person_asks_for_approval_and_another_gives_it(rig):
     assert rig.read(twin_id).reported == {"flow": 1}
     approval = rig.run(rig.ledger.approvals.get(int(asked.events[-1].subject)))
     draft = rig.run(rig.signer.draft(ben, agreements.approve(approval.number, approval.hash)))
-    assert draft.operations == (operations.approve(approval.number, approval.hash),)
+    assert draft.plan.operations == (operations.approve(approval.number, approval.hash),)
     rig.run(rig.signer.confirm(ben, draft))
     assert rig.read(twin_id).reported == {"flow": 2}
 

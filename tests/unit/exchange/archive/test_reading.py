@@ -110,6 +110,7 @@ def test_version_1_is_read_for_ever(tmp_path: Path, is_unpacked: bool) -> None:
         ("samples.csv", "1e+200", "1e999", "line 6: the value is not valid"),
         ("samples.csv", "1e+200", "9" * 20, "line 6: the value is not valid"),
         ("samples.csv", "000001Z", "000001", "line 6: a time is written like"),
+        ("samples.csv", ":00.000001Z", ".5Z", "line 6: a time is written like"),
         ("twins.jsonl", '"id":"tank"', '"id":7', "line 2: expected a text in the field 'id'"),
         ("twins.jsonl", '"aGk="', '"?"', "line 1: reported.d: $bytes is not base64"),
         ("twins.jsonl", "AHU 1", "\udcff", "twins.jsonl is not UTF-8"),

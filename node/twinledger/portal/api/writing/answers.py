@@ -127,9 +127,11 @@ async def _dry_run(write: Write, action: Action) -> Written:
     except Rejected as error:
         error.receipt = replace(error.receipt, height=0)  # it is made up
         raise
-    access_log.note(write.request.scope, **access_log.subjects_of(draft.operations))
+    access_log.note(write.request.scope, **access_log.subjects_of(draft.plan.operations))
     differences = effect.differences if effect and effect.receipt.committed else None
-    return Written(operations=draft.operations, differences=differences, **reported(draft.warnings))
+    return Written(
+        operations=draft.plan.operations, differences=differences, **reported(draft.plan.findings)
+    )
 
 
 def _deferrals(receipt: TransactionReceipt) -> Iterator[Finding]:

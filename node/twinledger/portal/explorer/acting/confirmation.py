@@ -95,7 +95,7 @@ class _Confirmation:
             with _failures_as_errors():
                 signer, actor = signing_of(self.visit.request)
                 draft = await signer.draft(actor, action)
-                models = await self.visit.ask(wording.vocabularies, draft.operations)
+                models = await self.visit.ask(wording.vocabularies, draft.plan.operations)
                 if self.dialog.is_open:
                     self._offer(draft, models)
         except LedgerError as error:
@@ -121,17 +121,17 @@ class _Confirmation:
             with _part("What you sign"):
                 wording.add_rows(
                     row
-                    for each in draft.operations
+                    for each in draft.plan.operations
                     for row in wording.rows_of(each, models, self.within)
                 )
                 if self.details:
                     self.details()
                 as_json = partial(wording.draft_json, within=self.within)
-                wording.add_exact(draft.operations, as_json=as_json)
+                wording.add_exact(draft.plan.operations, as_json=as_json)
             if effects := draft.simulation and list(wording.effects_of(draft.simulation, models)):
                 with _part("What would change"):
                     wording.add_rows(effects)
-            advice.warnings(draft.warnings)
+            advice.warnings(draft.plan.findings)
             with elements.line(classes="beside decision"):
                 elements.button(self.verb, partial(self._sign, draft), "button primary")
                 elements.button("Cancel", self.dialog.close)
@@ -240,7 +240,7 @@ class _Confirmation:
                 elements.link("this transaction", f"/transactions/{receipt.transaction_id.hex()}")
                 elements.text(".")
             _consequences(receipt)
-            advice.warnings(each for each in result.warnings if each not in draft.warnings)
+            advice.warnings(each for each in result.warnings if each not in draft.plan.findings)
             if not is_followed:
                 elements.note("This mirror is behind, and does not show it yet.")
             self._close_button("Continue")
