@@ -7,6 +7,25 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, TypeAlias
 
+from twinledger.inputs.findings import Finding, Weight
+from twinledger.ledger.errors import LedgerError
+
+
+def advising(text: str, options: str, code: str = "", weight: Weight = Weight.STOP) -> Finding:
+    """Returns a cause or a note with the options that help, as in `"gap time_format"`."""
+    return Finding(code, text, weight, options=options)
+
+
+def advised_options(message: str | LedgerError) -> list[str]:
+    """Returns the options that help with a cause, a note or an error."""
+    fields = message.fields if isinstance(message, Finding | LedgerError) else {}
+    return fields.get("options", "").split()
+
+
+def code_of(cause: str) -> str:
+    """Returns the error code of a refusal's cause; empty if it has none."""
+    return cause.code if isinstance(cause, Finding) else ""
+
 
 class Position(NamedTuple):
     """Where a record stands in its file.
@@ -167,6 +186,8 @@ class Note(NamedTuple):
     """A line for the plan about how a file is read, such as its separator or a sample row."""
 
     text: str
+    is_routine: bool = False
+    """Whether it only shows a row, or says that the file is plain CSV."""
 
 
 Record: TypeAlias = (

@@ -1,5 +1,6 @@
 """Reads a table for a test, and sorts its records by kind."""
 
+import re
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field
@@ -10,6 +11,7 @@ from twinledger.exchange import records
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.reading import read_table
 from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.errors import LedgerError
 
 
 @dataclass
@@ -60,7 +62,20 @@ class Reading:
 
 
 def read_file(path: Path, **options: object) -> Reading:
-    return Reading.of(read_table(path, path.name, TableMapping.of(options)))
+    """Also checks that each message lists the options that it advises, for a form to unfold."""
+
+    def check(text: str, message: str | LedgerError) -> None:
+        named = {each.replace("-", "_") for each in re.findall(r" --([a-z-]+)", text)}
+        assert named <= {*records.advised_options(message), *options}, text
+
+    try:
+        reading = Reading.of(read_table(path, path.name, TableMapping.of(options)))
+    except LedgerError as error:
+        check(error.detail, error)
+        raise
+    for each in (*reading.notes, *(it.cause for it in reading.refusals)):
+        check(each, each)
+    return reading
 
 
 def read(folder: Path, content: str | bytes, **options: object) -> Reading:

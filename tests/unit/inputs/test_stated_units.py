@@ -1,13 +1,13 @@
 """Readings are converted to their model's unit only where that is certain."""
 
 from contextlib import nullcontext
-from twinledger.inputs.units import read_unit
-from twinledger.proofs.wording.units import symbol
-from twinledger.dtdl.units import units_by_type
+
 import pytest
 
 from twinledger.client import LedgerError
-from twinledger.inputs.units import converted, unit_in, unit_note
+from twinledger.dtdl.units import units_by_type
+from twinledger.inputs.units import converted, read_unit, unit_in, unit_note
+from twinledger.proofs.wording.units import symbol
 
 
 @pytest.mark.parametrize(
@@ -136,7 +136,10 @@ def test_every_symbol_that_a_page_prints_is_read_as_its_unit() -> None:
     for name in set().union(*units_by_type(extended=True).values()) - {"unity"}:
         for header in (f"x ({symbol(name)})", f"x [{symbol(name)}]"):
             assert unit_in(header), header
-            assert (converted(5, unit_in(header), name), unit_note(unit_in(header), name)) == (5, "")
+            assert (converted(5, unit_in(header), name), unit_note(unit_in(header), name)) == (
+                5,
+                "",
+            )
 
 
 @pytest.mark.parametrize(

@@ -19,7 +19,7 @@ from typing import Final
 
 from twinledger.client import PropertyValue, Samples
 from twinledger.client.internal.writing import sample_of
-from twinledger.exchange.records import Gaps, Loss, Note, Refusal, SampleRun
+from twinledger.exchange.records import Gaps, Loss, Note, Refusal, SampleRun, code_of
 from twinledger.exchange.tables import times, values
 from twinledger.exchange.tables.cells import (
     GAPS_AMONG_NUMBERS,
@@ -272,7 +272,7 @@ def _samples_in(table: Table, mapping: TableMapping, series: str, twin: str) -> 
                 samples.gaps += number
             case Loss(what, _) if (note := f"left out: {what}") not in samples.notes:
                 samples.notes.append(note)
-            case Note(text) if not text.startswith("line ") and not _is_plain(text, table):
+            case Note(text, is_routine=False):
                 samples.notes.append(text)
     for run in _of_one_series(runs, table.name, (twin, series)):
         _add(samples, run)
@@ -301,10 +301,6 @@ def _of_one_series(runs: list[SampleRun], name: str, wanted: tuple[str, str]) ->
     return runs
 
 
-def _is_plain(note: str, table: Table) -> bool:
-    return note.removesuffix(", no header") == f'{table.name}: separator ","'
-
-
 def _add(samples: SampleFile, run: SampleRun) -> None:
     samples.units |= dict.fromkeys(run.lines if run.unit else (), run.unit)
     for line, *sample in zip(run.lines, run.times_us, run.values, strict=True):
@@ -318,7 +314,7 @@ def _add(samples: SampleFile, run: SampleRun) -> None:
 
 
 def _error_of(refusal: Refusal, table: Table) -> LedgerError:
-    code = values.CODES.get(refusal.cause, Code.BAD_REQUEST)
+    code = Code(code_of(refusal.cause) or Code.BAD_REQUEST)
     words = _REFUSALS.get(refusal.cause, f"is one of the {refusal.cause}")
     detail = f"{refusal.detail} {words}"
     if refusal.cause == WRONG_WIDTH:

@@ -317,6 +317,7 @@ def incomplete(error: LedgerError, result: ImportResult) -> LedgerError:
         detail += ". Either it is new, or this identity may not read it, which an import requires"
     elif isinstance(error, Rejected):
         detail += ". With --skip-refused it leaves out what the ledger rejects"
+        return LedgerError(Code.IMPORT_INCOMPLETE, detail, fields={"options": "skip_refused"})
     return LedgerError(Code.IMPORT_INCOMPLETE, detail)
 
 

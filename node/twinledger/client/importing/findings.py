@@ -3,8 +3,7 @@
 from typing import Any, Final
 
 from twinledger.client.importing.plan import ImportProblem
-from twinledger.exchange.records import Position
-from twinledger.exchange.tables.values import CODES
+from twinledger.exchange.records import Position, advising, code_of
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.json_form import value_to_json
@@ -38,7 +37,7 @@ class Problems:
         """Returns the groups, the largest first."""
         causes = sorted(self._counts, key=lambda it: (it == TWIN_REFUSED, -self._counts[it]))
         return tuple(
-            ImportProblem(it, self._counts[it], self._examples[it], _code(it)) for it in causes
+            ImportProblem(it, self._counts[it], self._examples[it], code_of(it)) for it in causes
         )
 
 
@@ -52,12 +51,9 @@ def cause_and_detail(error: LedgerError) -> tuple[str, str]:
     if error.code is Code.MODEL_VIOLATION:
         return Finding(error.code, error.detail, Weight.STOP), ""
     if error.code is Code.UNIT_MISMATCH:
-        return Finding(error.code, f"{cause_of(error)}: {error.detail}; {_STRIP}", Weight.STOP), ""
+        cause = f"{cause_of(error)}: {error.detail}; {_STRIP}"
+        return advising(cause, "strip_units unit", error.code), ""
     return cause_of(error), error.detail
-
-
-def _code(cause: str) -> str:
-    return cause.code if isinstance(cause, Finding) else str(CODES.get(cause, ""))
 
 
 def value_text(value: Any) -> str:

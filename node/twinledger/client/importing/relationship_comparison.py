@@ -18,7 +18,7 @@ from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.sending.packing import Cost
 from twinledger.client.wire import to_message
-from twinledger.exchange.records import Position
+from twinledger.exchange.records import Position, advising
 from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import Slot
 from twinledger.ledger.errors import Code, LedgerError
@@ -133,8 +133,9 @@ class RelationshipComparison:
             if end not in comparison.models:
                 if end in comparison.refused_twins:
                     return TWIN_REFUSED
-                return (
-                    "a relationship names a twin that does not exist; --create-missing creates it"
+                return advising(
+                    "a relationship names a twin that does not exist; --create-missing creates it",
+                    "create_missing",
                 )
             if comparison.is_retired(end):
                 return "a twin at one end of the relationship is retired"

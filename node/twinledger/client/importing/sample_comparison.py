@@ -38,8 +38,7 @@ from twinledger.client.reading.series.corrected_hours import (
 from twinledger.client.reading.series.recorded_samples import read_samples
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.wire import PAGE_SIZE
-from twinledger.exchange.records import Position
-from twinledger.inputs.findings import Finding, Weight
+from twinledger.exchange.records import Position, advising
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.units import SAME, to_model
 from twinledger.ledger.canonical import Timestamp
@@ -56,13 +55,17 @@ _Recorded: TypeAlias = Sequence[tuple[int, Any]]
 _WINDOW_SAMPLES: Final = 100_000
 """About so many samples are compared at a time."""
 _PRUNED: Final = "the ledger has other samples in this hour, and no node keeps their blocks"
-_REPLACED: Final = (
+_REPLACED: Final = advising(
     "a correction has replaced this value; --on-conflict skip keeps the correction; --correct with"
-    " --on-conflict write undoes it, but also brings back withdrawn samples and replaces properties"
+    " --on-conflict write undoes it, but also brings back withdrawn samples and replaces"
+    " properties",
+    "on_conflict correct",
 )
-_PRIVATE: Final = (
+_PRIVATE: Final = advising(
     "the series has the name of a private property; --public shows it to every member for ever, and"
-    " --ignore leaves it out"
+    " --ignore leaves it out",
+    "public ignore",
+    Code.PROPERTY_IS_PRIVATE,
 )
 _TOO_MANY: Final = f"an import corrects at most {CORRECTIONS_MAX:,} samples; check zone and unit"
 _CAUSES: Final = {
@@ -140,10 +143,10 @@ class SampleComparison:
                 model.compiled.series_type(series.path)
             except LedgerError as error:
                 advice = "--column renames a column, and --ignore leaves it out"
-                return Finding(error.code, f"{error.detail}; {advice}", Weight.STOP)
+                return advising(f"{error.detail}; {advice}", "column ignore", error.code)
         twin = whole(comparison.existing.get(twin_id))
         if twin and not comparison.is_public and has_private_name(twin, series.path):
-            return Finding(Code.PROPERTY_IS_PRIVATE, _PRIVATE, Weight.STOP)
+            return _PRIVATE
         known = [each.name for each in twin.series] if twin else []
         if series.path not in known:
             self._new_series[twin_id] += 1

@@ -25,6 +25,7 @@ from twinledger.exchange.records import (
     RelationshipEntry,
     SampleRun,
     TwinEntry,
+    advising,
 )
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.inputs.positions import check_positions
@@ -253,8 +254,8 @@ class Staging:
 
 
 def _cause_of_name(error: LedgerError) -> str:
-    advice = "; in a table, --column COL=NAME renames a column"
-    return cause_of(error) + (advice if error.code is Code.BAD_PATH else "")
+    text = f"{cause_of(error)}; in a table, --column COL=NAME renames a column"
+    return advising(text, "column", error.code) if error.code is Code.BAD_PATH else cause_of(error)
 
 
 def sample_cells(twin: str, series: str, time_us: int, value: Any) -> list[str]:

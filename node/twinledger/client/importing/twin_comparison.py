@@ -12,8 +12,7 @@ from twinledger.client.plans.objects import reshaped
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.wire import to_message
-from twinledger.exchange.records import Position, TwinEntry
-from twinledger.inputs.findings import Finding, Weight
+from twinledger.exchange.records import Position, TwinEntry, advising
 from twinledger.inputs.fitting import Slot
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import path_name, segment_name, twin_name
@@ -30,9 +29,10 @@ _SECTIONS: Final = {
 }
 _SLOTS: Final = {each: Slot(each.value) for each in _SECTIONS}
 _ABSENT: Final = object()
-_EARLIER_MODEL: Final = (
+_EARLIER_MODEL: Final = advising(
     "the twin still has an earlier model; import that model's samples with --skip-refused, then"
-    " migrate the twin, and import again"
+    " migrate the twin, and import again",
+    "skip_refused",
 )
 _MODEL_MISSING: Final = "the model is not registered; add its DTDL file or folder to the import"
 _BELOW: Final = "a property lies below another one"
@@ -107,7 +107,9 @@ class TwinComparison:
         if model.startswith(CHECKED_PREFIX) and comparison.model_of(twin_id) is None:
             raise _RefusedError(_MODEL_MISSING, model)
         if self._requires_models and not model.startswith(CHECKED_PREFIX):
-            cause = "this ledger requires a registered model for every twin; --model names one"
+            cause = advising(
+                "this ledger requires a registered model for every twin; --model names one", "model"
+            )
             raise _RefusedError(cause, "")
         values = self._values(twin_id, entries)
         self._check_count(len(values))
@@ -271,8 +273,9 @@ def _refuse_private(twin: Twin, key: _Key, *, is_public: bool) -> None:
             if each.erased:
                 cause = "the property was private; --public shows it to every member for ever"
             cause += "; --ignore leaves out a column"
+            options = "public ignore" if each.erased else "ignore"
             raise _RefusedError(
-                Finding(Code.PROPERTY_IS_PRIVATE, cause, Weight.STOP), path_name(key[1])
+                advising(cause, options, Code.PROPERTY_IS_PRIVATE), path_name(key[1])
             )
 
 

@@ -39,13 +39,19 @@ def encoding_of(path: Path, name: str, given: str | None) -> str:
         return encoding
     if stated or encoding != "utf-8":
         detail = f"{name}, line {fault[0]}: not {encoding.removesuffix('-sig').upper()}"
-        raise LedgerError(Code.FILE_UNREADABLE, f"{detail}; it is damaged, or needs --encoding")
+        raise LedgerError(
+            Code.FILE_UNREADABLE,
+            f"{detail}; it is damaged, or needs --encoding",
+            fields={"options": "encoding"},
+        )
     line, piece = fault
     has_utf8 = not piece.decode(errors="ignore").isascii()
     if has_utf8 or _OTHER_SCRIPT.search(piece) or _first_fault(path, name, ASSUMED):
         detail = f"{name}, line {line}: not UTF-8, and the file does not look like CP1252 either"
         advice = f"add --encoding, such as --encoding {_likely(piece)}"
-        raise LedgerError(Code.FILE_AMBIGUOUS, f"{detail}: {advice}")
+        raise LedgerError(
+            Code.FILE_AMBIGUOUS, f"{detail}: {advice}", fields={"options": "encoding"}
+        )
     return ASSUMED
 
 

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from twinledger.exchange.tables.cells import name_in, written
 from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.table import Block, Row, Table, folded, listed
+from twinledger.exchange.tables.table import NO_HEADER, Block, Row, Table, folded, listed
 from twinledger.inputs.dates import looks_like_time
 from twinledger.inputs.numerals import numeral_of
 from twinledger.ledger.errors import Code, LedgerError
@@ -53,7 +53,7 @@ class Heading:
         if self.titles:
             table.heading_remarks.append(f"{self.titles} title row{'s' * (self.titles > 1)}")
         if not any(self.header):
-            table.heading_remarks.append("no header")
+            table.heading_remarks.append(NO_HEADER)
         for line, cells in self.units:
             table.units.append(list(map(written, cells)))
             units = listed(printable(each, 20) for each in map(written, cells) if each)
@@ -211,4 +211,4 @@ def _unnamed_header(name: str, above: Sequence[Sequence[str]], first: Sequence[s
     if _filled(above[upper]) < _filled(above[lower]):
         return lower
     detail = f"{name} has several rows that could be its header: add --header-row with its line"
-    raise LedgerError(Code.FILE_AMBIGUOUS, detail)
+    raise LedgerError(Code.FILE_AMBIGUOUS, detail, fields={"options": "header_row"})

@@ -133,10 +133,12 @@ class Columns:
             number = index + 1
             advice = f"add --ignore {number}, or choose columns as in --column {number}=NAME"
             if not name:
-                self._doubts.add(f"column {number} has no name: {advice}", topic="no name")
+                self._doubts.add(
+                    f"column {number} has no name: {advice}", "ignore column", topic="no name"
+                )
             elif (other := seen.setdefault(name, number)) != number:
                 sentence = f"columns {other} and {number} are both called {quoted(name)}"
-                self._doubts.add(f"{sentence}: {advice}")
+                self._doubts.add(f"{sentence}: {advice}", "ignore column")
 
     def cells(self, index: int) -> list[str]:
         """Returns the first cells of a column that are no gaps."""
@@ -238,13 +240,15 @@ def _take_times(
     if not times:
         doubts.add(
             f"there is no time column among {table.labels(columns.free)}: add --time COL with"
-            f" --time-format{advice}"
+            f" --time-format{advice}",
+            "time time_format id",
         )
     elif not is_clear:
         doubts.add(
             f"the time may be in the columns {table.labels(times)}: add --time COL, or twice for a"
             " date and a time of day; if they belong to different values, also choose those with"
-            f" --column COL{advice}"
+            f" --column COL{advice}",
+            "time column id",
         )
         return []
     for each in times:
@@ -295,17 +299,19 @@ def _check_quality(
             if len(likely) > 1:
                 doubts.add(
                     f"the columns {table.labels(likely)} may hold qualities: add --quality COL,"
-                    " with --column COL for the series that it judges, or --ignore each"
+                    " with --column COL for the series that it judges, or --ignore each",
+                    "quality column ignore",
                 )
     if layout.quality is not None and not mapping.good:
         label = table.label(layout.quality)
         qualities = listed(map(quoted, dict.fromkeys(columns.cells(layout.quality))))
         doubts.add(
             f"the column {label} has the qualities {qualities}: add --quality {label} --good VALUE,"
-            f" or --ignore {label}" + ("" if is_long else f"; --column {label} makes it a series")
+            f" or --ignore {label}" + ("" if is_long else f"; --column {label} makes it a series"),
+            "quality good ignore column",
         )
     elif layout.quality is None and mapping.good:
-        doubts.add("--good needs the column of qualities: add --quality COL")
+        doubts.add("--good needs the column of qualities: add --quality COL", "good quality")
 
 
 def _take_long_values(
@@ -323,7 +329,9 @@ def _take_long_values(
         layout.values = {candidates[0]: ""}
         columns.free.pop(candidates[0], None)
     else:
-        doubts.add(f"add --value-column with one of the columns {table.labels(candidates)}")
+        doubts.add(
+            f"add --value-column with one of the columns {table.labels(candidates)}", "value_column"
+        )
 
 
 def _take_wide_values(
@@ -377,7 +385,11 @@ def _check_not_long(table: Table, names: list[int], doubts: Doubts, *, is_one_se
             f" hold values, add {texts} (or --number); else --ignore COL"
         )
     sentence = f"the columns {table.labels(names)} may say what each row measures"
-    doubts.add(f"{sentence}: {advice}", topic="no name")
+    doubts.add(
+        f"{sentence}: {advice}",
+        "series_column twin_column value_column text number ignore",
+        topic="no name",
+    )
 
 
 def _check_own_times(table: Table, layout: Layout, doubts: Doubts) -> None:
@@ -388,7 +400,8 @@ def _check_own_times(table: Table, layout: Layout, doubts: Doubts) -> None:
         doubts.add(
             f"each of the columns {table.labels(times)} may hold the times of the values beside it:"
             " import one at a time with --time COL and --column COL, or add --ignore"
-            f" {table.label(layout.unused[0])}"
+            f" {table.label(layout.unused[0])}",
+            "time column ignore",
         )
 
 
@@ -402,15 +415,15 @@ def _name_series(
 ) -> None:
     name = mapping.series if one_series is None else one_series
     if not layout.values and one_series is None:
-        doubts.add("there is no column of values: check --separator")
+        doubts.add("there is no column of values: check --separator", "separator")
     elif name is None:
         if len(layout.values) == 1 and not any(layout.values.values()):
-            doubts.add("the column of values has no name: add --series NAME")
+            doubts.add("the column of values has no name: add --series NAME", "series")
         else:
             columns.check_names(layout.values)
     elif len(layout.values) > 1:
         sentence = f"one series cannot take the columns {table.labels(layout.values)}"
-        doubts.add(f"{sentence}: choose one with --column COL")
+        doubts.add(f"{sentence}: choose one with --column COL", "column")
     else:
         layout.values = dict.fromkeys(layout.values, name)
 
@@ -419,7 +432,8 @@ def _check_twin(table: Table, mapping: TableMapping, layout: Layout, doubts: Dou
     if layout.twin is None and not mapping.twin and not mapping.tags:
         doubts.add(
             "nothing says whose samples these are: add --twin NAME, --twin-column COL or --tags"
-            f" FILE{_OR_REGISTER}"
+            f" FILE{_OR_REGISTER}",
+            "twin twin_column tags id",
         )
     for option, is_given, column in (
         ("--twin", mapping.twin, layout.twin),
@@ -428,9 +442,14 @@ def _check_twin(table: Table, mapping: TableMapping, layout: Layout, doubts: Dou
     ):
         if is_given and column is not None:
             label = table.label(column)
-            doubts.add(f"{option} contradicts the column {label}: drop it, or add --ignore {label}")
+            doubts.add(
+                f"{option} contradicts the column {label}: drop it, or add --ignore {label}",
+                "ignore",
+            )
     if mapping.twin and mapping.tags:
-        doubts.add("--twin contradicts --tags, which names each tag's twin: drop one of them")
+        doubts.add(
+            "--twin contradicts --tags, which names each tag's twin: drop one of them", "twin tags"
+        )
 
 
 def _is_unit(cell: str) -> bool:

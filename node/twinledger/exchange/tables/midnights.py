@@ -61,6 +61,7 @@ class Midnights:
                 f"00:00 on {quoted(midnight.day)} stands where that day ends: add {given}--time"
                 f" {argument(f'{clock}=end')} if each 00:00 ends its date, or else"
                 f" {argument(f'{clock}=start')}",
+                "time",
                 topic="00:00",
                 line=midnight.line,
             )

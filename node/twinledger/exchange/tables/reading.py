@@ -94,7 +94,7 @@ def _records(table: Table, mapping: TableMapping) -> Iterator[Record]:
         return exported_relationships(table)
     if of_registers and not mapping.id:
         detail = f"{table.name}: {of_registers[0]} is for a register of twins: add --id COL"
-        raise LedgerError(Code.FILE_AMBIGUOUS, detail)
+        raise LedgerError(Code.FILE_AMBIGUOUS, detail, fields={"options": "id"})
     if mapping.id:
         return RegisterReader(table, mapping, mapping.id).records()
     if of_relationships or (not of_samples and names_relationships(table.header)):

@@ -86,7 +86,7 @@ class _Names:
         if not is_whole and (mark := _LIST_MARK.search(name)):
             option = f"--split {'newline' if mark[0] == chr(10) else argument(mark[0])}"
             sentence = f"{quoted(name)} may name one twin or several: add {option} or --split none"
-            self._doubts.add(sentence, topic="--split", line=line)
+            self._doubts.add(sentence, "split", topic="--split", line=line)
         return [name] if name else []
 
 
@@ -119,13 +119,13 @@ class RegisterReader:
             del examples[1:-1]
             yield from records
         self._doubts.stop_if_any()
-        yield from map(Note, table.summary(self._properties.reader.remarks))
+        yield from table.summary(self._properties.reader.remarks)
         for example in examples:
             values = [f"{key} = {value_label(it, 200)}" for key, it in example.reported.items()]
             text = printable("   ".join(filter(None, (example.id, example.model, *values))), 200)
             yield Note(f"line {example.position.line} is read as   {text}")
         for each in (*table.notes, *self._columns.notes, *self._properties.reader.notes):
-            yield Note(f"{table.name}: {each}")
+            yield table.note(each)
 
     def _blocks_of_twins(self) -> Iterator[Block]:
         for block in self._table.blocks():
@@ -268,7 +268,10 @@ def relationship_records(table: Table, mapping: TableMapping) -> Iterator[Record
     if kind is None and not mapping.relationship:
         kind = columns.take_usual("relationship", "name")
         if kind is None:
-            doubts.add("the relationships have no name: add --name-column or --relationship")
+            doubts.add(
+                "the relationships have no name: add --name-column or --relationship",
+                "name_column relationship",
+            )
     names, example = _Names(table, mapping, doubts), None
     named = (it for text in mapping.column for it in (text, text.partition("=")[0]))
     is_meant = any(table.find(each) is not None for each in named)  # else for another file
@@ -303,11 +306,11 @@ def relationship_records(table: Table, mapping: TableMapping) -> Iterator[Record
                 spelled,
             )
             yield from (entry._replace(target=each) for each in targets)
-    yield from map(Note, table.summary(described.reader.remarks))
+    yield from table.summary(described.reader.remarks)
     if example:
         yield Note(printable(example, 200))
     for note in (*table.notes, *columns.notes, *described.reader.notes):
-        yield Note(f"{table.name}: {note}")
+        yield table.note(note)
 
 
 def read_tags(table: Table) -> dict[str, tuple[str, str]]:

@@ -8,7 +8,7 @@ from itertools import chain, compress, groupby
 from operator import itemgetter
 from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
 
-from twinledger.exchange.records import Gaps, Loss, Note, Record, SampleRun
+from twinledger.exchange.records import Gaps, Loss, Note, Record, SampleRun, advising
 from twinledger.exchange.tables.cells import (
     FORMULA_SIGN,
     OWN_TIME,
@@ -31,6 +31,7 @@ from twinledger.exchange.tables.table import (
 )
 from twinledger.exchange.tables.times import NO_TIME, TimeReader, Times
 from twinledger.exchange.tables.values import GAP, Fault, Style, Subject, ValueReader
+from twinledger.inputs.findings import Weight
 from twinledger.inputs.units import SAME, conversion, unit_under
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
@@ -115,9 +116,11 @@ class SampleReader:
             yield from records
         for name in self._given_units.keys() - {it for key in self._keys for it in key[1:]}:
             label = quoted(name) if isinstance(name, str) else self._table.label(name)
-            self._doubts.add(f"--unit names {label}, which has no samples: correct or remove it")
+            self._doubts.add(
+                f"--unit names {label}, which has no samples: correct or remove it", "unit"
+            )
         self._doubts.stop_if_any()
-        yield from map(Note, self._notes(example))
+        yield from self._notes(example)
 
     def _check_times(self, block: Block, times: Times) -> bool:
         """Returns whether a row has a time. Many rows without one need an option, not refusals."""
@@ -126,6 +129,7 @@ class SampleReader:
             self._doubts.add(
                 f"{quoted(times.faults[0][1])} is not a time in a known form: add --time COL, or"
                 " --time-format with a pattern such as '%d.%m.%Y %H:%M'",
+                "time time_format",
                 topic="--time-format",
                 line=block.lines[0],
             )
@@ -293,6 +297,7 @@ class SampleReader:
                 self._doubts.add(
                     f"{quoted(key.series)} has the units {quoted(previous)} and {quoted(unit)}:"
                     f" convert its values, or add --ignore {self._table.label(self.layout.unit)}",
+                    "ignore",
                     topic=key,
                 )
             units += [unit] * len(list(equal))
@@ -309,10 +314,10 @@ class SampleReader:
             value += f" ({value_label(run.texts[0], 100)} if its model wants a text)"
         return f"line {run.lines[0]} is read as   {time}   {printable(name, 200)} = {value}"
 
-    def _notes(self, example: str | None) -> Iterator[str]:
+    def _notes(self, example: str | None) -> Iterator[Note]:
         table = self._table
         yield from table.summary(self._values.remarks, self.times.remarks())
-        yield from filter(None, [example])
+        yield from [Note(example, is_routine=True)] if example else []
         notes = list(chain(table.notes, self.layout.notes, self._values.notes))
         if self._bad_qualities:
             counts = listed(f"{quoted(it)} ({n:,})" for it, n in self._bad_qualities.most_common())
@@ -320,8 +325,9 @@ class SampleReader:
         if self.times.has_nanoseconds:
             notes.append("times are cut to whole microseconds")
         if self._values.has_nulls:
-            notes.append("null is read as a value; --gap null leaves it out")
-        yield from (f"{table.name}: {each}" for each in notes)
+            note = "null is read as a value; --gap null leaves it out"
+            notes.append(advising(note, "gap", weight=Weight.NOTE))
+        yield from map(table.note, notes)
 
 
 def _picked(cells: Sequence[Any], rows: list[int] | None) -> list[Any]:

@@ -312,7 +312,7 @@ def _chosen(name: str, sheets: list[str], filled: list[str], wanted: str | None)
         return wanted if wanted in matches else matches[0]
     if len(filled) > 1:
         detail = f"{name} has the sheets {listed(map(argument, filled))}: add --sheet NAME"
-        raise LedgerError(Code.FILE_AMBIGUOUS, detail)
+        raise LedgerError(Code.FILE_AMBIGUOUS, detail, fields={"options": "sheet"})
     if not filled:
         raise LedgerError(Code.FILE_UNREADABLE, f"{name} is empty")
     return filled[0]

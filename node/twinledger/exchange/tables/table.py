@@ -6,9 +6,10 @@ from dataclasses import dataclass, field
 from itertools import compress
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from twinledger.exchange.records import Loss, Position, Refusal
+from twinledger.exchange.records import Loss, Note, Position, Refusal, advised_options, advising
 from twinledger.exchange.tables.cells import written
 from twinledger.files import shells
+from twinledger.inputs.findings import Weight
 from twinledger.inputs.units import read_unit, unit_in, unit_under
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import first_few, printable
@@ -19,6 +20,7 @@ CELL_CHARACTERS_MAX: Final = 131_072
 """The limit of Python's `csv`, which is one for the whole process."""
 BLOCK_CELLS: Final = 100_000
 WRONG_WIDTH: Final = "rows with a wrong number of cells"
+NO_HEADER: Final = "no header"
 _NAMED_MAX: Final = 8
 _OTHER_UNIT: Final = re.compile(r"(?=.*[^\W\d_])\S{1,12}")
 """Below a header, this is a unit even if it is unknown. A dash or a description is none."""
@@ -126,11 +128,18 @@ class Table:
         unit = next(known, "") or next(filter(_OTHER_UNIT.fullmatch, below[:1]), in_header)
         return unit_under(self.header[index], unit)
 
-    def summary(self, of_numbers: Sequence[str], of_times: Sequence[str] = ()) -> Iterator[str]:
+    def summary(self, of_numbers: Sequence[str], of_times: Sequence[str] = ()) -> Iterator[Note]:
         """Yields the line that says how the table is read, if there is anything to say."""
         form = ", ".join([*self.remarks, *of_numbers, *self.heading_remarks])
         if parts := list(filter(None, (form, ", ".join(of_times)))):
-            yield f"{self.name}: {'; '.join(parts)}"
+            remarks = {*self.remarks, *of_numbers, *self.heading_remarks, *of_times} - {NO_HEADER}
+            is_plain = self.separator == "," and len(remarks) == 1  # that about the separator
+            yield Note(f"{self.name}: {'; '.join(parts)}", is_plain)
+
+    def note(self, sentence: str) -> Note:
+        """Returns a note about this table, which keeps the options that the sentence advises."""
+        text, options = f"{self.name}: {sentence}", " ".join(advised_options(sentence))
+        return Note(advising(text, options, weight=Weight.NOTE) if options else text)
 
     def refusal(self, row: Row, cause: str, detail: str = "") -> Refusal:
         """Returns the refusal of a row, or of one of its cells."""
@@ -148,9 +157,11 @@ class Doubts:
     def __init__(self, name: str) -> None:
         self._name = name
         self._sentences: dict[object, str] = {}
+        self._options: set[str] = set()
 
-    def add(self, sentence: str, *, topic: object = None, line: int = 0) -> None:
-        """Adds a doubt, unless there is one on this topic."""
+    def add(self, sentence: str, options: str = "", *, topic: object = None, line: int = 0) -> None:
+        """Adds a doubt with the options that decide it, unless there is one on this topic."""
+        self._options.update(() if topic in self._sentences else options.split())
         text = f"line {line}: {sentence}" if line else sentence
         self._sentences.setdefault(topic or sentence, text)
 
@@ -166,7 +177,7 @@ class Doubts:
         questions = [detail, *others[:_NAMED_MAX]]
         if more := len(others[_NAMED_MAX:]):
             questions[-1] += f". There are {more:,} more like these"
-        fields = {"problem": "\n".join(questions)}
+        fields = {"problem": "\n".join(questions), "options": " ".join(sorted(self._options))}
         return LedgerError(Code.FILE_AMBIGUOUS, ". Also, ".join(questions), fields=fields)
 
 

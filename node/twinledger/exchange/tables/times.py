@@ -8,6 +8,7 @@ from itertools import repeat
 from operator import sub
 from typing import Final, NamedTuple
 
+from twinledger.exchange.records import advising
 from twinledger.exchange.tables.cells import written
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.midnights import Midnights, midnight_option
@@ -28,13 +29,17 @@ from twinledger.inputs.dates import (
 from twinledger.inputs.times import UNITS_NS, Time, counted_ns
 from twinledger.ledger.limits import DAY_US
 
-NO_TIME: Final = "times that cannot be read; --time-format takes their pattern"
-SKIPPED_TIME: Final = "times that the clocks skipped in spring; check --zone"
+NO_TIME: Final = advising(
+    "times that cannot be read; --time-format takes their pattern", "time_format"
+)
+SKIPPED_TIME: Final = advising("times that the clocks skipped in spring; check --zone", "zone")
 REPEATED_TIME: Final = (
     "times in the hour that autumn repeats, where the order of the rows does not tell which of the"
     " two is meant; add the offset to them"
 )
-EARLY_TIME: Final = "numbers that give a time before 1973; check --time-format"
+EARLY_TIME: Final = advising(
+    "numbers that give a time before 1973; check --time-format", "time_format"
+)
 
 _NUMBER: Final = re.compile(r"-?\d{1,20}([.,]\d{1,20})?([eE]\+?\d\d?)?", re.ASCII)
 _MICROSECONDS: Final = re.compile(r"[1-9]\d{14,15}", re.ASCII)
@@ -225,6 +230,7 @@ class TimeReader:
             f"the time {quoted(text)} is a bare number, which may be a date, or count days or"
             " milliseconds instead of seconds: add --time-format with s, ms, us, ns, excel or a"
             " pattern" + (f", probably --time-format {likely}" if likely else ""),
+            "time_format",
             topic="--time-format",
             line=line,
         )
@@ -258,7 +264,9 @@ class TimeReader:
 
     def _ask_for_order(self, example: tuple[int, str], problem: str, orders: str) -> str:
         subject = quoted(example[1]) if example[0] else "each time"
-        self._doubts.add(f"{subject} {problem}: add --time-format {orders}", line=example[0])
+        self._doubts.add(
+            f"{subject} {problem}: add --time-format {orders}", "time_format", line=example[0]
+        )
         return "dmy"  # to find the other doubts
 
     def _need_zone(self, text: str, texts: Sequence[str], lines: Sequence[int]) -> None:
@@ -266,7 +274,9 @@ class TimeReader:
         if self.is_utc_assumed and not self._is_one_series:
             advice = "add --zone, such as --zone Europe/Berlin or --zone UTC"
             line = lines[texts.index(text)]
-            self._doubts.add(f"{quoted(text)} has no zone: {advice}", topic="--zone", line=line)
+            self._doubts.add(
+                f"{quoted(text)} has no zone: {advice}", "zone", topic="--zone", line=line
+            )
 
     def _place(self, local: dict[str, int], exact: dict[str, int]) -> dict[str, int]:
         """Adds local times to `exact`, and returns those that the clocks skip or repeat."""

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Any, Final, NamedTuple
 
+from twinledger.exchange.records import advising
 from twinledger.exchange.tables.cells import (
     GAPS,
     GAPS_AMONG_NUMBERS,
@@ -24,22 +25,35 @@ from twinledger.exchange.tables.cells import (
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Doubts, Table, listed, quoted
 from twinledger.inputs.digits import REGISTER_CODE, SAMPLE_CODE, VERSION
+from twinledger.inputs.findings import Weight
 from twinledger.inputs.numerals import Numeral, numeral_of
 from twinledger.inputs.units import SAME, conversion, states_known_unit
 from twinledger.inputs.values import BOOLEANS, json_value
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.errors import Code, LedgerError
 
-NO_NUMBER: Final = "words among numbers; --gap TEXT leaves one out, and --text reads all as texts"
-NO_BOOLEAN: Final = "words among booleans; --gap TEXT leaves one out, and --text reads all as texts"
-NOT_FINITE: Final = "numbers that are not finite; --gap TEXT leaves one out"
-TOO_LONG: Final = "whole numbers beyond 64 bits; --text reads them as texts"
-ERROR_CELL: Final = "errors of a spreadsheet's formulas; --gap TEXT leaves one out"
-BAD_JSON: Final = "JSON that the ledger cannot store; --text reads it as text"
-CODES: Final = {
-    **dict.fromkeys((NO_NUMBER, NO_BOOLEAN, TOO_LONG, ERROR_CELL, BAD_JSON), Code.BAD_VALUE),
-    NOT_FINITE: Code.NOT_FINITE,
-}
+NO_NUMBER: Final = advising(
+    "words among numbers; --gap TEXT leaves one out, and --text reads all as texts",
+    "gap text",
+    Code.BAD_VALUE,
+)
+NO_BOOLEAN: Final = advising(
+    "words among booleans; --gap TEXT leaves one out, and --text reads all as texts",
+    "gap text",
+    Code.BAD_VALUE,
+)
+NOT_FINITE: Final = advising(
+    "numbers that are not finite; --gap TEXT leaves one out", "gap", Code.NOT_FINITE
+)
+TOO_LONG: Final = advising(
+    "whole numbers beyond 64 bits; --text reads them as texts", "text", Code.BAD_VALUE
+)
+ERROR_CELL: Final = advising(
+    "errors of a spreadsheet's formulas; --gap TEXT leaves one out", "gap", Code.BAD_VALUE
+)
+BAD_JSON: Final = advising(
+    "JSON that the ledger cannot store; --text reads it as text", "text", Code.BAD_VALUE
+)
 
 _MARKS: Final = {".": ".", ",": ",", "point": ".", "dot": ".", "comma": ","}
 _PLAIN_BYTES: Final = {mark: f"0123456789+-eE \n{mark}".encode() for mark in ".,"}
@@ -289,7 +303,7 @@ class ValueReader:
             text = written(number)
             note = f"{text} is read as a number; if it marks a gap, add --gap {text}"
             if note not in self.notes:
-                self.notes.append(note)
+                self.notes.append(advising(note, "gap", weight=Weight.NOTE))
 
     def _survey(self) -> dict[Hashable, _ValueFormat]:
         surveys: dict[Hashable, _Survey] = {}
@@ -398,16 +412,18 @@ class ValueReader:
         if code and not subject.forced and self._style is not Style.EXACT:
             line, cell = code
             sentence = f"{quoted(cell)} may be a code or a number: add {text} or --number {label}"
-            self._doubts.add(sentence, line=line)
+            self._doubts.add(sentence, "text number", line=line)
         examples = list(survey.units.values())
         if len(examples) > 1:
             (_, first), (line, second) = examples[:2]
             sentence = f"{quoted(first)} and {quoted(second)} have different units"
-            self._doubts.add(f"{sentence}: convert them in the file, or add {text}", line=line)
+            self._doubts.add(
+                f"{sentence}: convert them in the file, or add {text}", "text", line=line
+            )
         elif examples and not self._strips_units and not subject.forced:
             line, cell = examples[0]
             sentence = f"{quoted(cell)} may be a number with a unit: add --strip-units or {text}"
-            self._doubts.add(sentence, line=line)
+            self._doubts.add(sentence, "strip_units text", line=line)
 
     def _mark_of(self, survey: _Survey, marks_in_table: set[str]) -> str:
         """Returns the decimal mark of one subject, or adds a doubt."""
@@ -415,7 +431,7 @@ class ValueReader:
         if len(survey.decimal_marks) > 1:
             (_, first), (line, second) = sorted(survey.decimal_marks.values())
             sentence = f"{quoted(first)} and {quoted(second)} have different decimal marks"
-            self._doubts.add(f"{sentence}: {advice}", topic="--decimal", line=line)
+            self._doubts.add(f"{sentence}: {advice}", "decimal", topic="--decimal", line=line)
             return "."
         marks = marks_in_table | ({"."} if self._table.separator == "," else set())
         mark = next(iter(survey.decimal_marks), None)
@@ -425,7 +441,7 @@ class ValueReader:
             is_clear = is_decimal or (mark and (each in (mark, ",") or "." not in marks))
             if not is_clear or (mark is None and len(survey.doubtful_marks) > 1):
                 sentence = f"the mark in {quoted(cell)} may separate decimals or thousands"
-                self._doubts.add(f"{sentence}: {advice}", topic="--decimal", line=line)
+                self._doubts.add(f"{sentence}: {advice}", "decimal", topic="--decimal", line=line)
         return mark or next(iter(survey.doubtful_marks), ".")
 
 

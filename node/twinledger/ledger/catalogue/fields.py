@@ -25,6 +25,7 @@ FIELDS: Final = {
     "expected_version": (r"\d{1,20}", "the version that the writer expected"),
     "kept_out": (r"\d{1,9}", "the failing operation, from 0, of a transaction that is in no block"),
     "model": (r"dtmi:[\w:]+(?:;[0-9.]+)?", "the model's id"),
+    "options": (r"[\w ]*", "the options of `imports.plan` that help, joined by spaces"),
     "part": (r".*?", "the part of the model's definition"),
     "path": (r"\S+", "a path in the model if there is a `model`, and otherwise in the twin"),
     "permission": (r"\w+", "the permission that is missing"),

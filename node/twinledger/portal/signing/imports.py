@@ -89,7 +89,8 @@ class Imports:
                 progress(stage, done, total)
 
         if mapping.tags and tags is None:
-            raise LedgerError(Code.FILE_AMBIGUOUS, "the saved options name tags: add --tags FILE")
+            detail = "the saved options name tags: add --tags FILE"
+            raise LedgerError(Code.FILE_AMBIGUOUS, detail, fields={"options": "tags"})
         stream = io.BytesIO(source.content)
         stream.name = source.name
         async with self._turn(actor, signs=False) as ledger:

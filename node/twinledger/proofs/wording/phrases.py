@@ -102,6 +102,19 @@ def value(content: CanonicalValue) -> str:
             return "null" if content is None else repr(content).lower()
 
 
+def is_shortened(content: CanonicalValue) -> bool:
+    """Returns whether `value` leaves something out."""
+    if not isinstance(content, list | dict):
+        is_long = isinstance(content, str) and len(content) > TEXT_CHARACTERS_MAX
+        return is_long or isinstance(content, bytes)
+    items = [*content.values()] if isinstance(content, dict) else content
+    return _are_counted(items) or any(map(is_shortened, items))
+
+
+def _are_counted(items: list[CanonicalValue]) -> bool:
+    return len(items) > _ITEMS_MAX or any(isinstance(each, list | dict) for each in items)
+
+
 def for_reason(reason: str) -> str:
     """Returns `giving the reason "..."`. One that the ledger allows is quoted whole."""
     return f"giving the reason {(legible_quote if len(reason) <= _REASON_MAX else value)(reason)}"
@@ -114,7 +127,7 @@ def rounded(number: float) -> str:
 
 def _collection(content: list[CanonicalValue] | dict[str, CanonicalValue]) -> str:
     items = list(content.values()) if isinstance(content, dict) else content
-    if len(items) > _ITEMS_MAX or any(isinstance(each, list | dict) for each in items):
+    if _are_counted(items):
         kind = "table" if isinstance(content, dict) else "list"
         return f"a {kind} of {plural(len(items), 'entry', 'entries')}"
     if isinstance(content, dict):

@@ -1,26 +1,27 @@
 """The parts of an approval in words, for `--ask` and for `twinledger approval`."""
 
 import json
-import re
 from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
 import click
+from google.protobuf.message import Message
 
 from twinledger.cli.shell.rendering import print_differences
-from twinledger.client import ApprovalPreview, Operation
+from twinledger.client import ApprovalPreview, LedgerError, Operation
 from twinledger.client.internal.reading import possible_notices, without_notices
-from twinledger.client.internal.writing import RECOUNT_NEEDED
+from twinledger.client.internal.writing import RECOUNT_NEEDED, from_message
 from twinledger.ledger.escapes import twin_name
 from twinledger.ledger.json_form import to_json
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.operations import describe
-from twinledger.proofs.wording.phrases import listing, name, plural, without_escapes
+from twinledger.proofs.wording.phrases import is_shortened, listing, name, plural, without_escapes
 from twinledger.twins.rules.printing import print_rule
+from twinledger.v1.telemetry_pb2 import Record, RecountSamples
+from twinledger.v1.value_pb2 import Value
 
 _SUMMARIZED: Final = frozenset({"register_model", "propose", "vote", "update_node", "replace_node"})
-_SHORTENED: Final = re.compile(r"a (text|list|table) of \d|of binary data|\d samples of")
 
 
 def party_text(parties: Sequence[str], required: int) -> str:
@@ -32,8 +33,7 @@ def party_text(parties: Sequence[str], required: int) -> str:
 def print_operations(operations: Sequence[Operation], *, full: bool) -> None:
     """Prints each operation in words. Words shorten long values, so `full` adds all its fields."""
     for each in operations:
-        words = describe(each, done=False)
-        click.echo(f"  - {words}")
+        click.echo(f"  - {describe(each, done=False)}")
         # The words leave out a rule's text and a key, and nobody should sign those unseen.
         if each.HasField("add_rule"):
             for line in print_rule(each.add_rule.definition).splitlines():
@@ -42,8 +42,28 @@ def print_operations(operations: Sequence[Operation], *, full: bool) -> None:
             click.echo(f"      with the public key {key.hex()}")
         if full:
             click.echo(f"    {printable(json.dumps(to_json(each), ensure_ascii=False))}")
-        elif each.WhichOneof("kind") in _SUMMARIZED or _SHORTENED.search(words):
+        elif each.WhichOneof("kind") in _SUMMARIZED or _is_shortened(each):
             click.echo("      (these words leave details out, which its approvers see with --full)")
+
+
+def _is_shortened(message: Message) -> bool:
+    """Returns whether it has a value that words only describe, or samples that they only count."""
+    if isinstance(message, Value):
+        try:
+            return is_shortened(from_message(message))
+        except LedgerError:
+            return True
+    if isinstance(message, Record | RecountSamples):
+        series = [each.series for each in message.batches for _ in each.times_us[:2]]
+        if len(series) > len({*series}):
+            return True
+    for field, content in message.ListFields():
+        parts = [content] if isinstance(content, Message) else content
+        if field.message_type and any(map(_is_shortened, parts)):
+            return True
+        if field.name in ("model", "error") and isinstance(content, str) and is_shortened(content):
+            return True
+    return False
 
 
 def print_preview(preview: ApprovalPreview, *, full: bool) -> None:

@@ -22,9 +22,10 @@ def sale_warning(twin_id: str, new_owner: str, versions: Sequence[str]) -> Findi
     show = Step.SHOW_RULE.inline(rule=harmless(versions[0]))
     text = (
         f"{coming_with(twin_id, len(versions))}, and {harmless(new_owner)} agrees by signing:"
-        f" {some(versions)}. To read {'it' if len(versions) == 1 else 'the first'}: {show}"
+        f" {some(versions)}."
     )
-    return Finding("RULE_FOLLOWS", text, twin=twin_id, rule=" ".join(versions))
+    advised = f"{text} To read {'it' if len(versions) == 1 else 'the first'}: {show}"
+    return Finding("RULE_FOLLOWS", advised, twin=twin_id, problem=text, rule=" ".join(versions))
 
 
 def kept_content(twin_id: str, contents: Sequence[Content], buyer: str) -> Iterator[Finding]:

@@ -6,6 +6,7 @@ from typing import Final
 
 from twinledger.client.internal.connection import RETRYABLE
 from twinledger.client.internal.reading import SIGNATURES_MISSING
+from twinledger.inputs.findings import Finding
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.reading import consortium, rules
 from twinledger.mirror.reading.view import View
@@ -75,9 +76,11 @@ def problem(error: LedgerError) -> None:
     elements.alarm(error.message, f"{next_step(error)} ({error.code})")
 
 
-def warnings(texts: Iterable[str]) -> None:
+def warnings(findings: Iterable[Finding]) -> None:
     """Adds the SDK's warnings, without their commands for reading what the dialog shows."""
-    elements.warnings(re.sub(r" To read [\w ]+: `[^`]*`$", "", each) for each in texts)
+    elements.warnings(
+        it.fields.get("problem", it) if it.code == "RULE_FOLLOWS" else it for it in findings
+    )
 
 
 def why_no_buttons(visit: Visit) -> str:

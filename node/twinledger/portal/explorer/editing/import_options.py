@@ -2,7 +2,7 @@
 
 import re
 import tempfile
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import fields
 from pathlib import Path
@@ -43,6 +43,7 @@ OPTIONS: Final = {
     "ignore": _Option("Columns to leave out"),
     "text": _Option("Columns of texts"),
     "number": _Option("Columns of numbers"),
+    "unit": _Option("Units", "Lift=delta K"),
     "strip_units": _Option("Strip units", "", _YES),
     "gap": _Option("Marks of a gap", "-9999"),
     "quality": _Option("Column of qualities"),
@@ -75,12 +76,6 @@ _MENTION: Final = re.compile(
     r"(\badd )?(?<![\w-])--([a-z-]+)(?: (?:COL|NAME|FILE|TEXT|VALUE)\b(?!=))?"
 )
 _BEFORE_A_VALUE: Final = re.compile(r" (?!(?:with|or|and|as|for)\b)\S")
-
-
-def mentioned(texts: Iterable[str]) -> list[str]:
-    """Returns the options that some messages name."""
-    keys = (match[2].replace("-", "_") for text in texts for match in _MENTION.finditer(text))
-    return [key for key in dict.fromkeys(keys) if key in _LABELS]
 
 
 def in_words(message: str) -> str:

@@ -12,6 +12,7 @@ from typing import Final
 from nicegui import ui
 
 from twinledger.client import ImportResult
+from twinledger.exchange.records import advised_options
 from twinledger.exchange.tables.mapping import MAPPING_BYTES_MAX, TableMapping
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.portal.explorer import elements, frame, viewer_zone, words
@@ -141,7 +142,7 @@ class _ImportPage:
 
     def _fail(self, texts: forms.Fields, error: LedgerError) -> None:
         if not self._outcome.is_deleted:
-            wanted = import_options.mentioned([error.detail])
+            wanted = advised_options(error)
             if error.code is Code.FILE_AMBIGUOUS and "zone" in wanted and not self._has_zone:
                 texts = {**texts, "zone": viewer_zone.current().key}
             self._draw_options(texts, wanted)
@@ -187,7 +188,8 @@ class _ImportPage:
         plan, obstacle = planned.plan, planned.obstacle
         causes = [each.cause for each in (*plan.refusals, *plan.conflicts)]
         deciding = _DECIDING.get(obstacle.code, []) if obstacle else []
-        self._draw_options(texts, [*import_options.mentioned([*causes, *plan.notes]), *deciding])
+        advised = [it for each in (*causes, *plan.notes) for it in advised_options(each)]
+        self._draw_options(texts, [*advised, *deciding])
         with self._outcome, elements.card("The plan", classes="stack"):
             _lines(str(plan).splitlines())
             if obstacle:
