@@ -24,13 +24,6 @@ from twinledger.proofs.bundle import (
     RecoveryProof,
 )
 from twinledger.proofs.checking import recovery as recovery_checks
-from twinledger.proofs.checking.reads import (
-    check_block,
-    check_parts,
-    check_readable,
-    check_state,
-    check_transactions,
-)
 from twinledger.proofs.checking.result import CheckedClaim, Proven
 from twinledger.proofs.checking.trust import (
     TrustState,
@@ -50,11 +43,12 @@ from twinledger.proofs.checking.twins import (
 from twinledger.proofs.claims import Claim, HeadClaim
 
 if TYPE_CHECKING:
-    from twinledger.proofs.checking import case, history, transactions
+    from twinledger.proofs.checking import case, history, reads, transactions
 else:
     case = deferred("twinledger.proofs.checking.case")
     history = deferred("twinledger.proofs.checking.history")
     transactions = deferred("twinledger.proofs.checking.transactions")
+    reads = deferred("twinledger.proofs.checking.reads")
 
 _CHECKS: Final[dict[str, Callable[[Any, Checkpoint], CheckedClaim]]] = {
     "head": check_head,
@@ -64,10 +58,10 @@ _CHECKS: Final[dict[str, Callable[[Any, Checkpoint], CheckedClaim]]] = {
     "history": lambda claim, head: history.check_history(claim, head),  # noqa: PLW0108
     "silence": check_silence,
     "transaction": lambda claim, head: transactions.check_transaction(claim, head),  # noqa: PLW0108
-    "block": check_block,
-    "state": check_state,
-    "parts": check_parts,
-    "transactions": check_transactions,
+    "block": lambda claim, head: reads.check_block(claim, head),  # noqa: PLW0108
+    "state": lambda claim, head: reads.check_state(claim, head),  # noqa: PLW0108
+    "parts": lambda claim, head: reads.check_parts(claim, head),  # noqa: PLW0108
+    "transactions": lambda claim, head: reads.check_transactions(claim, head),  # noqa: PLW0108
     "case": lambda claim, head: case.check_case(claim, head),  # noqa: PLW0108
 }
 _ORIGIN: Final = re.compile(r"twinledger/([0-9a-f]{64})(?:/epoch-[0-9]+)?")
@@ -170,10 +164,11 @@ def _verify_from(bundle: Bundle, trust: TrustState) -> Proven:
     certificate, witnesses = check_final_head(trust, bundle.head, changed=bool(bundle.changes))
     claim, head = bundle.claim, certificate.checkpoint
     checked = check_claim(claim, head)
-    check_readable(claim)
     trusted = None
     if isinstance(claim, HeadClaim):
         trusted = _advanced(trust, claim, checked, head)
+    else:
+        reads.check_readable(claim)
     return Proven(
         chain_id=trust.chain_id,
         certificate=certificate,

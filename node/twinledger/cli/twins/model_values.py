@@ -2,16 +2,21 @@
 
 import math
 from collections.abc import Iterable, Mapping
-from typing import Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from twinledger.client import Code, Ledger, PropertyValue, Twin
 from twinledger.client.internal.connection import warn
 from twinledger.client.internal.writing import planner_of
-from twinledger.inputs.digits import digit_warnings, numerals_in
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.values import read_sample, read_value
+from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import suppress_codes
 from twinledger.twins.models.describing import unit_at
+
+if TYPE_CHECKING:
+    from twinledger.inputs import digits
+else:
+    digits = deferred("twinledger.inputs.digits")
 
 Values: TypeAlias = dict[str, PropertyValue]
 _KEEP_DIGITS: Final = """A text keeps its digits, and needs quotes: '"1.10"'."""
@@ -67,8 +72,12 @@ class Fitter:
     async def value(self, slot: Slot, path: str, text: str) -> PropertyValue:
         """Returns the value of a VALUE, and warns of the digits that it loses as a number."""
         value = await self.fitted(slot, path, read_value(text), text)
-        for numeral in numerals_in(text, value):
-            warn(digit_warnings([numeral], _KEEP_DIGITS, is_quantity=bool(await self.hinted())))
+        for numeral in digits.numerals_in(text, value):
+            warn(
+                digits.digit_warnings(
+                    [numeral], _KEEP_DIGITS, is_quantity=bool(await self.hinted())
+                )
+            )
         return value
 
     async def sample(self, series: str, text: str, *, as_text: bool) -> PropertyValue:

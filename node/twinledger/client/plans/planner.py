@@ -5,23 +5,19 @@ models, objects or rules. So a command or a person gets the present state, while
 writes every second hardly pays for that. All other writes are a *stream*.
 """
 
+import math
 import time
 from collections.abc import Collection, Sequence
 from dataclasses import replace
-from typing import Final
+from functools import cached_property
+from typing import TYPE_CHECKING, Final
 
 from twinledger.client.connection.failures import rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import LedgerWarning, warn
 from twinledger.client.operations import Operation
-from twinledger.client.plans.consequences.lookout import Lookout
-from twinledger.client.plans.doubts import doubts
-from twinledger.client.plans.forms import Forms
-from twinledger.client.plans.labels import Labels
 from twinledger.client.plans.order import Ticket
 from twinledger.client.plans.plan import WritePlan, stopped
-from twinledger.client.plans.rehearsing.history_guard import HistoryGuard, has_samples
-from twinledger.client.plans.time_checks import TimeChecks
 from twinledger.client.plans.twin_models import TwinModels
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
@@ -30,9 +26,24 @@ from twinledger.client.sending.guards import check_operations
 from twinledger.client.sending.sender import Sender
 from twinledger.credentials.identity import Identity
 from twinledger.inputs.findings import Finding
+from twinledger.ledger.deferred import deferred
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.receipt import Outcome
 from twinledger.v1.transaction_pb2 import TransactionBody
+
+if TYPE_CHECKING:
+    from twinledger.client.plans import doubts, labels
+    from twinledger.client.plans import forms as forms_module
+    from twinledger.client.plans import time_checks as time_checks_module
+    from twinledger.client.plans.consequences import lookout as lookout_module
+    from twinledger.client.plans.rehearsing import history_guard
+else:
+    forms_module = deferred("twinledger.client.plans.forms")
+    time_checks_module = deferred("twinledger.client.plans.time_checks")
+    lookout_module = deferred("twinledger.client.plans.consequences.lookout")
+    history_guard = deferred("twinledger.client.plans.rehearsing.history_guard")
+    labels = deferred("twinledger.client.plans.labels")
+    doubts = deferred("twinledger.client.plans.doubts")
 
 THOROUGH_WRITES: Final = 16
 _THOROUGH_EVERY_SECONDS: Final = 30.0
@@ -43,22 +54,42 @@ class Planner:
 
     `plan` takes every step for one transaction. A call with many transactions takes `history` and
     `of_values` once for all of them, before any is sent, then `fit` and `consequences` for each.
+    Its parts are loaded when they are first used, so a command that only reads starts sooner.
     """
 
     def __init__(self, session: Session, reads: Reads, sender: Sender) -> None:
-        self._session = session
+        self._session, self._reads, self._sender = session, reads, sender
         self._member = session.identity.member if session.identity else ""
-        self._labels = Labels(session)
         self._paid_until = float("-inf")
         """When the thorough writes so far are paid off, by the monotonic clock."""
         self.queues: dict[str, Ticket] = {}
         self.models: TwinModels = TwinModels(session, reads)
-        self.forms: Forms = Forms(session, self.models, sender)
-        self.time_checks: TimeChecks = TimeChecks(session)
-        self.lookout: Lookout = Lookout(session)
-        self.history: HistoryGuard = HistoryGuard(
-            session, reads, self.lookout.cache, self.models.get
+
+    @cached_property
+    def forms(self) -> "forms_module.Forms":
+        """Fits values and objects."""
+        return forms_module.Forms(self._session, self.models, self._sender)
+
+    @cached_property
+    def time_checks(self) -> "time_checks_module.TimeChecks":
+        """Finds late values and repeated samples."""
+        return time_checks_module.TimeChecks(self._session)
+
+    @cached_property
+    def lookout(self) -> "lookout_module.Lookout":
+        """Finds consequences."""
+        return lookout_module.Lookout(self._session)
+
+    @cached_property
+    def history(self) -> "history_guard.HistoryGuard":
+        """Stops old samples that would command a machine."""
+        return history_guard.HistoryGuard(
+            self._session, self._reads, self.lookout.cache, self.models.get
         )
+
+    @cached_property
+    def _labels(self) -> "labels.Labels":
+        return labels.Labels(self._session)
 
     async def plan(
         self,
@@ -80,6 +111,7 @@ class Planner:
         if dry_run:  # otherwise it is checked when it is signed
             check_operations(meant, self._session.time.now_us)
         is_thorough = is_thorough or self._may_be_thorough()
+        since = self.lookout.read_ahead(meant) if is_thorough and member else math.inf
         try:
             findings = await self.of_values(meant, seconds, dry_run=dry_run)
             if twin_ids := (await self.forms.doubts([meant], seconds, is_thorough=is_thorough))[0]:
@@ -87,9 +119,14 @@ class Planner:
                 plan = await self.refit(plan, twin_ids, seconds, refuses=refuses_misfits)
             if plan.refusal is None and member:
                 findings += await self.lookout.before(
-                    plan.operations, member, seconds, dry_run=dry_run, is_thorough=is_thorough
+                    plan.operations,
+                    member,
+                    seconds,
+                    dry_run=dry_run,
+                    is_thorough=is_thorough,
+                    since=since,
                 )
-                if has_samples(meant) and (
+                if _has_samples(meant) and (
                     error := await self.history.refusal([plan.operations], seconds, member)
                 ):
                     plan = stopped(plan, error)
@@ -145,7 +182,7 @@ class Planner:
             kind = each.WhichOneof("kind")
             has_times |= kind != "update_twin" or each.update_twin.HasField("observed_at_us")
             has_labels |= kind in ("create_twin", "register_model")
-        findings += doubts(operations, self._session.time.now_us if has_times else 0)
+        findings += doubts.doubts(operations, self._session.time.now_us if has_times else 0)
         if has_labels:
             findings += await self._labels.warnings(operations, seconds)
         if has_times:
@@ -197,3 +234,10 @@ class Planner:
         except LedgerWarning:
             self.forget(operations)
             raise
+
+
+def _has_samples(transaction: Sequence[Operation]) -> bool:
+    """Returns whether a transaction records or corrects samples."""
+    return not {"record", "correct_samples"}.isdisjoint(
+        [it.WhichOneof("kind") for it in transaction]
+    )

@@ -123,20 +123,24 @@ class RuleCache:
         tried_at = max(self._read_at, self._failed_at)
         return tried_at > self._expired_at and tried_at > time.monotonic() - age_seconds
 
-    async def refresh(self, age_seconds: float) -> None:
+    async def refresh(self, age_seconds: float, since: float = math.inf) -> None:
         """Reads the rules unless they are fresh. Concurrent calls share it and resume together."""
-        oldest = max(time.monotonic() - age_seconds, self._expired_at)
+        oldest = max(min(time.monotonic() - age_seconds, since), self._expired_at)
         for _ in range(2):  # a read that is under way may have begun too early
             if self._read_at > oldest:
                 return
-            if (task := self._reading) is None or task.done():
-                self._reading = task = asyncio.create_task(self._read())
-                self._session.tasks.add(task)
-                task.add_done_callback(self._session.tasks.discard)
-                task.add_done_callback(lambda it: it.cancelled() or it.exception())  # if none waits
-            await asyncio.wait([task])
+            await asyncio.wait([task := self.reading()])
             if not task.cancelled():  # by closing the client, which the next read reports
                 task.result()
+
+    def reading(self) -> asyncio.Task[None]:
+        """Returns the read of the rules that is under way, or begins one."""
+        if (task := self._reading) is None or task.done():
+            self._reading = task = asyncio.create_task(self._read())
+            self._session.tasks.add(task)
+            task.add_done_callback(self._session.tasks.discard)
+            task.add_done_callback(lambda it: it.cancelled() or it.exception())  # if none waits
+        return task
 
     async def _read(self) -> None:
         started = time.monotonic()

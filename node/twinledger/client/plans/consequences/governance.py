@@ -38,9 +38,6 @@ else:
     node_addresses = deferred("twinledger.client.node_addresses")
     operated_node = deferred("twinledger.client.operated_node")
 
-GOVERNING: Final = frozenset({"propose", "vote", "revoke_identity", "update_node", "replace_node"})
-"""The kinds of operations that are examined."""
-
 _ANSWER_SECONDS: Final = 10.0
 """How long to wait for enough nodes; a running node may be unreachable for a moment."""
 _STATUS_SECONDS: Final = 2.0

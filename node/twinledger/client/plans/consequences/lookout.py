@@ -5,6 +5,8 @@ the last minute, and has a budget of reads. Everything else is compared with the
 """
 
 import asyncio
+import math
+import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
@@ -13,7 +15,6 @@ from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Operation
 from twinledger.client.plans.consequences.cache import STREAM_AGE_SECONDS, UNCHECKED, RuleCache
-from twinledger.client.plans.consequences.governance import GOVERNING, examine
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.inputs.findings import Finding, Weight
@@ -26,13 +27,14 @@ from twinledger.v1.access_pb2 import EFFECT_REVOKE, PERMISSION_WRITE
 from twinledger.v1.rule_pb2 import AcceptRule
 
 if TYPE_CHECKING:
-    from twinledger.client.plans.consequences import firings, new_data, survey
+    from twinledger.client.plans.consequences import firings, governance, new_data, survey
     from twinledger.client.records import rules as rule_records
 else:
     rule_records = deferred("twinledger.client.records.rules")
     firings = deferred("twinledger.client.plans.consequences.firings")
     new_data = deferred("twinledger.client.plans.consequences.new_data")
     survey = deferred("twinledger.client.plans.consequences.survey")
+    governance = deferred("twinledger.client.plans.consequences.governance")
 
 _PIPELINE_AGE_SECONDS: Final = 1.0
 """How old the rules may be for a change in `submit_many`. A single call reads them anew."""
@@ -50,6 +52,9 @@ _WITHOUT_RULES: Final = _ENDING_RULES.union(
 _RESTRICTING: Final = frozenset({"revoke_access", "delete_access_rule", "delete_fleet_rule"})
 _CHANGES: Final = _WITHOUT_RULES.union(
     _RESTRICTING, {"disable_rule", "end_rule", "register_model", "remove_member"}
+)
+_GOVERNING: Final = frozenset(
+    {"propose", "remove_member", "vote", "revoke_identity", "update_node", "replace_node"}
 )
 _RULE_EVENTS: Final = (EventKind.RULE_ACCEPTED, EventKind.RULE_DISABLED)
 _TWIN_EVENTS: Final = (
@@ -78,8 +83,11 @@ class Lookout:
         refuses: bool = True,
         dry_run: bool = False,
         is_thorough: bool = False,
+        since: float = math.inf,
     ) -> list[Finding]:
         """Returns the findings about a member's transaction. A read that fails stops nothing.
+
+        Rules that were read after `since`, by the monotonic clock, are not read again.
 
         Raises:
             LedgerError: if it `refuses`, as `governance.examine` does.
@@ -91,8 +99,10 @@ class Lookout:
             return []
         cache, kinds = self.cache, {*map(_kind_of, operations)}
         findings: list[Finding] = []
-        if not kinds.isdisjoint(GOVERNING) or "remove_member" in kinds:
-            findings = await examine(self._session, operations, timeout_seconds, refuses=refuses)
+        if not kinds.isdisjoint(_GOVERNING):
+            findings = await governance.examine(
+                self._session, operations, timeout_seconds, refuses=refuses
+            )
         is_change = not kinds.isdisjoint(_CHANGES)
         if not (is_change or kinds & _EVERYDAY or "put_access_rule" in kinds):
             return findings
@@ -106,7 +116,7 @@ class Lookout:
             async with asyncio.timeout(brief if in_stream else seconds):
                 if not (in_stream and cache.is_fresh(age)):
                     async with asyncio.timeout(None if is_patient else brief):
-                        await cache.refresh(age)
+                        await cache.refresh(age, since)
                 notes_failure = not in_stream
                 if cache.has_rules or kinds & _WITHOUT_RULES or may_lock_out:
                     findings += await self._compare(operations, member, in_stream=in_stream)
@@ -120,6 +130,13 @@ class Lookout:
         if not is_patient:  # or each write of an operator, who sees few grants, would get a note
             findings = [it for it in findings if it.weight is Weight.WARN or it.code == UNCHECKED]
         return [*dict.fromkeys(findings)]
+
+    def read_ahead(self, operations: Sequence[Operation]) -> float:
+        """Begins the read that a thorough `before` will need, and returns its `since`."""
+        since = time.monotonic()
+        if _EVERYDAY.intersection(map(_kind_of, operations)) - {"record"}:
+            self.cache.reading()
+        return since
 
     def _is_idle(self, operations: Sequence[Operation]) -> bool:
         """Returns whether a write of a stream concerns no rule. Each of them pays for this."""

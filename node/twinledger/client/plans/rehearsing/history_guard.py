@@ -173,13 +173,6 @@ def stop(firings: "Sequence[rule_records.RuleFirings]", *, dry_run: bool) -> Non
         warn([Finding(error.code, text, Weight.STOP, **error.fields)])
 
 
-def has_samples(transaction: Iterable[Operation]) -> bool:
-    """Returns whether a transaction records or corrects samples."""
-    return not {"record", "correct_samples"}.isdisjoint(
-        [it.WhichOneof("kind") for it in transaction]
-    )
-
-
 def has_acceptance(transaction: Iterable[Operation]) -> bool:
     """Returns whether a transaction accepts a rule."""
     return any(each.HasField("accept_rule") for each in transaction)
