@@ -370,8 +370,29 @@ def test_a_migration_never_gives_old_values_another_unit(world: World) -> None:
     assert rules["reported/inlet"] == "inlet is in bar, and would be read as kilopascal; set it"
     with pytest.raises(DoesNotFit, match="range/high is in bar"):
         ledger.twins.migrate("gauge-2", new, set={"inlet": 500}, dry_run=True)
-    ledger.twins.migrate("gauge-2", new, set={"inlet": 500, "range": {"high": 900}})
+    with pytest.warns(LedgerWarning, match="of inlet, outlet, range. Update writers"):
+        ledger.twins.migrate("gauge-2", new, set={"inlet": 500, "range": {"high": 900}})
     assert ledger.twins.get("gauge-2").model == new
+
+
+def test_an_enum_keeps_its_meaning_across_a_migration(world: World) -> None:
+    ledger, name = world.admin, "dtmi:utility:Gate;{}".format
+    for version, names in enumerate((("up", "shut"), ("open", "shut"), ("shut", "open")), 1):
+        values = [{"name": it, "enumValue": number} for number, it in enumerate(names)]
+        enum = {"@type": "Enum", "valueSchema": "integer", "enumValues": values}
+        schema = {"@type": "Array", "elementSchema": enum}
+        contents = [{"@type": "Property", "name": "leaves", "schema": schema}]
+        ledger.models.add(gauge(1, "bar") | {"@id": name(version), "contents": contents})
+    ledger.twins.create("gate", model=name(1), set={"leaves": ["up"]})
+    ledger.twins.migrate("gate", name(2))  # a new name for the same value
+    plan = ledger.plan(op.update_twin("gate", set={"leaves": ["shut"]}))
+    with pytest.raises(DoesNotFit, match="leaves/0 is open, and would be read as shut"):
+        ledger.twins.migrate("gate", name(3))
+    done = world.run("twin", "migrate", "gate", name(3), 'leaves=["open"]', "--json")
+    assert [each["code"] for each in json.loads(done.stdout)["findings"]] == ["MEANING_CHANGES"]
+    for use in (ledger.submit, ledger.simulate, lambda it: ledger.approvals.ask(it, reason="Shut")):
+        with pytest.raises(LedgerError, match=r"VERSION_MISMATCH.* was migrated"):
+            use(plan)
 
 
 def test_samples_requests_and_results_are_read_as_the_model_means_them(world: World) -> None:

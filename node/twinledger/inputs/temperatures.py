@@ -16,12 +16,14 @@ class Mark(StrEnum):
     ABSOLUTE = "abs "
     DOUBTFUL = "¿"
     """The value's name allows both."""
+    LABEL = "¡"
+    """A letter of any quantity that may be no unit at all, as in "Zone (F)"."""
 
 
 KELVIN_MIN: Final = 150
 """Fewer kelvins are more often a difference than a temperature."""
 _MARK: Final = re.compile(
-    r"(?P<DIFFERENCE>[Δ∆]|\bdelta[ _]?)|(?P<ABSOLUTE>\babs[ _]?)|(?P<DOUBTFUL>¿)"
+    r"(?P<DIFFERENCE>[Δ∆]|\bdelta[ _]?)|(?P<ABSOLUTE>\babs[ _]?)|(?P<DOUBTFUL>¿)|(?P<LABEL>¡)"
 )
 _WORD: Final = re.compile(r"(?<![^\W\d_])dT(?:emp)?(?![a-z])|[A-ZÄÖÜ]?[a-zäöüß]+|[A-Z]+(?![a-z])")
 _NOUNS: Final = "delta|(t|temp)?diff|spread|superheat|subcool(ing)?|überhitzung|unterkühlung"
@@ -31,7 +33,7 @@ _DIFFERENCE: Final = re.compile(
     rf"|\b({_NOUNS})( (in|deg|degree|[cfk]|kelvin|celsius|fahrenheit|avg|mean|min|max))*$"
 )
 _DOUBTFUL: Final = re.compile(
-    rf"(?i)\b(t|temp)?({_NOUNS}|dt|differential|lift|rise|drop|approach|offset|range|swing|span"
+    rf"(?i)\b(t|temp)?({_NOUNS}|dt|differential|lift|rise|drop|approach|offset|swing"
     r"|gradient|change|increase|decrease|error|tolerance|margin|anomaly|drift|bias|correction"
     r"|accuracy|uncertainty|depression|glide|std|stdd?ev|sd)\b|abweichung|anstieg|toleranz|urhub"
 )

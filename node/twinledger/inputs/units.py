@@ -91,6 +91,15 @@ _MAY_BE_LABEL: Final = re.compile(r"\(([A-Za-z]|min|in|day|hour)\)")
 """As in the headers "Voltage (A)" and "Flow (min)": a unit only if it is of the right kind."""
 _HOMONYMS: Final = {"F": "farad", "C": "coulomb", "g": "gForce", "B": "bel"}
 """The units that these symbols mean if the usual one is not of the model's quantity."""
+_LOOSE: Final = {
+    **dict.fromkeys(("degreeCelsius", "degreeFahrenheit"), ("°", "deg")),
+    "pound": ("lb", "lbs"),
+    "ton": ("t",),
+    "minute": ("m",),
+    "nauticalMile": ("nm",),
+}
+"""Symbols of other units that people also write for a model's own."""
+_LABEL_OR_UNIT: Final = "({0}) may be a label or a unit; state the unit with --unit"
 _WHICH_TEMPERATURE: Final = (
     "it may be a temperature or a difference of two; give its unit as 'abs {0}' or 'delta {0}'"
 )
@@ -219,8 +228,8 @@ def _symbol(text: str) -> str:
 
 
 def states_known_unit(text: str) -> bool:
-    """Returns whether a result of `unit_in` has a known unit, alone or among others."""
-    return any(map(read_unit, text.split(_OR)))
+    """Returns whether a result of `unit_in` has a unit that is known, if only by its name."""
+    return any(read_unit(it) or _FOREIGN.fullmatch(f"({_symbol(it)})") for it in text.split(_OR))
 
 
 def unit_in(header: str) -> str:
@@ -257,9 +266,18 @@ def _candidate(match: re.Match[str]) -> str:
             return f"({letters})"
     if len(letters) > 1 or not (letters.isascii() and letters.isalpha()):
         return text
+    return _letter(before, text, is_last=bool(is_last))
+
+
+def _letter(before: str, text: str, *, is_last: bool) -> str:
+    """Does as `_candidate`, for a symbol of one letter."""
+    letters = text.strip("[]()")
     is_plural = text == "(s)" and before[-1:].isalpha()
-    if not is_last and (is_plural or not before or _BEFORE_LABEL.search(before)):
+    is_label = _BEFORE_LABEL.search(before)
+    if not is_last and (is_plural or not before or is_label):
         return ""
+    if is_label and text.isupper() and text[0] == "(":
+        return Mark.LABEL + text
     # "Level in A" may name a tank, and "Feeder [A] voltage" a feeder.
     return f"({letters})" if letters == text or (letters.isupper() and not is_last) else text
 
@@ -304,6 +322,8 @@ def conversion(unit: str, wanted: str) -> Conversion | None:
 
 
 def _stated_conversion(unit: str, model_unit: str) -> Conversion | None:
+    if _symbol(unit) in _LOOSE.get(model_unit, ()):
+        return SAME
     return conversion(unit, model_unit) or conversion(_other_reading(unit, model_unit), model_unit)
 
 
@@ -337,8 +357,10 @@ def to_model(unit: str, model_unit: str) -> Conversion:
 
 @lru_cache(maxsize=1024)
 def _doubted_below(unit: str, model_unit: str) -> float:
-    """Returns the number below which a temperature may as well be a difference."""
+    """Returns the number below which a conversion would be a guess."""
     mark, bare = split_mark(_without_labels(unit, model_unit))
+    if mark is Mark.LABEL:
+        return math.inf
     if mark is Mark.ABSOLUTE or not to_model(unit, model_unit).offset:
         return -math.inf
     if mark is Mark.DOUBTFUL:
@@ -361,7 +383,8 @@ def converted(
     if isinstance(value, bool) or not isinstance(value, int | float):
         raise LedgerError(Code.UNIT_MISMATCH, f"only a number can be converted to {model_unit}")
     if value < _doubted_below(unit, model_unit):
-        reason = _WHICH_TEMPERATURE.format(_symbol(_without_labels(unit, model_unit)))
+        question = _LABEL_OR_UNIT if Mark.LABEL in unit else _WHICH_TEMPERATURE
+        reason = question.format(_symbol(_without_labels(unit, model_unit)))
         if doubt is None:
             raise LedgerError(Code.UNIT_MISMATCH, reason)
         doubt(reason)
@@ -380,7 +403,7 @@ def unit_note(unit: str, model_unit: str) -> str:
         return f"is stored as written, in {model_unit}: {_quoted(unit)} is taken for a label"
     change = _stated_conversion(stated, model_unit)
     mark, bare = split_mark(stated)
-    if change is None or change is SAME or (mark is Mark.DOUBTFUL and change.offset):
+    if change is None or change is SAME or _doubted_below(unit, model_unit) == math.inf:
         return ""  # a refusal speaks for itself
     name = read_unit(stated) if conversion(stated, model_unit) else _other_reading(bare, model_unit)
     how = (
@@ -394,4 +417,4 @@ def unit_note(unit: str, model_unit: str) -> str:
 
 
 def _quoted(unit: str) -> str:
-    return f"'{printable(unit.replace(Mark.DOUBTFUL, ''), 40)}'"
+    return f"'{printable(unit.replace(Mark.DOUBTFUL, '').replace(Mark.LABEL, ''), 40)}'"

@@ -264,6 +264,7 @@ def test_a_unit_is_converted_wherever_a_table_states_it(command, file, ledger, o
         (["time,temp,unit", f"{AT},212,°F", f"{LATER},68.9,degF"], {"column": ["temp"]}),
         (["time,T [K]", f"{LATER},293.65", f"{AT},373.15"], {"series": "temp"}),
         (["time,temp", f"{AT},212 °F", f"{LATER},68.9 °F"], {"strip_units": True}),
+        (["time,temp", f"{AT},100 Grad", f"{LATER},20.5 Grad"], {"strip_units": True}),
         (["time,temp", ",Grad", f"{AT},100", f"{LATER},20.5"], {"strip_units": True}),
     ):
         plan = ledger.imports.plan(file(*lines), twin="oven", **more)
@@ -301,18 +302,26 @@ def test_a_string_keeps_its_digits_when_its_unit_is_stripped(file, ledger, oven)
     assert [each.value for each in (*twin.properties, *twin.series)] == ["1.10", "0071"]
 
 
-def test_a_unit_is_not_forced_on_a_twin_that_cannot_be_read(command, file):
+def test_a_unit_that_is_forced_on_a_twin_that_cannot_be_read_has_a_warning(command, file):
     words = "twin", "record", "unseen", "temp", "--csv", file("time,temp [°F]", f"{AT},212")
-    assert "UNIT_MISMATCH" in command(*words, "--force").stderr
-    assert "TWIN_NOT_FOUND" in command(*words, "--force", "--strip-units").stderr
+    assert "is not converted" in command(*words, "--force").stderr
+    assert "is not converted" not in command(*words, "--force", "--strip-units").stderr
 
 
-def test_an_offset_is_named_before_it_is_recorded(command, file, ledger, oven):
+def test_a_temperature_that_may_be_a_difference_needs_the_option_unit(command, file, ledger, oven):
     ledger.twins.create("chiller", model=oven)
-    path, note = file("time,Lift [K]", f"{AT},5"), "with an offset; if it is a difference"
-    assert note in str(ledger.imports.plan(path, twin="chiller", series="temp"))
-    for options in (["--dry-run"], ["--dry-run", "--json"], []):
-        assert note in command("twin", "record", "chiller", "temp", "--csv", path, *options).stdout
+    words = "twin", "record", "chiller", "temp", "--csv", file("time,Lift [K]", f"{AT},5")
+    assert "'abs K' or 'delta K'" in command(*words).stderr
+    assert "'delta K'" in str(ledger.imports.plan(words[-1], twin="chiller", series="temp"))
+    assert "as a difference" in command(*words, "--unit", "Lift [K]=delta K").stdout
+    long = file("time,series,value,unit", f"{LATER},temp,77,K")
+    for wrong in ("tmep=abs K", "temp=blips", "K"):
+        with pytest.raises(LedgerError, match="--unit"):
+            ledger.imports.plan(long, twin="chiller", unit=wrong)
+    ledger.imports.load(long, twin="chiller", unit={"temp": "abs K"})
+    assert ledger.twins.samples("chiller", "temp").values == [5, -196.15]
+    ledger.imports.load(file("Tag,limit", "chiller,212"), id="Tag", unit="limit=°F")
+    assert ledger.twins.get("chiller").properties[0].value == 100
 
 
 def test_a_plan_shows_the_leading_zeros_that_a_string_keeps(file, ledger, oven):
@@ -332,6 +341,6 @@ def test_a_sample_of_an_earlier_model_is_converted_to_that_models_unit(file, led
     file("time,twin,series,value", f"{AT},vat,temp,300.5", name="export/samples.csv")
     more = file("twin,series,time,value,unit", f"vat,temp,{LATER},68.9,°F")
     plan = ledger.imports.plan("export", more)
-    assert "from degreeFahrenheit to kelvin, with an offset" in str(plan)
+    assert "from degreeFahrenheit to kelvin, as a temperature" in str(plan)
     ledger.imports.run(plan)
     assert ledger.twins.samples("vat", "temp").values == [300.5, 293.65]

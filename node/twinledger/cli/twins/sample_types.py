@@ -4,8 +4,10 @@ from dataclasses import replace
 
 from twinledger.cli.shell.sample_files import SampleFile, SampleSource
 from twinledger.client import Ledger, PropertyValue, Samples
+from twinledger.client.internal.connection import warn
 from twinledger.client.internal.writing import planner_of
 from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS
+from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.units import SAME, to_model, unit_note, unit_under
 from twinledger.inputs.values import read_value
@@ -31,7 +33,7 @@ async def fitted_file(
     """Returns the samples of a file as a series takes them.
 
     This is not left to the plan, or a repeated import would not know its samples again.
-    With `force`, nothing else stops a writer who may not read the twin, and so its unit.
+    With `force`, a writer who may not read the twin records the numbers as they are written.
     """
     if any(each.units for each in source.readings()):
         await ledger.linearize()  # the node may not know the twin's newest model
@@ -41,9 +43,11 @@ async def fitted_file(
     if twin is None:
         if (file := source.usual()).units and force and not source.mapping.strip_units:
             unit = excerpt(next(iter(file.units.values())))
-            detail = f"{file.name} is in {unit}, and {twin_id} does not exist or may not be read"
-            advice = "Ask for the right to read it, or record the bare numbers with --strip-units."
-            raise LedgerError(Code.UNIT_MISMATCH, detail, next_step=advice)
+            text = (
+                f"{file.name} is in {unit}, and is not converted: {twin_id} cannot be read. If its"
+                " model has that unit, add --strip-units; otherwise ask for the right to read it."
+            )
+            warn([Finding("NOT_CHECKED", text, twin=twin_id, path=series)])
         return file
     if model := await models.get(twin.model):
         file = _modelled(source, model, series)

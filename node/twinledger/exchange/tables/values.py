@@ -195,13 +195,7 @@ class ValueReader:
         for other in stated[1:]:
             if conversion(other, unit) not in (None, SAME):
                 self._doubts.add(f"{quoted(unit)} contradicts the unit {quoted(other)}: remove one")
-        # Cells with units cannot be read without the option, so there it is no wish to drop one.
-        if (
-            unit
-            and self._strips_units
-            and key not in self.cell_units
-            and not states_known_unit(unit)
-        ):
+        if unit and self._strips_units and not states_known_unit(unit):
             note = f"the unit {quoted(unit)} is not known, and --strip-units removes it"
             if note not in self.notes and len(self.notes) < _NOTES_MAX:
                 self.notes.append(note)

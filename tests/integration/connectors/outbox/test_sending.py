@@ -2,9 +2,12 @@
 
 import asyncio
 import time
+import warnings
+from dataclasses import replace
 from unittest.mock import Mock
 
 from tests.support.nodes.device_plant import START_US, flow, rejected_since, values
+from tests.support.twins.dtdl import UNITS, content, interface
 from twinledger.client import Code, Permission
 from twinledger.client.plans.writer import Writer
 from twinledger.connectors import Answer, Kind, Reading, read_rejections, request_retry
@@ -45,6 +48,27 @@ def test_a_twin_that_was_created_a_moment_ago_is_not_taken_for_missing(plant, tm
             assert (outbox.status().recorded, plant.problems) == (4, [])
 
     asyncio.run(run())
+
+
+def test_a_reading_is_converted_for_the_model_that_its_twin_has_now(plant, tmp_path, caplog):
+    async def run() -> list[object]:
+        async with plant.connect() as ledger, plant.outbox(tmp_path) as outbox:
+            twin, stored = await plant.new_twin(ledger), []
+            for version, unit in enumerate(("kelvin", "degreeCelsius"), 1):
+                kind, name = ["Property", "Temperature"], f"dtmi:utility:Coil;{version}"
+                parts = (content(kind, it, schema="double", unit=unit) for it in ("dT", "lift"))
+                await ledger.models.add(interface(*parts, model_id=name, context=UNITS))
+                with warnings.catch_warnings(action="ignore"):
+                    await ledger.twins.migrate(twin, name, set={"dT": 0, "lift": 0})
+                reading = Reading(twin, "dT", ledger.now_us, 9, Kind.PROPERTY, "°F")
+                await outbox.put([reading, replace(reading, name="lift", value=212)])
+                await outbox.flush()
+                await ledger.linearize()
+                stored += [each.value for each in (await ledger.twins.get(twin)).properties]
+            return stored
+
+    assert asyncio.run(run()) == [5, 373.15, 5, 100]
+    assert caplog.text.count("lift is converted as a temperature") == 1
 
 
 def test_a_node_that_invents_a_receipt_cannot_have_readings_deleted(plant, tmp_path, monkeypatch):
