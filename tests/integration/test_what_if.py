@@ -371,8 +371,14 @@ def test_a_migration_never_gives_old_values_another_unit(world: World) -> None:
     with pytest.raises(DoesNotFit, match="range/high is in bar"):
         ledger.twins.migrate("gauge-2", new, set={"inlet": 500}, dry_run=True)
     with pytest.warns(LedgerWarning, match="of inlet, outlet, range. Update writers"):
-        ledger.twins.migrate("gauge-2", new, set={"inlet": 500, "range": {"high": 900}})
+        ledger.twins.migrate("gauge-2", new, set={"inlet": 500, "range/high": 900})
     assert ledger.twins.get("gauge-2").model == new
+    ledger.twins.create("gauge-3", model=old)
+    ledger.twins.update("gauge-3", set={"inlet": 5.0}, readers=["member:utility"])
+    with pytest.raises(DoesNotFit, match="reported/inlet: it is private"):
+        ledger.twins.migrate("gauge-3", new)
+    plan = ledger.plan(op.update_twin("gauge-3", set={"inlet": 6.0}))
+    assert [(it.code, it.weight) for it in plan.findings] == [("PROPERTY_IS_PRIVATE", "stop")]
 
 
 def test_an_enum_keeps_its_meaning_across_a_migration(world: World) -> None:

@@ -248,6 +248,7 @@ class Ledger:
             plan = await self._writer.planner.plan(
                 operations, timeout_seconds, authors, dry_run=True, is_thorough=True
             )
+            plan = await self._writer.planner.screened(plan, timeout_seconds)
         return replace(plan, meant=())
 
     async def submit(

@@ -14,7 +14,7 @@ from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.warning import warn
 from twinledger.client.operations import Change, Operation
 from twinledger.client.plans.fitting import fitted
-from twinledger.client.plans.meanings import misread, reinterpreted
+from twinledger.client.plans.meanings import is_reinterpreted, misread
 from twinledger.client.plans.objects import reshaped
 from twinledger.client.plans.writer import Attempt, Result, Writer
 from twinledger.client.records.twins import ChangedProperty, Twin
@@ -22,6 +22,7 @@ from twinledger.client.wire import PropertyValue
 from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.ledger.canonical import encode
+from twinledger.ledger.content.reference import is_file
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import escape_relationship, escape_twin_id
 from twinledger.ledger.frozen import frozen
@@ -29,10 +30,12 @@ from twinledger.ledger.names import Section
 from twinledger.ledger.untrusted import printable
 from twinledger.twins.access_rules import RELATIONSHIPS
 from twinledger.twins.models import ValueType
+from twinledger.twins.operations.exposure import path_of
 from twinledger.twins.records import Action
 from twinledger.v1 import operation_pb2
 
 _ATTEMPTS: Final = 5
+_PRIVATE: Final = "it is private, and its unit or enum changes; rename it in the new model"
 _NAMED_MAX: Final = 100
 _SPARE_BYTES: Final = 1_024
 """With an eighth of their size, the room for values to grow until the migration is in a block."""
@@ -114,7 +117,11 @@ class Migration:
         """No operation can expect a model, so a value that was made for the old one may follow."""
         old = await self.writer.planner.models.get(twin.model)
         new = old and await self._model_after(self.twin_id)
-        if old and new and (paths := reinterpreted(old.parts, new.parts)[:_NAMED_MAX]):
+        if not (old and new):
+            return
+        if paths := [it for it in old.parts if is_reinterpreted(old.parts, new.parts, it)][
+            :_NAMED_MAX
+        ]:
             text = (
                 f"The new model changes the unit or the enum values of {', '.join(paths)}. Update"
                 " writers that send bare values, and check any that arrive during the migration."
@@ -205,11 +212,10 @@ class Migration:
         old = await self.writer.planner.models.get(twin.model)
         if not (old and (new := await self._model_after(self.twin_id))):
             return {}
-        changed = {(c.section, c.path) for c in map(ChangedProperty.from_message, self.changes)}
+        changed = tuple(f"{path_of(it)}/" for it in self.changes if not it.HasField("increment"))
         kept: list[tuple[str, str, PropertyValue, str]] = [
             (f"{each.section}/{each.path}", each.path, each.value, "set it")
             for each in twin.properties
-            if (each.section, each.path) not in changed
         ]
         kept += [
             (f"telemetry/{each.name}", each.name, each.value, "rename the series in the new model")
@@ -225,10 +231,17 @@ class Migration:
             for it in twin.relationships
             if it.properties and (it.name, it.target_id) not in self.unrelate
         ]
-        return {
-            key: f"{sentence}; {advice}"
+        private = {
+            each.path: _PRIVATE
+            for each in twin.contents
+            if not (each.erased or is_file(each.path))
+            and is_reinterpreted(old.parts, new.parts, each.path.partition("/")[2])
+        }
+        return private | {
+            key: f"{inner} {problem}; {advice}"
             for key, path, value, advice in kept
-            for sentence in misread(old.parts, new.parts, path, value)
+            for inner, problem in misread(old.parts, new.parts, path, value)
+            if not f"{key.partition('/')[0]}/{inner}/".startswith(changed)
         }
 
     async def _model_after(self, twin_id: str) -> ResolvedModel | None:

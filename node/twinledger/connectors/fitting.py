@@ -11,7 +11,8 @@ from twinledger.client import Ledger
 from twinledger.client.internal.writing import TwinModels, planner_of
 from twinledger.connectors.readings import Kind, Row
 from twinledger.inputs.fitting import ResolvedModel, Slot
-from twinledger.inputs.units import converted, unit_under
+from twinledger.inputs.headers import unit_under
+from twinledger.inputs.units import converted
 from twinledger.inputs.values import is_json
 from twinledger.ledger.canonical import decode, encode
 from twinledger.ledger.errors import Code, suppress_codes

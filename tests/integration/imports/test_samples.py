@@ -265,11 +265,18 @@ def test_a_unit_is_converted_wherever_a_table_states_it(command, file, ledger, o
         (["time,T [K]", f"{LATER},293.65", f"{AT},373.15"], {"series": "temp"}),
         (["time,temp", f"{AT},212 °F", f"{LATER},68.9 °F"], {"strip_units": True}),
         (["time,temp", f"{AT},100 Grad", f"{LATER},20.5 Grad"], {"strip_units": True}),
+        (["time,temp", ",Avg", f"{AT},100", f"{LATER},20.5"], {}),
+        (["time,series,value,unit", f"{AT},temp,100,Boiler 2", f"{LATER},temp,20.5,"], {}),
         (["time,temp", ",Grad", f"{AT},100", f"{LATER},20.5"], {"strip_units": True}),
     ):
         plan = ledger.imports.plan(file(*lines), twin="oven", **more)
         assert (plan.present.samples, plan.new.total) == (2, 0), lines
-    for heading in ("time,T [blips]", "time,T\n,bar", "time,T\n,Grad"):
+    for heading in (
+        "time,T [blips]",
+        "time,T\n,bar",
+        "time,T\n,Grad",
+        "time,T\n,Furlongs/Fortnight",
+    ):
         plan = ledger.imports.plan(file(heading, f"{AT},1"), twin="oven", series="temp")
         assert [each.code for each in plan.refusals] == [Code.UNIT_MISMATCH]
     assert "without its unit 'Grad'" in str(ledger.imports.plan("data.csv", twin="no-model"))

@@ -6,7 +6,9 @@ import pytest
 
 from twinledger.client import LedgerError
 from twinledger.dtdl.units import units_by_type
-from twinledger.inputs.units import converted, read_unit, unit_in, unit_note
+from twinledger.inputs.headers import unit_in
+from twinledger.inputs.unit_names import read_unit
+from twinledger.inputs.units import converted, unit_note
 from twinledger.proofs.wording.units import symbol
 
 
@@ -159,6 +161,16 @@ def test_every_symbol_that_a_page_prints_is_read_as_its_unit() -> None:
         ("Tank (L)", "litre", 5),
         ("Tank (L)", "cubicMetre", None),
         ("Power phase (W)", "kilowatt", None),
+        ("ac_power_kw_1137", "watt", 5000),
+        ("Power (in kW)", "watt", 5000),
+        ("Power, kW (min)", "watt", 5000),
+        ("Power (kW AC)", "watt", None),
+        ("T (degrees F)", "degreeCelsius", -15),
+        ("v [Meters/Second]", "kilometrePerHour", 18),
+        ("temp_f", "degreeCelsius", None),
+        ("zone_f", "degreeCelsius", 5),
+        ("bus bar temp", "degreeCelsius", 5),
+        ("level_in", "metre", 5),
         ("p (psig)", "bar", None),
         ("p (atm)", "bar", None),
         ("Energy (MWH)", "kilowattHour", None),

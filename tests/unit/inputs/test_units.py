@@ -6,7 +6,8 @@ import pytest
 
 from twinledger.dtdl.units import units_by_type
 from twinledger.inputs import units as module
-from twinledger.inputs.units import conversion, unit_named
+from twinledger.inputs.unit_names import unit_named
+from twinledger.inputs.units import conversion
 from twinledger.ledger.errors import LedgerError
 
 
@@ -38,7 +39,7 @@ def test_a_sum_has_the_offset_once_for_each_value_and_a_difference_has_none() ->
 
 def test_only_units_that_dtdl_gives_one_semantic_type_convert_to_each_other() -> None:
     kinds = [set(units) for units in units_by_type(extended=True).values()]
-    assert [unit_named(name) for name in module._SIZES] == [*module._SIZES]
-    for pair in combinations(module._SIZES.keys() & set().union(*kinds), 2):
+    assert [unit_named(name) for name in module.SIZES] == [*module.SIZES]
+    for pair in combinations(module.SIZES.keys() & set().union(*kinds), 2):
         assert conversion(*pair) is None or any(kind.issuperset(pair) for kind in kinds), pair
     assert conversion("gallon", "litre") is conversion("gray", "sievert") is None

@@ -36,10 +36,10 @@ from twinledger.exchange.tables.samples import SampleReader
 from twinledger.exchange.tables.table import WRONG_WIDTH, Table, quoted
 from twinledger.files.text import as_utf8
 from twinledger.files.user_files import errors_naming, read_file
+from twinledger.inputs.headers import unit_in
 from twinledger.inputs.numbers import LOGGER, read_number
 from twinledger.inputs.numerals import numeral_of
 from twinledger.inputs.times import parse_time
-from twinledger.inputs.units import unit_in
 from twinledger.inputs.values import read_sample
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError

@@ -9,7 +9,8 @@ from twinledger.client.internal.writing import planner_of
 from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS
 from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import ResolvedModel, Slot
-from twinledger.inputs.units import SAME, to_model, unit_note, unit_under
+from twinledger.inputs.headers import is_mere_word, unit_under
+from twinledger.inputs.units import SAME, to_model, unit_note
 from twinledger.inputs.values import read_value
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import path_name
@@ -41,7 +42,12 @@ async def fitted_file(
     with suppress_codes(Code.TWIN_NOT_FOUND, Code.ACCESS_DENIED):  # the import explains these
         twin = await ledger.twins.get(twin_id)
     if twin is None:
-        if (file := source.usual()).units and force and not source.mapping.strip_units:
+        file = source.usual()
+        if (
+            not all(map(is_mere_word, file.units.values()))
+            and force
+            and not source.mapping.strip_units
+        ):
             unit = excerpt(next(iter(file.units.values())))
             text = (
                 f"{file.name} is in {unit}, and is not converted: {twin_id} cannot be read. If its"

@@ -15,8 +15,10 @@ from twinledger.client.sending.packing import Cost
 from twinledger.exchange.records import Position, Refusal, RelationshipEntry, TwinEntry, Units
 from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import ResolvedModel, Slot
+from twinledger.inputs.headers import unit_under
 from twinledger.inputs.positions import check_positions
-from twinledger.inputs.units import converted, is_temperature, unit_note, unit_under
+from twinledger.inputs.unit_names import is_temperature
+from twinledger.inputs.units import converted, unit_note
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.escapes import path_name
 from twinledger.ledger.limits import Limits

@@ -12,28 +12,28 @@ from twinledger.v1.model_pb2 import ComplexSchema, Quantity
 
 def misread(
     old: Mapping[str, Part], new: Mapping[str, Part], path: str, value: PropertyValue
-) -> Iterator[str]:
-    """Yields a sentence for each part of a stored value that the new model would misread."""
+) -> Iterator[tuple[str, str]]:
+    """Yields the path of each part of a stored value that would be misread, and says how."""
     (before, keys), (after, _) = part_at(old, path), part_at(new, path)
     for inner, item in _items((), value):
         if before and after:
             at, name = (*keys, *inner), "/".join([path, *map(str, inner)])
             was, becomes = before.unit(at), after.unit(at)
             if was and becomes and was != becomes:
-                yield f"{name} is in {was}, and would be read as {becomes}"
+                yield name, f"is in {was}, and would be read as {becomes}"
             schemas = (_complex(it, it.quantity_at(at)) for it in (before, after))
             for stored, was, becomes in _renumbered(*schemas):
                 if stored == item:
-                    yield f"{name} is {was}, and would be read as {becomes}"
+                    yield name, f"is {was}, and would be read as {becomes}"
 
 
-def reinterpreted(old: Mapping[str, Part], new: Mapping[str, Part]) -> list[str]:
-    """Returns the paths at which some value means something else in the new model."""
-    return [path for path, part in old.items() if path in new and _differs(part, new[path])]
-
-
-def _differs(before: Part, after: Part) -> bool:
-    pairs, seen = _matched(_quantities(before), _quantities(after)), set[tuple[int, int]]()
+def is_reinterpreted(old: Mapping[str, Part], new: Mapping[str, Part], path: str) -> bool:
+    """Returns whether some value at a path would mean something else in the new model."""
+    (before, keys), (after, _) = part_at(old, path), part_at(new, path)
+    if not (before and after):
+        return False
+    pairs = _matched(_quantities(before, keys), _quantities(after, keys))
+    seen = set[tuple[int, int]]()
     while pairs:
         was, becomes = pairs.pop()
         if was.unit and becomes.unit and was.unit != becomes.unit:
@@ -56,9 +56,13 @@ def _matched(old: dict[str, Quantity], new: dict[str, Quantity]) -> list[tuple[Q
     return [(old[key], new[key]) for key in old.keys() & new.keys()]
 
 
-def _quantities(part: Part) -> dict[str, Quantity]:
+def _quantities(part: Part, keys: Sequence[str]) -> dict[str, Quantity]:
     command = part.content.command
-    own = {"": part.quantity_at(()), ">": command.request.quantity, "<": command.response.quantity}
+    own = {
+        "": part.quantity_at(keys),
+        ">": command.request.quantity,
+        "<": command.response.quantity,
+    }
     return own | {it.name: it.quantity for it in part.content.relationship.properties}
 
 

@@ -75,9 +75,10 @@ def _check_step(changes: Sequence[Change], values: _Stored) -> None:
     for change in map(ChangedProperty.from_message, changes):
         values[f"{change.section}/{change.path}"] = change.value
     for path in (path_of(each) for each in changes if each.path.endswith("/coordinates")):
-        names = ("type", "coordinates", "crs", "unit")
+        names = ("type", "coordinates", "unit")
         fields = {name: path.removesuffix("coordinates") + name for name in names}
-        if not any(each.startswith(fields["crs"] + "/") for each in values):
+        with_crs = (f"{k}/".rpartition("/crs/")[0] for k, it in values.items() if it is not None)
+        if not any(path.startswith(f"{each}/") for each in with_crs if "/" in each):
             check_positions(
                 {k: values[it] for k, it in fields.items() if values.get(it) is not None}
             )

@@ -12,13 +12,14 @@ from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
-from twinledger.client.connection.failures import rejected
+from twinledger.client.connection.failures import Rejected, rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import LedgerWarning, warn
 from twinledger.client.operations import Operation
 from twinledger.client.plans.order import Ticket
 from twinledger.client.plans.plan import WritePlan, stopped
 from twinledger.client.plans.twin_models import TwinModels
+from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import TransactionReceipt
 from twinledger.client.sending.consent import current_consent
@@ -136,6 +137,18 @@ class Planner:
         if dry_run:
             self.forms.forget(meant)
         return replace(plan, findings=(*plan.findings, *findings)) if findings else plan
+
+    async def screened(self, plan: WritePlan, seconds: float | None) -> WritePlan:
+        """Stops a plan with a plain value for a private path. Sending finds that in any case."""
+        async with best_effort(self._session, seconds):
+            try:
+                if plan.refusal is None:
+                    await self._sender.simulate(plan.operations, seconds)
+            except Rejected as error:
+                if error.code is Code.PROPERTY_IS_PRIVATE:
+                    error.receipt = replace(error.receipt, height=0)
+                    return stopped(plan, error)
+        return plan
 
     def _may_be_thorough(self) -> bool:
         now = time.monotonic()

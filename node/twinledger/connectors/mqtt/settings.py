@@ -16,7 +16,7 @@ from pydantic import (
 
 from twinledger.connectors.mqtt.topics import Pattern, covers, fill, names_in, overlap
 from twinledger.files.settings import MQTT_PREFIX, Section, read_settings, setting_variables
-from twinledger.inputs.units import unit_named
+from twinledger.inputs.unit_names import unit_named
 from twinledger.inputs.zones import DEVICE, read_zone
 from twinledger.ledger import names
 from twinledger.ledger.canonical import MAX_DEPTH

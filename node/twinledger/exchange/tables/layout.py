@@ -12,7 +12,7 @@ from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.midnights import midnight_option
 from twinledger.exchange.tables.table import Block, Doubts, Table, folded, listed, quoted
 from twinledger.inputs.dates import CLOCK, date_in, looks_like_time
-from twinledger.inputs.units import read_unit
+from twinledger.inputs.unit_names import read_unit
 
 _ROW_NUMBERS: Final = re.compile(r"|Unnamed: 0|index|level_0|__index_level_0__")
 _COUNTERS: Final = ("#", "RECORD")

@@ -17,9 +17,9 @@ from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
 
 if TYPE_CHECKING:
-    from twinledger.inputs import units as unit_names
+    from twinledger.inputs import unit_names
 else:
-    unit_names = deferred("twinledger.inputs.units")
+    unit_names = deferred("twinledger.inputs.unit_names")
 
 MAPPING_BYTES_MAX: Final = 2**20
 

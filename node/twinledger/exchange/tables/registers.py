@@ -34,7 +34,7 @@ from twinledger.exchange.tables.values import (
     Subject,
     ValueReader,
 )
-from twinledger.inputs.units import unit_under
+from twinledger.inputs.headers import unit_under
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 

@@ -32,7 +32,8 @@ from twinledger.exchange.tables.table import (
 from twinledger.exchange.tables.times import NO_TIME, TimeReader, Times
 from twinledger.exchange.tables.values import GAP, Fault, Style, Subject, ValueReader
 from twinledger.inputs.findings import Weight
-from twinledger.inputs.units import SAME, conversion, unit_under
+from twinledger.inputs.headers import unit_under
+from twinledger.inputs.units import SAME, conversion
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable

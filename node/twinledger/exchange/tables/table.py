@@ -10,7 +10,8 @@ from twinledger.exchange.records import Loss, Note, Position, Refusal, advised_o
 from twinledger.exchange.tables.cells import written
 from twinledger.files import shells
 from twinledger.inputs.findings import Weight
-from twinledger.inputs.units import read_unit, unit_in, unit_under
+from twinledger.inputs.headers import is_mere_word, may_be_unit, unit_in, unit_under
+from twinledger.inputs.unit_names import read_unit
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import first_few, printable
 
@@ -22,7 +23,7 @@ BLOCK_CELLS: Final = 100_000
 WRONG_WIDTH: Final = "rows with a wrong number of cells"
 NO_HEADER: Final = "no header"
 _NAMED_MAX: Final = 8
-_OTHER_UNIT: Final = re.compile(r"(?=.*[^\W\d_])\S{1,12}")
+_OTHER_UNIT: Final = re.compile(r"\S{1,12}|\S{1,20}/\S{1,20}")
 """Below a header, this is a unit even if it is unknown. A dash or a description is none."""
 
 Row: TypeAlias = tuple[int, Sequence[Any]]
@@ -124,8 +125,10 @@ class Table:
     def unit(self, index: int) -> str:
         """Returns the unit that stands in a column's header or below it; empty if none."""
         below = [row[index] for row in self.units if index < len(row)]
-        known = filter(read_unit, [*below, in_header := unit_in(self.header[index])])
-        unit = next(known, "") or next(filter(_OTHER_UNIT.fullmatch, below[:1]), in_header)
+        in_header = unit_in(self.header[index])
+        known = filter(read_unit, below if is_mere_word(in_header) else [*below, in_header])
+        others = (it for it in below[:1] if _OTHER_UNIT.fullmatch(it) and may_be_unit(it))
+        unit = next(known, "") or next(others, in_header)
         return unit_under(self.header[index], unit)
 
     def summary(self, of_numbers: Sequence[str], of_times: Sequence[str] = ()) -> Iterator[Note]:

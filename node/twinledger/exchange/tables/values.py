@@ -26,8 +26,9 @@ from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Doubts, Table, listed, quoted
 from twinledger.inputs.digits import REGISTER_CODE, SAMPLE_CODE, VERSION
 from twinledger.inputs.findings import Weight
+from twinledger.inputs.headers import may_be_unit, states_known_unit
 from twinledger.inputs.numerals import Numeral, numeral_of
-from twinledger.inputs.units import SAME, conversion, states_known_unit
+from twinledger.inputs.units import SAME, conversion
 from twinledger.inputs.values import BOOLEANS, json_value
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.errors import Code, LedgerError
@@ -189,7 +190,7 @@ class ValueReader:
         stated = [
             it
             for it in (self.cell_units.get(key), *beside)
-            if it and it.lower() not in GAPS_AMONG_NUMBERS
+            if it and it.lower() not in GAPS_AMONG_NUMBERS and may_be_unit(it)
         ]
         unit = next(iter(stated), "")
         for other in stated[1:]:

@@ -9,7 +9,8 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import func, select
 
-from twinledger.inputs.units import SAME, Conversion, conversion, unit_named
+from twinledger.inputs.unit_names import unit_named
+from twinledger.inputs.units import SAME, Conversion, conversion
 from twinledger.ledger.canonical import INT_MAX
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.mirror.database import schema

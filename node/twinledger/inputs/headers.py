@@ -1,0 +1,140 @@
+"""Finds the unit in a column's header, and tells it from labels such as a phase's letter."""
+
+import re
+from collections.abc import Iterator
+from functools import lru_cache
+from itertools import islice
+from typing import Final
+
+from twinledger.inputs.temperatures import Mark, mark_by_name, split_mark
+from twinledger.inputs.unit_names import NAMES, bare_symbol, is_temperature, read_unit
+
+_WORD: Final = re.compile(r"(?i)deg(rees?)?[ _][CF]\b|[^\s_,;:()[\].-]{1,40}")
+_PLAIN_WORDS: Final = re.compile(r"(?i)min|in|sec|second|day|hour|hr|var|turn|bit")
+"""Outside brackets, these seldom name a header's unit."""
+_BEFORE_AMOUNT: Final = re.compile(r"(?i)(per|pro|je|at[ _][\d.,]+|@ ?[\d.,]+)[ _]$")
+_NO_UNIT: Final = re.compile(
+    r"(?i:avg|average|mean|max|smp|tot|total|std|raw|value|real|float|double|d?int|integer|bool)"
+    r"|[A-Z]{2,}[-_]?\d{2,}\w*|\w+ \d+|[\W\d_]*"
+)
+_CANDIDATE: Final = re.compile(
+    r"\([^(]{1,40}\)$|\[[^[]{1,40}\]$|\([^()]{1,40}\)|\[[^][]{1,40}\]|[°º][CF](?![^\W_])"
+    r"|(?<= in )[^\s(\[]\S{0,39}(?!\S)"
+)
+_QUALIFIERS: Final = re.compile(r"(?i)([\W_]+(avg|average|mean|min|max|sum|total|L?\d+|[a-z]))*\W*")
+"""Words that often follow a header's unit, as in "[psig] avg", and seldom a name in brackets."""
+_BEFORE_LABEL: Final = re.compile(r"(?i)\b(phase|zone|line|tank|room|sensor|channel|pump|type) ?$")
+_BEFORE_CONDITION: Final = re.compile(r"(?i)(\bat|\bbei|@) ?-?[\d.,]+ ?$")
+"""The unit in "Density at 15 °C" is not the column's."""
+_TAG: Final = re.compile(r"\[[A-Z]+-?\d*\]")
+OR: Final = " or "
+"""Joins the units of a header that has several."""
+_BRACKETED: Final = re.compile(r"\[.*[^\W\d_]|\(\S*[/°²³]\S*$")
+"""In a header, this is a unit even if it is unknown, unlike "(inlet)" and "[2]"."""
+_MAY_BE_LABEL: Final = re.compile(r"\(([A-Za-z]|min|in|day|hour)\)")
+"""As in the headers "Voltage (A)" and "Flow (min)": a unit only if it is of the right kind."""
+_FOREIGN: Final = re.compile(
+    r"(?i)\(((psi|m?bar|[kmh]?pa)[ -]?([gad]|abs|ü)|atm|m?torr|(mm|cm|m|in|ft) ?(h2o|w[cgs]|hg)"
+    r"|[sa]cf[mh]?|[ns]m3|[km]*btuh?|[kmg]cal|therms?|[mc]cf|mgd|gp[hd]|lp[hms]|cfs|fp[ms]|bbl"
+    r"|mils?|ips|kph|kts?|yd|kgf|m(bar|pa|wh?|hz|v|va|varh?)|k[gmv]|[kmg]b(ps)?|hrs|mins|msec)\)"
+)
+"""Units of trades, and symbols whose case leaves their size open."""
+_CANDIDATES_MAX: Final = 100
+
+
+def states_known_unit(text: str) -> bool:
+    """Returns whether a result of `unit_in` has a unit that is known, if only by its name."""
+    return any(read_unit(it) or _FOREIGN.fullmatch(f"({bare_symbol(it)})") for it in text.split(OR))
+
+
+def unit_in(header: str) -> str:
+    """Returns the unit in a header such as "Flow [l/s] (min)"; empty if none.
+
+    What may be a label counts only if nothing else does. If several units remain, all are
+    returned, and `to_model` chooses or refuses.
+    """
+    units = [*filter(None, map(_candidate, islice(_CANDIDATE.finditer(header), _CANDIDATES_MAX)))]
+    units = [it for it in units if not may_be_label(it)] or [*_words(header), *units]
+    return OR.join({read_unit(it) or it: unit_under(header, it) for it in units}.values())
+
+
+def _words(header: str) -> Iterator[str]:
+    """Yields in braces the words that may be a unit, as in "ac_power_kw"."""
+    for match in islice(_WORD.finditer(header), _CANDIDATES_MAX):
+        before, word, after = (
+            header[: match.start()],
+            match[0].replace("_", ""),
+            header[match.end() :],
+        )
+        word = word.upper() if word in ("c", "f", "k", "w", "v", "a") else word
+        if not read_unit(word) or _PLAIN_WORDS.fullmatch(word):
+            continue
+        if _BEFORE_AMOUNT.search(before) or _BEFORE_CONDITION.search(before):
+            continue
+        is_last = _QUALIFIERS.fullmatch(after)
+        if len(word) > 1:
+            is_sure = is_last and not before.rstrip(" _")[-1:].isdigit()
+            yield f"{Mark.NONE if is_sure else Mark.LABEL}{{{word}}}"
+        elif is_last and before and not _BEFORE_LABEL.search(before[:-1]):
+            yield f"{Mark.LABEL}{{{word}}}"
+
+
+def is_mere_word(unit: str) -> bool:
+    """Returns whether a result of `unit_in` matters only to a model of the same quantity."""
+    return unit.endswith("}")
+
+
+def may_be_unit(cell: str) -> bool:
+    """Returns False for what loggers also write in a unit's place, such as Avg or a tag."""
+    return bool(read_unit(cell)) or not _NO_UNIT.fullmatch(cell)
+
+
+def may_be_label(unit: str) -> bool:
+    """Returns whether a header's unit counts only if it measures the model's quantity."""
+    bare = split_mark(unit)[1]
+    is_rare = bare.startswith("(") and bare[1:-1].isalpha() and bare_symbol(bare) not in NAMES
+    return bool(
+        is_mere_word(bare) or _MAY_BE_LABEL.fullmatch(bare) or (is_rare and read_unit(bare))
+    )
+
+
+def _candidate(match: re.Match[str]) -> str:
+    """Returns a part of a header if it may be its unit. A doubtful letter gets round brackets."""
+    before, text, after = match.string[: match.start()], match[0], match.string[match.end() :]
+    is_last = _QUALIFIERS.fullmatch(after)
+    if not read_unit(text):
+        is_unit = not after or (before and is_last and "[" not in after and not _TAG.match(text))
+        return text if is_unit and (_BRACKETED.match(text) or _FOREIGN.fullmatch(text)) else ""
+    letters = text.strip("[]()")
+    if letters == text:
+        follows_number = before.rstrip()[-1:].isdigit()
+        needs_end = follows_number or text[0] not in "°º"
+        if _BEFORE_CONDITION.search(before) or (needs_end and not is_last):
+            return ""
+        if letters.isalpha() and letters not in NAMES:
+            return f"({letters})"
+    if len(letters) > 1 or not (letters.isascii() and letters.isalpha()):
+        return text
+    return _letter(before, text, is_last=bool(is_last))
+
+
+def _letter(before: str, text: str, *, is_last: bool) -> str:
+    """Does as `_candidate`, for a symbol of one letter."""
+    letters = text.strip("[]()")
+    is_plural = text == "(s)" and before[-1:].isalpha()
+    is_label = _BEFORE_LABEL.search(before)
+    if not is_last and (is_plural or not before or is_label):
+        return ""
+    if is_label and text.isupper() and text[0] == "(":
+        return Mark.LABEL + text
+    # "Level in A" may name a tank, and "Feeder [A] voltage" a feeder.
+    return f"({letters})" if letters == text or (letters.isupper() and not is_last) else text
+
+
+@lru_cache(maxsize=16_384)
+def unit_under(name: str, unit: str) -> str:
+    """Returns a unit with the mark that a header or a path such as "ΔT" gives a temperature."""
+    mark, bare = split_mark(unit)
+    if mark in (Mark.NONE, Mark.DOUBTFUL) and is_temperature(bare):
+        return (mark_by_name(name) or mark) + bare
+    return unit
