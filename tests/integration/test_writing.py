@@ -407,6 +407,8 @@ def test_a_plan_has_its_findings_as_values_and_one_can_stop_it(ledger, twin):
     with pytest.raises(LedgerWarning) as raised:
         ledger.submit(late)
     assert pickle.loads(pickle.dumps(raised.value)).finding.fields == about
+    (misfit,) = ledger.submit_many([ops.update_twin(twin, set={"co2": "much"})])
+    assert misfit.status.receipt.transaction_id == misfit.transaction.id
     wrong = ledger.plan(ops.update_twin(twin, set={"co2": "much"}))
     assert [(it.code, it.weight) for it in wrong.findings] == [("MODEL_VIOLATION", "stop")]
     for act in (ledger.simulate, ledger.submit):

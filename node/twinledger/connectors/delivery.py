@@ -31,7 +31,6 @@ from twinledger.client.internal.writing import (
     checked_samples,
     commit,
     conclude,
-    doubts,
     is_violation,
     packed,
     stretches,
@@ -200,7 +199,7 @@ class Delivery(Courier):
         if doubt and self._screening.is_spent:
             raise doubt
         self._rows = _rows(load)
-        warnings = await self._writer.planner.time_checks.warnings(plan.meant, None)
+        findings = await self._writer.planner.of_values(plan.meant, None)
         try:
             await self._settle(commit(self._writer, plan, self, self._submit))
         except Rejected as rejection:
@@ -208,7 +207,10 @@ class Delivery(Courier):
             self._screening.note_outcome(is_rejected=True, was_doubted=bool(doubt))
             raise
         self._screening.note_outcome(is_rejected=False, was_doubted=bool(doubt))
-        for finding in doubts(plan.meant, self._ledger.now_us):
+        warnings = {
+            (it.fields["twin"], it.fields["path"]): it for it in findings if "path" in it.fields
+        }
+        for finding in (each for each in findings if "path" not in each.fields):
             self._log_once(finding)
         for subject, (row, *_) in by_subject(self._rows if warnings else ()).items():
             section = SERIES if row.kind == Kind.SAMPLE else "reported/"

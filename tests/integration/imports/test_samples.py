@@ -274,8 +274,8 @@ def test_a_unit_is_converted_wherever_a_table_states_it(command, file, ledger, o
     for heading in (
         "time,T [blips]",
         "time,T\n,bar",
-        "time,T\n,Grad",
         "time,T\n,Furlongs/Fortnight",
+        "time,T\n,Grad",
     ):
         plan = ledger.imports.plan(file(heading, f"{AT},1"), twin="oven", series="temp")
         assert [each.code for each in plan.refusals] == [Code.UNIT_MISMATCH]

@@ -279,6 +279,7 @@ POSITIONS = [
     Row(FREE, {"stops": [point(-33.9, 151.2)]}, Code.BAD_VALUE),
     unchanged(FREE, point(1200.0, 800.0, unit="mm")),
     unchanged(FREE, point(389000.0, 5819000.0, crs="EPSG:25833")),
+    unchanged(FREE, {"crs": "EPSG:25833", "geometry": point(389000.0, 5819000.0)}),
     unchanged(FREE, {"type": "Pixel", "coordinates": [640, 480]}),
     Row("point", point(13, 52), point(13.0, 52.0)),
     Row("point", point(-33.9, 151.2), Code.BAD_VALUE),

@@ -273,6 +273,7 @@ class Pipeline:
                 plan = await planner.refit(plan, twin_ids, seconds) if twin_ids else plan
                 status = await self._writer.send(plan, attempt, seconds, rejection=rejection)
         except Rejected as error:
+            error.receipt = replace(error.receipt, transaction_id=result.transaction.id)
             status = TransactionStatus(result.transaction.id, Stage.REJECTED, error.receipt)
             return replace(result, status=status, error=error)
         except LedgerError as error:

@@ -8,5 +8,6 @@ what it has read, so a stream of fresh values that fit their model pays no round
 Read in this order: ``plan``, ``planner`` and ``writer``. The operations of a plan come from
 ``forms``, which knows ``twin_models`` and applies ``fitting`` and ``objects``. Its findings come
 from ``doubts``, ``times``, ``time_checks`` and ``labels`` (the values), ``consequences/`` (rules,
-sign-offs and writers) and ``rehearsing/`` (old samples). ``order`` keeps concurrent calls in turn.
+sign-offs and writers) and ``rehearsing/`` (old samples). ``order`` keeps concurrent calls in turn,
+and ``meanings`` compares two models for a migration.
 """
