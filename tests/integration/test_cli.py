@@ -31,7 +31,7 @@ def devnet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 @pytest.fixture
 def run(devnet: Path, monkeypatch: pytest.MonkeyPatch) -> Run:
     monkeypatch.setenv("TWINLEDGER_DEVNET", str(devnet))
-    monkeypatch.setattr("twinledger.cli.content.warnings._SEARCH_SECONDS", 120)  # a busy machine
+    monkeypatch.setattr("twinledger.client.plans.consequences.readers._SECONDS_MAX", 120)  # if busy
     monkeypatch.setattr("twinledger.client.governing.removals._LISTING_SECONDS", 120)
     return invoke
 

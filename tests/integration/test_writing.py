@@ -205,7 +205,7 @@ def test_only_objects_wait_for_their_turn_and_not_beyond_their_timeout(plant, le
         ):
             await own.twins.update(twin, set={"status": "Reused"})
             with pytest.raises(LedgerError, match=r"VERSION_MISMATCH.*was not sent"):
-                await writer_of(own)._take_turn(twin, AsyncExitStack(), 0.01)
+                await AsyncExitStack().enter_async_context(writer_of(own)._turn(twin, 0.01))
 
     asyncio.run(run())
 

@@ -82,10 +82,6 @@ class Twins:
         self._opener = opener
 
     @cached_property
-    def _stager(self) -> "staging.Stager":
-        return staging.Stager(self._session, self._writer, self._reads, self._opener)
-
-    @cached_property
     def _corrector(self) -> "partial[corrector_module.SeriesCorrector]":
         return partial(corrector_module.SeriesCorrector, self._session, self._writer, self._reads)
 
@@ -115,11 +111,12 @@ class Twins:
             return await self._writer.commit(operation, timeout_seconds)
         refuse_if_asking("it would hold a private value")
         sources = staging.value_sources(operation.create_twin.changes, self._session.limits)
-        subjects = await self._stager.readers(readers)
+        stager = staging.Stager(self._writer, self._opener)
+        subjects = await stager.readers(readers)
         terms = staging.Terms(subjects, copies, None, observed_at, timeout_seconds)
         empty = operations.create_twin(twin_id, model=model, observed_at=observed_at)
         await self._writer.commit(empty, timeout_seconds)
-        puts = await self._stager.stage(twin_id, sources, terms)
+        puts = await stager.stage(twin_id, sources, terms)
         return await self._writer.commit_all(puts, timeout_seconds)
 
     async def update(
@@ -172,7 +169,7 @@ class Twins:
             raise LedgerError(Code.BAD_REQUEST, "unless_late is not for private values")
         sources = staging.value_sources(operation.update_twin.changes, self._session.limits)
         terms = staging.Terms(readers, copies, expected_version, observed_at, timeout_seconds)
-        puts = await self._stager.stage(twin_id, sources, terms)
+        puts = await staging.Stager(self._writer, self._opener).stage(twin_id, sources, terms)
         return await self._writer.commit_all(puts, timeout_seconds)
 
     async def relate(

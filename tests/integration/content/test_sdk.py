@@ -95,6 +95,27 @@ async def test_an_erasure_names_what_stays_and_goes_on_if_warnings_are_errors(pr
 
 
 @looped
+async def test_a_reader_that_the_policy_keeps_out_is_named_until_it_has_a_grant(
+    proxy: LyingNode, monkeypatch
+):
+    monkeypatch.setattr("twinledger.client.plans.consequences.readers._SECONDS_MAX", 120)  # if busy
+    reader = "member:utility:device"
+    rule = operations.rule(reader, [Permission.READ], path="reported/pulse")
+    grant = operations.put_rule("ward-2", rule)
+    async with connected(proxy) as ledger:
+        await ledger.twins.create("ward-2", set={"pulse": 72}, readers=[])
+        await ledger.access.revoke("ward-2", reader, [Permission.READ])
+        with patch("warnings.showwarning") as show:
+            await ledger.content.share("ward-2", "pulse", [reader])
+        assert show.call_args.args[0].finding.fields == {"twin": "ward-2", "path": "reported/pulse"}
+        (put,) = await ledger.content.stage("ward-2", {"pulse": 73}, dry_run=True)
+        assert [each.code for each in (await ledger.plan(put)).findings] == ["READER_LEFT_OUT"]
+        assert not (await ledger.plan(grant, put)).findings
+        await ledger.submit(grant)
+        assert not (await ledger.plan(put)).findings
+
+
+@looped
 async def test_a_plain_write_of_a_value_known_to_be_private_is_never_sent(proxy: LyingNode):
     calls: list[str] = []
     async with connected(proxy) as writer, connected(proxy) as reader:

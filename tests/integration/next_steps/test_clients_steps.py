@@ -212,7 +212,7 @@ def test_another_members_rule_that_creates_twins_is_accepted_once_it_is_offered(
 def test_a_private_value_is_shared_unshared_and_erased_as_advised(
     user: User, devnet: Path, monkeypatch: pytest.MonkeyPatch
 ):
-    monkeypatch.setattr("twinledger.cli.content.warnings._SEARCH_SECONDS", 120)  # a busy machine
+    monkeypatch.setattr("twinledger.client.plans.consequences.readers._SECONDS_MAX", 120)  # if busy
     at = ("--devnet", devnet)
     user.type("twin", "create", "offer-1", *at)
     user.type("twin", "set", "offer-1", "price=4200", "--for", "member:utility", *at)

@@ -13,7 +13,6 @@ from twinledger.cli.content.rendering import (
     size_text,
     unread_text,
 )
-from twinledger.cli.content.warnings import put_warnings
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.asking.options import refuse_to_ask
 from twinledger.cli.shell.completion import twin_argument
@@ -86,8 +85,7 @@ def attach(
                 dry_run=dry_run,
             )
         result = await submit_or_simulate(ledger, [put], dry_run=dry_run)
-        warnings = await put_warnings(ledger, twin_id, [put], readers)
-        print_result(result, warnings, notes=reader_lines([put]))
+        print_result(result, [], notes=reader_lines([put]))
 
     connection.run(work)
 

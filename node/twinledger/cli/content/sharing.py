@@ -6,7 +6,6 @@ import click
 
 from twinledger.cli.content.arguments import checked_readers
 from twinledger.cli.content.rendering import content_name
-from twinledger.cli.content.warnings import policy_warnings
 from twinledger.cli.shell.advice import next_command
 from twinledger.cli.shell.arguments import escaping
 from twinledger.cli.shell.asking.options import ask, asking_terms
@@ -57,10 +56,9 @@ def share(
         changes = await sharing(ledger.content, twin_id, name, checked_readers(readers), None)
         result = await submit_or_simulate(ledger, changes, dry_run=dry_run)
         paths = [each.path for each in await ledger.content.find(twin_id, name) if not each.erased]
-        warnings = await policy_warnings(ledger, twin_id, paths, readers)
         shared = f"Shared {', '.join(map(content_name, paths))}."
         notes = [shared, f"To see it arrive: {_await_step(name)}"]
-        print_result(result, warnings, notes=notes)
+        print_result(result, [], notes=notes)
 
     connection.run(work)
 

@@ -11,7 +11,6 @@ import click
 from twinledger import client
 from twinledger.cli.content.arguments import holder_options, private_arguments, require_public
 from twinledger.cli.content.rendering import reader_lines
-from twinledger.cli.content.warnings import put_warnings
 from twinledger.cli.shell.arguments import (
     amounts,
     assignments,
@@ -219,7 +218,6 @@ async def _create_private(ledger: Ledger, typed: Mapping[str, Any], dry_run: boo
     await alone.simulate(empty)
     puts = await _stage(alone, typed, *values, dry_run=True)
     result: TransactionReceipt | Simulation = await alone.simulate(empty, *puts)
-    warnings = []
     if not dry_run:
         await ledger.submit(empty)
         try:
@@ -229,8 +227,7 @@ async def _create_private(ledger: Ledger, typed: Mapping[str, Any], dry_run: boo
             if not wants_json():
                 print_warnings([f"{twin_id} was created. To try its values again, use `set`."])
             raise
-        warnings = await put_warnings(ledger, twin_id, puts, typed["readers"])
-    print_result(result, warnings, notes=reader_lines(puts))
+    print_result(result, [], notes=reader_lines(puts))
 
 
 @exampled_command(
@@ -301,8 +298,7 @@ def set_properties(*, dry_run: bool, connection: Connection, **typed: Any) -> No
         else:
             update = _update(typed, *await Fitter(ledger, twin_id).properties(typed))
             result = await submit_or_simulate(ledger, [update], dry_run=dry_run)
-        warnings = await put_warnings(ledger, twin_id, puts, typed["readers"])
-        print_result(result, warnings, notes=reader_lines(puts))
+        print_result(result, [], notes=reader_lines(puts))
 
     with consenting(typed["public"]):
         connection.run(send)

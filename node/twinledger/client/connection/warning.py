@@ -10,6 +10,8 @@ from typing import Any, Final, NamedTuple, cast
 from twinledger.inputs.findings import Finding
 
 _REMEMBERED_MAX: Final = 1024
+_NEVER_RAISED: Final = frozenset({"READER_LEFT_OUT", "STILL_STORED"})
+"""Correct programs meet these, as when they share a value first and grant the right next."""
 _NOT_THE_CALLER: Final = frozenset({"twinledger", "asyncio", "contextlib"})
 
 
@@ -50,7 +52,7 @@ def warn(findings: Iterable[Finding], *, may_raise: bool = True) -> None:
         try:
             warnings.warn_explicit(text, LedgerWarning, *line, _registry)
         except LedgerWarning as warning:
-            if may_raise:
+            if may_raise and text.code not in _NEVER_RAISED:
                 raise
             warnings.showwarning(warning, LedgerWarning, line.file, line.number)
 

@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
 from contextlib import aclosing
-from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -64,10 +63,6 @@ class Contents:
         self._writer = writer
         self._reads = reads
         self._opener = opener
-
-    @cached_property
-    def _stager(self) -> "staging.Stager":
-        return staging.Stager(self._session, self._writer, self._reads, self._opener)
 
     async def set(
         self,
@@ -134,7 +129,7 @@ class Contents:
             readers, copies, expected_version, observed_at, timeout_seconds, dry_run
         )
         sources = staging.value_sources(update.changes, self._session.limits)
-        return await self._stager.stage(twin_id, sources, terms)
+        return await staging.Stager(self._writer, self._opener).stage(twin_id, sources, terms)
 
     async def get(
         self,
@@ -180,7 +175,7 @@ class Contents:
         common = (readers, copies, expected_version, observed_at, timeout_seconds)
         terms = staging.Terms(*common, progress=progress, resume_folder=resume_folder)
         with staging.file_source(source, name, media_type) as file:
-            puts = await self._stager.stage(twin_id, [file], terms)
+            puts = await staging.Stager(self._writer, self._opener).stage(twin_id, [file], terms)
         return await self._writer.commit_all(puts, timeout_seconds)
 
     async def stage_file(
@@ -203,7 +198,8 @@ class Contents:
         common = (readers, copies, expected_version, observed_at, timeout_seconds)
         terms = staging.Terms(*common, dry_run, progress, resume_folder)
         with staging.file_source(source, name, media_type) as file:
-            return (await self._stager.stage(twin_id, [file], terms))[0]
+            (put,) = await staging.Stager(self._writer, self._opener).stage(twin_id, [file], terms)
+        return put
 
     async def files(
         self, twin_id: TwinName, *, timeout_seconds: Seconds | None = None
@@ -494,7 +490,7 @@ async def erasing(
     if left and not records:
         raise LedgerError(Code.CONTENT_NOT_FOUND, f"{name or twin_id}; {left[0]}")
     records = _unerased(records, twin_id, name)
-    warn(left, may_raise=False)  # nothing may hold up an erasure
+    warn(left)
     return [operations.erase_content(twin_id, each.path) for each in records]
 
 

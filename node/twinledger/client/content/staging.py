@@ -32,7 +32,6 @@ from twinledger.client.content.private_paths import overlap, own_twin
 from twinledger.client.operations import Change, Operation
 from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.best_effort import best_effort
-from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.content import Phase, Progress
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.asking import refuse_if_asking
@@ -236,10 +235,10 @@ class Terms:
 class Stager:
     """Stages the content of one client."""
 
-    def __init__(self, session: Session, writer: Writer, reads: Reads, opener: Opener) -> None:
-        self._session = session
+    def __init__(self, writer: Writer, opener: Opener) -> None:
+        self._session = writer.session
         self._writer = writer
-        self._reads = reads
+        self._reads = writer.reads
         self._holders = opener.holders
         self._private = opener.private
 

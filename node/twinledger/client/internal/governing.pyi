@@ -26,7 +26,6 @@ from twinledger.client.plans.consequences.needed_parties import check_revocation
 from twinledger.client.plans.consequences.needed_parties import settled as settled
 from twinledger.client.plans.consequences.rule_rights import SAMPLED_TWINS as SAMPLED_TWINS
 from twinledger.client.plans.consequences.rule_rights import Need as Need
-from twinledger.client.plans.consequences.rule_rights import access_of as access_of
 from twinledger.client.plans.consequences.rule_rights import implied_rights as implied_rights
 from twinledger.client.plans.consequences.rule_rights import needs_of as needs_of
 from twinledger.client.plans.consequences.rulebook import Standing as Standing

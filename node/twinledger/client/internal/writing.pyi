@@ -54,6 +54,8 @@ from twinledger.client.plans.rehearsing.history_guard import has_acceptance as h
 from twinledger.client.plans.rehearsing.history_guard import old_series as old_series
 from twinledger.client.plans.rehearsing.history_guard import stop as stop
 from twinledger.client.plans.rehearsing.rehearsal import Rehearsal as Rehearsal
+from twinledger.client.plans.rereading import in_turn as in_turn
+from twinledger.client.plans.rereading import until_current as until_current
 from twinledger.client.plans.times import replaced_times as replaced_times
 from twinledger.client.plans.times import stated_times as stated_times
 from twinledger.client.plans.times import time_warning as time_warning

@@ -9,5 +9,5 @@ Read in this order: ``plan``, ``planner`` and ``writer``. The operations of a pl
 ``forms``, which knows ``twin_models`` and applies ``fitting`` and ``objects``. Its findings come
 from ``doubts``, ``times``, ``time_checks`` and ``labels`` (the values), ``consequences/`` (rules,
 sign-offs and writers) and ``rehearsing/`` (old samples). ``order`` keeps concurrent calls in turn,
-and ``meanings`` compares two models for a migration.
+and ``rereading`` repeats an overtaken one. ``meanings`` compares two models for a migration.
 """

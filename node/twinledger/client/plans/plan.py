@@ -43,9 +43,7 @@ class WritePlan:
 
 def stopped(plan: WritePlan, error: LedgerError) -> WritePlan:
     """Returns a plan with one more finding, which stops it."""
-    finding = Finding(
-        error.code, error.message, Weight.STOP, **{**error.fields, "detail": error.detail}
-    )
+    finding = Finding(error.code, error.message, Weight.STOP, **error.fields)
     return replace(plan, findings=(*plan.findings, finding), refusal=plan.refusal or error)
 
 

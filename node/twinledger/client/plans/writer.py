@@ -8,7 +8,7 @@ because the own member's node must report that rejection, or another must prove 
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import AsyncExitStack
+from contextlib import AbstractAsyncContextManager, AsyncExitStack
 from dataclasses import replace
 from functools import partial
 from typing import Final, TypeAlias, TypeVar
@@ -21,6 +21,7 @@ from twinledger.client.operations import Operation
 from twinledger.client.plans.order import Ticket, changed_twin
 from twinledger.client.plans.plan import WritePlan
 from twinledger.client.plans.planner import Planner
+from twinledger.client.plans.rereading import in_turn, until_current
 from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.records.receipts import Stage, TransactionReceipt, TransactionStatus, Wait
@@ -38,8 +39,6 @@ Result = TypeVar("Result")
 Attempt: TypeAlias = Callable[[Sequence[Operation]], Awaitable[Result]]
 """Submits or simulates the operations of one transaction."""
 
-_ATTEMPTS_MAX: Final = 8
-"""How often an object is read and written, if other writers keep changing its twin."""
 _OF_A_FORM: Final = (Code.PATH_CONFLICT, Code.PROPERTY_NOT_FOUND, Code.MODEL_VIOLATION)
 _BUSY: Final = (
     "The client must read this object to change it, and other writes to the twin keep coming"
@@ -193,25 +192,23 @@ class Writer:
         rejection: Rejected | None,
         dry_run: bool,
     ) -> Result:
-        attempts_left, has_turn = _ATTEMPTS_MAX, dry_run
-        twin_ids = {*map(changed_twin, plan.meant)} - {""}
-        async with AsyncExitStack() as turn:
-            while True:
-                if rejection:
-                    plan = await self._amended(plan, twin_ids, rejection, seconds, dry_run)
-                if plan.height and not has_turn:
-                    has_turn = True
-                    await self._take_turn(min(twin_ids), turn, seconds)
-                    if self.session.seen.height > plan.height:
-                        plan = await self.planner.refit(plan, twin_ids, seconds, refuses=False)
-                        plan.check()
-                try:
-                    return await attempt(plan.operations)
-                except Rejected as error:
-                    rejection, attempts_left = error, attempts_left - 1
-                    if not attempts_left:
-                        error.detail += f". {_BUSY}" * (error.code is Code.VERSION_MISMATCH)
-                        raise
+        twin_ids, has_turn = {*map(changed_twin, plan.meant)} - {""}, dry_run
+
+        async def renew(plan: WritePlan, rejection: Rejected | None) -> WritePlan:
+            nonlocal has_turn
+            if rejection:
+                plan = await self._amended(plan, twin_ids, rejection, seconds, dry_run)
+            if plan.height and not has_turn:
+                has_turn = True
+                await stack.enter_async_context(self._turn(min(twin_ids), seconds))
+                if self.session.seen.height > plan.height:
+                    plan = await self.planner.refit(plan, twin_ids, seconds, refuses=False)
+                    plan.check()
+            return plan
+
+        async with AsyncExitStack() as stack:
+            first = await renew(plan, rejection)
+            return await until_current(first, lambda it: attempt(it.operations), renew, _BUSY)
 
     async def _amended(
         self,
@@ -242,15 +239,12 @@ class Writer:
             raise rejection
         return amended
 
-    async def _take_turn(self, twin_id: str, stack: AsyncExitStack, seconds: float | None) -> None:
-        """Keeps this connection's writes from outdating each other's reads."""
+    def _turn(self, twin_id: str, seconds: float | None) -> AbstractAsyncContextManager[None]:
         lock = self.planner.forms.turns.setdefault(twin_id, asyncio.Lock())
-        try:
-            async with asyncio.timeout(self.session.seconds(seconds)):
-                await stack.enter_async_context(lock)
-        except TimeoutError:
-            detail = f"the change of {twin_id} was not sent in time. {_BUSY}"
-            raise LedgerError(Code.VERSION_MISMATCH, detail) from None
+        late = f"the change of {twin_id} was not sent in time. {_BUSY}"
+        return in_turn(
+            lock, self.session.seconds(seconds), LedgerError(Code.VERSION_MISMATCH, late)
+        )
 
     async def _is_sure(self, receipt: TransactionReceipt, seconds: float | None) -> bool:
         """Returns whether a rejected transaction has really had no effect, and never will."""

@@ -207,7 +207,7 @@ class SampleReader:
         choices: dict[int | str, _Choice] = {}
         for name, choice in given.items():
             if name == "*":
-                choices = dict.fromkeys(self.layout.values, choice) | choices
+                choices |= {it: choice for it in self.layout.values if it not in choices}
             elif self.layout.series is None:
                 choices[self._table.index(name, option)] = choice
             else:

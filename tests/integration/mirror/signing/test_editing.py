@@ -142,7 +142,7 @@ def test_a_value_that_was_entered_for_one_model_is_not_written_under_another(rig
     draft = rig.run(rig.signer.draft(ana, twins.if_model(update, twin_id, rig.read(twin_id).model)))
     model = build.model("dtmi:utility:Later;1", build.prop("flow", "double"))
     rig.write(operations.register_model(model))
-    rig.write(operations.migrate_twin(twin_id, model.id))
+    rig.write(operations.Operation(migrate_twin={"twin_id": twin_id, "model": model.id}))
     assert refusal(rig, rig.signer.confirm(ana, draft)).code is Code.VERSION_MISMATCH
 
 

@@ -11,5 +11,5 @@ reads), then the pure ``rulebook``, ``excerpt``, ``faults`` with ``rule_rights``
 
 The rest is not about a few twins' state: a rule's text (``rule_changes``, ``rule_checking``,
 ``chains``, ``terms``), data that rules do not see (``new_data``), receipts (``firings``), and the
-whole consortium (``governance``, ``needed_parties``).
+whole consortium (``governance``, ``needed_parties``). ``readers`` finds who will not get content.
 """

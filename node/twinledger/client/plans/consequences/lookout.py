@@ -27,12 +27,13 @@ from twinledger.v1.access_pb2 import EFFECT_REVOKE, PERMISSION_WRITE
 from twinledger.v1.rule_pb2 import AcceptRule
 
 if TYPE_CHECKING:
-    from twinledger.client.plans.consequences import firings, governance, new_data, survey
+    from twinledger.client.plans.consequences import firings, governance, new_data, readers, survey
     from twinledger.client.records import rules as rule_records
 else:
     rule_records = deferred("twinledger.client.records.rules")
     firings = deferred("twinledger.client.plans.consequences.firings")
     new_data = deferred("twinledger.client.plans.consequences.new_data")
+    readers = deferred("twinledger.client.plans.consequences.readers")
     survey = deferred("twinledger.client.plans.consequences.survey")
     governance = deferred("twinledger.client.plans.consequences.governance")
 
@@ -56,6 +57,9 @@ _CHANGES: Final = _WITHOUT_RULES.union(
 _GOVERNING: Final = frozenset(
     {"propose", "remove_member", "vote", "revoke_identity", "update_node", "replace_node"}
 )
+_WITH_READERS: Final = frozenset({"put_content", "put_file", "share_content"})
+_GRANTING: Final = _CHANGES | {"put_access_rule"}
+"""Beside these, the present policy may not be the one that decides."""
 _RULE_EVENTS: Final = (EventKind.RULE_ACCEPTED, EventKind.RULE_DISABLED)
 _TWIN_EVENTS: Final = (
     EventKind.TWIN_CREATED,
@@ -103,6 +107,9 @@ class Lookout:
             findings = await governance.examine(
                 self._session, operations, timeout_seconds, refuses=refuses
             )
+        is_due = is_thorough or ("share_content" in kinds and not pipelined)
+        if is_due and kinds & _WITH_READERS and not kinds & _GRANTING:
+            findings += await readers.left_out(self._session, operations, member, timeout_seconds)
         is_change = not kinds.isdisjoint(_CHANGES)
         if not (is_change or kinds & _EVERYDAY or "put_access_rule" in kinds):
             return findings
@@ -127,9 +134,9 @@ class Lookout:
             if notes_failure and (not isinstance(error, LedgerError) or error.code in RETRYABLE):
                 findings.append(Finding(UNCHECKED, _NO_ANSWER, Weight.NOTE))
             cache.give_up()
-        if not is_patient:  # or each write of an operator, who sees few grants, would get a note
-            findings = [it for it in findings if it.weight is Weight.WARN or it.code == UNCHECKED]
-        return [*dict.fromkeys(findings)]
+        # Otherwise each write of an operator, who sees few grants, would get a note.
+        kept = (x for x in findings if is_patient or x.weight is Weight.WARN or x.code == UNCHECKED)
+        return [*dict.fromkeys(kept)]
 
     def read_ahead(self, operations: Sequence[Operation]) -> float:
         """Begins the read that a thorough `before` will need, and returns its `since`."""

@@ -22,7 +22,7 @@ from twinledger.client import (
 )
 from twinledger.client.internal.connection import session_of
 from twinledger.client.internal.reading import PlainReads, private_paths_of
-from twinledger.client.internal.writing import planner_of, sender_of
+from twinledger.client.internal.writing import in_turn, planner_of, sender_of, until_current
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.names import Section
 from twinledger.portal.signing.actions import Action
@@ -31,7 +31,6 @@ from twinledger.portal.signing.lookups import Lookups
 from twinledger.twins.models.records import CHECKED_PREFIX
 from twinledger.twins.operations.exposure import PutPaths
 
-ATTEMPTS_MAX: Final = 8
 TURN_S: Final = 15.0
 """How long a patch that reads its twin waits for earlier ones of the same twin."""
 _BUILT_AT_ONCE_MAX: Final = 100
@@ -111,16 +110,9 @@ class MergePatch:
         standing = await self.lookups.standing(_me(ledger), self.twin_id, known.private, named)
         if not standing.may_write:  # it changes nothing, so it holds up no writer
             return await self._read_and_write(ledger, standing.private)
-        turn = self.lookups.turn(self.twin_id)
-        try:
-            async with asyncio.timeout(TURN_S):
-                await turn.acquire()
-        except TimeoutError:
-            raise LedgerError(Code.OVERLOADED, f"too many patches of {self.twin_id} wait") from None
-        try:
+        late = LedgerError(Code.OVERLOADED, f"too many patches of {self.twin_id} wait")
+        async with in_turn(self.lookups.turn(self.twin_id), TURN_S, late):
             return await self._read_and_write(ledger, standing.private)
-        finally:
-            turn.release()
 
     def _is_plain(self, private: Iterable[str]) -> bool:
         meets = PutPaths((self.twin_id, path) for path in private).meets
@@ -135,22 +127,22 @@ class MergePatch:
     async def _read_and_write(
         self, ledger: Ledger, private: Mapping[str, bool]
     ) -> TransactionReceipt:
-        twin, attempts = await self._twin(ledger), 0
-        while True:
+        async def attempt(twin: Twin | None) -> TransactionReceipt:
             steps = await self._operations(ledger, twin, private, is_draft=False)
-            try:
-                return await ledger.submit(*steps)
-            except Rejected as error:
-                attempts += 1
-                if error.code not in _OF_AN_OLD_READ or twin is None:
-                    raise
-                if attempts == ATTEMPTS_MAX:
-                    if error.code is Code.VERSION_MISMATCH and self.expected_version is None:
-                        error.detail += f". {_BUSY}"
-                    raise
-                previous, twin = twin, await self._twin(ledger)
-                if twin is None or twin.version == previous.version:
-                    raise
+            return await ledger.submit(*steps)
+
+        async def renew(old: Twin | None, rejection: Rejected) -> Twin | None:
+            may_help = rejection.code in _OF_AN_OLD_READ
+            if (
+                old
+                and may_help
+                and (new := await self._twin(ledger))
+                and new.version != old.version
+            ):
+                return new
+            raise rejection
+
+        return await until_current(await self._twin(ledger), attempt, renew, _BUSY)
 
     async def _twin(self, ledger: Ledger) -> Twin | None:
         """Returns the newest twin, or None. A device may write what it may not read."""

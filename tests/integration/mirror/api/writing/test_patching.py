@@ -10,11 +10,11 @@ import requests
 from tests.support.mirror.rig import restricted
 from tests.support.mirror.writing import Application
 from twinledger.client import operations as op
+from twinledger.client.plans import rereading
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.ledger.roles import Role
 from twinledger.mirror.reading.concurrency_limiter import ConcurrencyLimiter
 from twinledger.portal.signing import lookups
-from twinledger.portal.signing.actions import patches
 from twinledger.portal.signing.actions.merging import document_of
 from twinledger.twins.access_rules import Effect, Permission
 
@@ -170,7 +170,7 @@ def test_a_new_object_needs_no_version_and_a_whole_one_says_why_it_does(rig, erp
         await ledger.submit(op.update_twin(twin_id, set={"t": 1}))
         return twin
 
-    monkeypatch.setattr(patches, "ATTEMPTS_MAX", 1)
+    monkeypatch.setattr(rereading, "ATTEMPTS_MAX", 1)
     monkeypatch.setattr(PlainReads, "twin", overtaken)
     erp.patch(twin_id, {"site": {"a": 1}, "new": {"b": {"c": 2}}})
     assert erp.reported(twin_id) == {"site": {"a": 1}, "new": {"b": {"c": 2}}, "whole": {}, "t": 1}

@@ -1,0 +1,96 @@
+"""Finds the readers that a private value or file will not reach."""
+
+import asyncio
+from collections.abc import Sequence
+from typing import Final
+
+from twinledger.client.connection.session import Session
+from twinledger.client.operations import Operation
+from twinledger.client.plans.consequences.rule_rights import access_of
+from twinledger.client.reading.best_effort import best_effort
+from twinledger.client.reading.plain_reads import PlainReads
+from twinledger.client.records.access import TwinPolicy
+from twinledger.consortium.identities import IdentityRecord
+from twinledger.inputs.findings import Finding
+from twinledger.ledger.catalogue.steps import Step
+from twinledger.ledger.json_form import to_json
+from twinledger.ledger.names import IdentityName
+from twinledger.ledger.roles import Role
+from twinledger.twins.access_rules import Effect, Permission, Subject
+from twinledger.twins.content.rights import member_of_reader
+
+_CODE: Final = "READER_LEFT_OUT"
+_EXAMINED_MAX: Final = 64
+_SECONDS_MAX: Final = 2.0
+_PAUSE_SECONDS: Final = 0.05
+
+
+async def left_out(
+    session: Session, operations: Sequence[Operation], member: str, seconds: float | None
+) -> list[Finding]:
+    """Returns the readers that have left, or that a policy keeps out. `member` is the writer's."""
+    named = [
+        (body.twin_id, body.path, reader)
+        for put, share in ((it.put_content, it.share_content) for it in operations)
+        for body, readers in ((put, put.readers), (share, share.add))
+        for reader in readers
+        if reader != f"member:{member}"
+    ]
+    if not named:
+        return []
+    findings, policies = list[Finding](), dict[str, TwinPolicy]()
+    async with best_effort(session, seconds), asyncio.timeout(_SECONDS_MAX):
+        state = await PlainReads(session).consortium(None, allow_uncertified=True)
+        for twin_id, path, text in named[:_EXAMINED_MAX]:
+            reader, holder = Subject.parse(text), member_of_reader(text)
+            if state.consortium.member(holder) is None:
+                findings.append(_gone(twin_id, holder))
+                continue
+            policy = policies[twin_id] = policies.get(twin_id) or await _policy(session, twin_id)
+            if not (policy.partial or await _admits(session, twin_id, policy, path, reader)):
+                findings.append(_kept_out(twin_id, policy, path, reader))
+    return [*dict.fromkeys(findings)]
+
+
+async def _policy(session: Session, twin_id: str) -> TwinPolicy:
+    """Returns a policy with all the grants that this client has made."""
+    height = session.seen.height
+    while True:
+        if (policy := await PlainReads(session).policy(twin_id, None)).height >= height:
+            return policy
+        await asyncio.sleep(_PAUSE_SECONDS)
+
+
+async def _admits(
+    session: Session, twin_id: str, policy: TwinPolicy, path: str, reader: Subject
+) -> bool:
+    """Returns whether a reader may read a path; a whole member is judged by its operators."""
+    if reader.identity:
+        explanation = await PlainReads(session).explanation(twin_id, path, reader.identity, None)
+        return any(it.allowed for it in explanation.decisions if it.permission is Permission.READ)
+    anybody = IdentityRecord(IdentityName(f"{reader.member}/*"), b"", reader.role or Role.OPERATOR)
+    return access_of(policy, session.time.now_us).decide(anybody, Permission.READ, path).allowed
+
+
+def _gone(twin_id: str, member: str) -> Finding:
+    text = (
+        f"{member} is not in the consortium, so it does not get this and keeps no second copy. If"
+        " it has left, unshare it, and share with another member if you need one (docs/privacy.md)."
+    )
+    return Finding(_CODE, text, twin=twin_id)
+
+
+def _kept_out(twin_id: str, policy: TwinPolicy, path: str, reader: Subject) -> Finding:
+    permissions = Permission.READ
+    for rule in policy.rules:  # a grant replaces the earlier one
+        if (rule.path, rule.subject, rule.effect) == (path, reader, Effect.GRANT):
+            permissions |= rule.permissions
+    grant = Step.GRANT_ACCESS.inline(
+        twin=twin_id, subject=reader.text, permission=to_json(permissions), path=path
+    )
+    exception = "" if reader.identity or reader.role else ", except its admins and auditors"
+    text = (
+        f"the policy of {twin_id} keeps {reader.text} from reading {path.removeprefix('reported/')}"
+        f"{exception}. Whoever administers it can grant that: {grant}"
+    )
+    return Finding(_CODE, text, twin=twin_id, path=path)

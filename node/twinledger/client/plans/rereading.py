@@ -1,0 +1,49 @@
+"""Repeats a write that rests on a read of its twin, while other writes come between."""
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
+from typing import Final, TypeVar
+
+from twinledger.client.connection.failures import Rejected
+from twinledger.ledger.errors import Code, LedgerError
+
+ATTEMPTS_MAX: Final = 8
+
+_Basis = TypeVar("_Basis")
+_Result = TypeVar("_Result")
+
+
+async def until_current(
+    basis: _Basis,
+    attempt: Callable[[_Basis], Awaitable[_Result]],
+    renew: Callable[[_Basis, Rejected], Awaitable[_Basis]],
+    advice: str,
+) -> _Result:
+    """Attempts a write. After a rejection `renew` reads again, or raises if that cannot help.
+
+    The last VERSION_MISMATCH gets the `advice`.
+    """
+    attempts_left = ATTEMPTS_MAX
+    while True:
+        try:
+            return await attempt(basis)
+        except Rejected as rejection:
+            if not (attempts_left := attempts_left - 1):
+                rejection.detail += f". {advice}" * (rejection.code is Code.VERSION_MISMATCH)
+                raise
+            basis = await renew(basis, rejection)
+
+
+@asynccontextmanager
+async def in_turn(lock: asyncio.Lock, seconds: float, late: LedgerError) -> AsyncIterator[None]:
+    """Keeps the writes of one process from outdating each other's reads, or raises `late`."""
+    try:
+        async with asyncio.timeout(seconds):
+            await lock.acquire()
+    except TimeoutError:
+        raise late from None
+    try:
+        yield
+    finally:
+        lock.release()
