@@ -8,7 +8,9 @@ _NUMBER: Final = (
     r"([+-]?(?:\d+(?:[.,' ]\d+)*[.,]?|[.,]\d+))([eE][+-]?\d{1,4})?"
     r"(?!T\d{4}) ?"  # 20260301T0700Z is a time
 )
-SHORT_UNIT: Final = re.compile(_NUMBER + r"((?:[^\W\d_]|[%°‰€$£℃])\S{0,11}(?: [A-Z])?)?")
+SHORT_UNIT: Final = re.compile(
+    _NUMBER + r"((?:abs °|delta °|[^\W\d_]|[%°‰€$£℃])\S{0,11}(?: [A-Z])?)?"
+)
 """For a cell, which may as well be a text that begins with a digit."""
 ANY_UNIT: Final = re.compile(_NUMBER + r"((?:abs |delta )?(?:[^\W\d_]|[%°‰€$£℃℉∆])\S*(?: [A-Z])?)?")
 """For a text that must be a number, such as 212 degreeFahrenheit."""

@@ -19,7 +19,7 @@ from twinledger.ledger.untrusted import printable
 _HOMONYMS: Final = {"F": "farad", "C": "coulomb", "g": "gForce", "B": "bel"}
 """The units that these symbols mean if the usual one is not of the model's quantity."""
 _LOOSE: Final = {
-    **dict.fromkeys(("degreeCelsius", "degreeFahrenheit"), ("°", "deg")),
+    **dict.fromkeys(("degreeCelsius", "degreeFahrenheit"), ("°", "deg", "degrees", "Grad")),
     "pound": ("lb", "lbs"),
     "ton": ("t",),
     "minute": ("m",),

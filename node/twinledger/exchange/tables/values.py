@@ -26,7 +26,7 @@ from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Doubts, Table, listed, quoted
 from twinledger.inputs.digits import REGISTER_CODE, SAMPLE_CODE, VERSION
 from twinledger.inputs.findings import Weight
-from twinledger.inputs.headers import may_be_unit, states_known_unit
+from twinledger.inputs.headers import is_mere_word, may_be_unit, states_known_unit
 from twinledger.inputs.numerals import Numeral, numeral_of
 from twinledger.inputs.units import SAME, conversion
 from twinledger.inputs.values import BOOLEANS, json_value
@@ -194,9 +194,15 @@ class ValueReader:
         ]
         unit = next(iter(stated), "")
         for other in stated[1:]:
-            if conversion(other, unit) not in (None, SAME):
+            if not is_mere_word(other) and conversion(other, unit) not in (None, SAME):
                 self._doubts.add(f"{quoted(unit)} contradicts the unit {quoted(other)}: remove one")
-        if unit and self._strips_units and not states_known_unit(unit):
+        # Cells with units cannot be read without the option, so there it is no wish to drop one.
+        if (
+            unit
+            and self._strips_units
+            and key not in self.cell_units
+            and not states_known_unit(unit)
+        ):
             note = f"the unit {quoted(unit)} is not known, and --strip-units removes it"
             if note not in self.notes and len(self.notes) < _NOTES_MAX:
                 self.notes.append(note)
