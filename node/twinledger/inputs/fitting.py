@@ -80,18 +80,31 @@ class Target(NamedTuple):
 
         return cls(path, unit, Schema(standard=kind), (), conform)
 
-    def fit(self, value: CanonicalValue, unit: str = "", text: str = "") -> CanonicalValue:
-        """See `ResolvedModel.fit`."""
+    def fit(
+        self, value: CanonicalValue, unit: str = "", text: str = "", *, quotes: bool = False
+    ) -> CanonicalValue:
+        """See `ResolvedModel.fit`.
+
+        A misfit names the converted number if it `quotes`, or if the unit was in the text. Any
+        other has no value, so that the rows of a table can be counted under one cause.
+        """
         if text and value == text and self.schema.standard in NUMERIC:
             value, own_unit = _measure(text, takes_unit=bool(self.unit))
-            unit = own_unit or unit
+            unit, quotes = own_unit or unit, bool(own_unit)
         if unit:
             value = units.converted(value, headers.unit_under(self.path, unit), self.unit)
         try:
             return self.conform(value)
         except LedgerError:
             value = _adapted(value, self.schema, self.schemas, text)
-        return self.conform(value)
+        try:
+            return self.conform(value)
+        except LedgerError as error:
+            if not (quotes and unit):
+                raise
+            fields = {**error.fields, "converted": f"{value!r} {self.unit}"}
+            detail = f"{error.detail}. It comes to {fields['converted']}"
+            raise LedgerError(error.code, detail, fields=fields) from None
 
 
 class ResolvedModel:

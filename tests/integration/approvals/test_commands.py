@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from tests.support.cli.user import User, until
+from tests.support.twins.dtdl import interface
 from twinledger.devnet.layout import Layout
 from twinledger.ledger.catalogue.steps import Step
 
@@ -275,6 +276,20 @@ def test_accepting_a_rule_names_the_approvals_that_it_voids_and_the_list_agrees(
     statuses = {row[0]: row[1] for row in rows}
     assert [statuses[str(each)] for each in numbers.values()] == ["outdated", "WAITS"]
     assert "not checked" not in buyer.type("approval", "approve", numbers["spared"])
+
+
+def test_a_migration_and_a_revocation_name_the_approval_that_they_void(
+    seller: Person, tmp_path: Path
+):
+    (tmp_path / "m.json").write_text(json.dumps(interface(model_id="dtmi:utility:Later;1")))
+    seller.type("model", "add", tmp_path / "m.json")
+    seller.type("twin", "create", "moved")
+    number = seller.ask("access", "transfer", "moved", "maintenance")
+    for change in (
+        ("access", "revoke", "moved", "member:maintenance", "write", "--dry-run"),
+        ("twin", "migrate", "moved", "dtmi:utility:Later;1"),
+    ):
+        assert f"voids the open approval {number} (moved)" in " ".join(seller.type(*change).split())
 
 
 def test_both_sides_of_a_sale_learn_which_private_values_the_buyer_does_not_get(

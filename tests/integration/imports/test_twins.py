@@ -45,6 +45,14 @@ def test_an_unlikely_position_is_named_also_far_down_in_a_register(file, ledger)
     assert [each.code for each in plan.warnings] == ["POSITION_DOUBTFUL"]
 
 
+def test_a_header_with_a_unit_that_the_model_lacks_gets_advice_and_no_note(file, ledger):
+    model = interface(prop("limit"), model_id="dtmi:utility:Oven;1")
+    files = file("Tag,limit [°F]", "oven,212"), file(json.dumps(model), name="oven.json")
+    plan = ledger.imports.plan(*files, id="Tag", model="dtmi:utility:Oven;1")
+    assert "--column 'limit [°F]=limit'" in plan.refusals[0].cause
+    assert "as written" not in str(plan)
+
+
 def test_a_changed_property_is_a_conflict_and_a_new_one_is_added(file, ledger):
     ledger.twins.create("changed", set={"a": 1, "b": True, "site": {"town": "Ulm"}})
     name = file("Tag,a,b,site/town,site/floor", "changed,1.0,1,Ulm,2")

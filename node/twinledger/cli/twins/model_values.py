@@ -10,7 +10,7 @@ from twinledger.client.internal.writing import planner_of
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.values import read_sample, read_value
 from twinledger.ledger.deferred import deferred
-from twinledger.ledger.errors import suppress_codes
+from twinledger.ledger.errors import LedgerError, suppress_codes
 from twinledger.twins.models.describing import unit_at
 
 if TYPE_CHECKING:
@@ -64,9 +64,15 @@ class Fitter:
         """Returns a value that was read from a text in its model's form. Raises UNIT_MISMATCH."""
         if await self._models.seem_to_fit(await self._hint(), slot, path, [value]):
             return value
-        with suppress_codes(Code.MODEL_VIOLATION, Code.TWIN_NOT_FOUND):
-            if model := await self._trusted():
-                return model.fit(slot, path, value, text=text)
+        model = None
+        with suppress_codes(Code.TWIN_NOT_FOUND):
+            model = await self._trusted()
+        try:
+            return model.fit(slot, path, value, text=text) if model else value
+        except LedgerError as error:
+            # The plan would see only a text, and not the number that it comes to.
+            if error.code is not Code.MODEL_VIOLATION or "converted" in error.fields:
+                raise
         return value
 
     async def value(self, slot: Slot, path: str, text: str) -> PropertyValue:

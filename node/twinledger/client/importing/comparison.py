@@ -1,5 +1,6 @@
 """The shared state and the planned writes of comparing twins, relationships and samples."""
 
+import re
 from collections import Counter
 from collections.abc import Hashable, Sequence
 from typing import Any, Final, NamedTuple
@@ -13,6 +14,7 @@ from twinledger.client.operations import Operation
 from twinledger.client.records.twins import TwinSummary
 from twinledger.client.sending.packing import Cost
 from twinledger.exchange.records import Position, Refusal, RelationshipEntry, TwinEntry, Units
+from twinledger.exchange.tables.table import argument
 from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.headers import unit_under
@@ -20,6 +22,7 @@ from twinledger.inputs.positions import check_positions
 from twinledger.inputs.unit_names import is_temperature
 from twinledger.inputs.units import converted, unit_note
 from twinledger.ledger.canonical import Timestamp
+from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import path_name
 from twinledger.ledger.limits import Limits
 from twinledger.twins.models.describing import Part, part_at
@@ -131,6 +134,8 @@ class Comparison:
         """Returns a property of an entry as it will be stored, or raises as `fit` does."""
         path = f"{entry.name}/{name}" if isinstance(entry, RelationshipEntry) else name
         if units := entry.units.get(name):
+            if model:  # no note is due about the unit of something that is refused
+                _check_defined(model, slot, path, name if entry.is_from_table else "")
             part, keys = part_at(model.parts if model else {}, path)
             value = self._converted(path, value, units, part, keys)
         if model:
@@ -197,6 +202,18 @@ class Comparison:
             refusal = Refusal(position, f"conflict: {cause}", detail)
             self.staging.spool.add_refusal(refusal, is_of_file=False)
         return is_written
+
+
+def _check_defined(model: ResolvedModel, slot: Slot, path: str, column: str) -> None:
+    """Raises MODEL_VIOLATION for an unknown path, with advice if its header also has a unit."""
+    try:
+        model.type_of(slot, path)
+    except LedgerError as error:
+        header = path_name(column)
+        if (bare := re.split(r"\s*[\[(]", header)[0]) in (header, ""):
+            raise
+        detail = f"{error.detail}; --column {argument(f'{header}={bare}')} renames the column"
+        raise LedgerError(error.code, detail, fields={"options": "column"}) from None
 
 
 def identity(value: Any) -> Hashable:

@@ -11,7 +11,7 @@ from twinledger.ledger.untrusted import shortened
 
 _CAUSES_MAX: Final = 1_000
 _OTHER_CAUSES: Final = "other causes"
-_STRIP: Final = "--strip-units ignores an unknown unit above or beside the numbers"
+_UNIT: Final = "in a table, --unit COL=UNIT states a column's unit"
 _VALUE_LENGTH_MAX: Final = 60
 
 TWIN_REFUSED: Final = "a twin that it needs is refused"
@@ -49,10 +49,10 @@ def cause_of(error: LedgerError) -> str:
 def cause_and_detail(error: LedgerError) -> tuple[str, str]:
     """Returns how a value's error is listed. A misfit's detail is general: it has no value."""
     if error.code is Code.MODEL_VIOLATION:
-        return Finding(error.code, error.detail, Weight.STOP), ""
+        return advising(error.detail, error.fields.get("options", ""), error.code), ""
     if error.code is Code.UNIT_MISMATCH:
-        cause = f"{cause_of(error)}: {error.detail}; {_STRIP}"
-        return advising(cause, "strip_units unit", error.code), ""
+        cause = f"{cause_of(error)}: {error.detail}; {_UNIT}"
+        return advising(cause, "unit", error.code), ""
     return cause_of(error), error.detail
 
 

@@ -22,6 +22,10 @@ VALUE_LENGTH_MAX: Final = 512
 
 FIELDS: Final = {
     "case": (r"\w+", "which special case of the code this is"),
+    "converted": (
+        r".+",
+        "the number and unit that a typed value comes to, if it then does not fit",
+    ),
     "expected_version": (r"\d{1,20}", "the version that the writer expected"),
     "kept_out": (r"\d{1,9}", "the failing operation, from 0, of a transaction that is in no block"),
     "model": (r"dtmi:[\w:]+(?:;[0-9.]+)?", "the model's id"),

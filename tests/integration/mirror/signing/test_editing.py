@@ -137,7 +137,7 @@ def test_a_confirmed_change_is_not_made_over_another_but_beside_samples(rig):
 
 
 def test_a_value_that_was_entered_for_one_model_is_not_written_under_another(rig):
-    ana, twin_id = rig.actor(), rig.twin(flow=1.0)
+    ana, twin_id = rig.actor(), rig.twin()
     update = twins.update(twin_id, [operations.set_property("flow", 5.0)])
     draft = rig.run(rig.signer.draft(ana, twins.if_model(update, twin_id, rig.read(twin_id).model)))
     model = build.model("dtmi:utility:Later;1", build.prop("flow", "double"))

@@ -111,6 +111,14 @@ def test_a_field_and_its_model_both_see_a_difference_of_temperatures_in_a_name()
     assert Entry("v", shape, ENGLISH).read({"v.0": "9 °F"}) == fitted == 5
 
 
+@pytest.mark.parametrize(
+    ("text", "words"), [("1,234 m", "write 1234 m, or 1,2340 m"), ("2 in", "comes to 50.8 milli")]
+)
+def test_the_refusal_of_a_measure_keeps_its_unit(text, words):
+    with pytest.raises(LedgerError, match=words):
+        Entry("v", shapes.Shape("long", "Gap", unit="millimetre"), GERMAN).read({"v.0": text})
+
+
 def test_only_the_touched_fields_of_an_object_replace_those_of_its_newest_value():
     drawn = {"since": Timestamp(1_500), "bar": 1.234, "text": "a\r\nb", "size": 1, "old": True}
     entry = Entry("v", Shapes(PLAIN).of_value(drawn, "Box"), GERMAN, drawn)

@@ -1,4 +1,4 @@
-"""Warns when accepting a rule makes open approvals outdated: they rest on their twins' rules."""
+"""Warns when a change makes open approvals outdated; see ``twins.approval_ground``."""
 
 from collections.abc import Sequence
 from functools import partial
@@ -17,7 +17,7 @@ from twinledger.v1 import consortium_service_pb2 as pb
 _TWINS_MAX: Final = 50
 _NAMED_MAX: Final = 10
 _TOO_MANY: Final = (
-    "Accepting a rule makes the open approvals of its twins outdated. There are too many to name."
+    "This makes the open approvals of its twins outdated. There are too many to name."
 )
 
 
@@ -28,19 +28,21 @@ class OpenApprovals(NamedTuple):
     twin_ids: list[str]
     is_cut: bool
 
-    async def voided(self, session: Session, rebound: set[str]) -> list[Finding]:
-        """Returns the findings if these twins get other rules."""
-        touched = [each for each in self.records if not rebound.isdisjoint(each.twins)]
+    async def voided(self, session: Session, changed: set[str]) -> list[Finding]:
+        """Returns the findings if these twins get other terms."""
+        touched = [each for each in self.records if not changed.isdisjoint(each.twins)]
         voided = {
-            str(each.number): f"{each.number} ({harmless(min(rebound.intersection(each.twins)))})"
+            str(each.number): f"{each.number} ({harmless(min(changed.intersection(each.twins)))})"
             for each in reversed(touched[:_NAMED_MAX])
             if not await session.read(partial(_is_outdated, each.number))
         }
         findings = []
         if voided:
             named = f"approval{'s' * (len(voided) > 1)} {listing([*voided.values()])}"
-            text = f"Accepting this rule voids the open {named}, because it changes the rules of"
-            text += " their twins. Have them answered first, or they must be asked for again."
+            text = (
+                f"This voids the open {named}, because it changes the owner, model, access or rules"
+                " of their twins. Have them answered first, or they must be asked for again."
+            )
             findings.append(Finding("APPROVAL_VOIDED", text, approval=" ".join(voided)))
         if self.is_cut or touched[_NAMED_MAX:]:
             findings.append(Finding(UNCHECKED, _TOO_MANY, Weight.NOTE))

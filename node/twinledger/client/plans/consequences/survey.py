@@ -66,8 +66,13 @@ class Survey:
         await self._read_surroundings(operations)
         after = before.after(operations, member)
         findings = await rule_changes.remarks(cache, member, operations, before.book, after)
+        changed = {it for it in self._governed if _terms(before, it) != _terms(after, it)}
         if approvals:
-            findings += await approvals.voided(session, rebound(before, after))
+            findings += await approvals.voided(session, changed | rebound(before, after))
+        elif changed and not self._in_stream and await cache.has_second_edition():
+            with suppress_codes(Code.ACCESS_DENIED):
+                approvals = await open_approvals.newest(session, operations)
+                findings += await approvals._replace(is_cut=False).voided(session, changed)
         for rule in accepted:  # one that is accepted again is examined as if it were new
             if rule.id in (each.id for each in before.book.accepted_by(member)):
                 before.book.apply(Operation(disable_rule=DisableRule(rule=rule.name)), member)
@@ -214,6 +219,12 @@ class Survey:
         for name in sorted(names)[:_TWINS_MAX]:
             with suppress_codes(Code.ACCESS_DENIED, Code.MEMBER_NOT_FOUND):
                 await read_identity(reads, name, before.identities)
+
+
+def _terms(excerpt: Excerpt, twin_id: str) -> object:
+    """Returns what an approval of a twin rests on, besides rules and fleet rules."""
+    twin = excerpt.twins.get(twin_id)
+    return twin and (twin.standing.owner, twin.standing.model, twin.policy)
 
 
 def _subject_of(change: Operation) -> str:

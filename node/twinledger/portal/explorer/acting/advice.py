@@ -44,6 +44,7 @@ _ADVICE: Final = {
     ),
     Code.PROTOCOL_TOO_OLD: "The members must first vote for the newer protocol.",
     Code.RULE_VIOLATED: "Enter what the rule allows. If it is wrong, tell the twin's owner.",
+    Code.UNIT_MISMATCH: "Enter it in the unit that its field names.",
     Code.VERSION_MISMATCH: f"Somebody else has changed it meanwhile. {_RELOAD}",
 }
 _REQUIRE: Final = "\nrequire "

@@ -16,7 +16,7 @@ from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import elements, viewer_zone, vocabulary, words
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.vocabulary import PLAIN, Vocabulary
-from twinledger.proofs.wording import phrases
+from twinledger.proofs.wording import phrases, units
 from twinledger.proofs.wording.operations import describe, subject_phrase
 from twinledger.twins.operations.exposure import path_of
 
@@ -67,7 +67,7 @@ def whole(model: Vocabulary, key: str, content: CanonicalValue) -> str:
     if isinstance(content, str) and not model.enum_name(key, content):
         return f"“{content}”"
     if isinstance(content, float) and float(f"{content:.15g}") != content:
-        return f"{content!r} {model.unit(key)}".rstrip()
+        return f"{content!r} {units.symbol(model.unit(key))}".rstrip()
     return model.exact(key, content)
 
 

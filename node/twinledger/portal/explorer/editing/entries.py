@@ -189,7 +189,9 @@ def _parsed(shape: Shape, path: str, text: str, locale: Locale) -> CanonicalValu
             return _instant(text, locale.zone)
     value, unit = _measure(text, shape, locale) if shape.kind in NUMERIC else (text, "")
     try:
-        return Target.standard(shape.kind, path, shape.unit, shape.misfit).fit(value, unit)
+        return Target.standard(shape.kind, path, shape.unit, shape.misfit).fit(
+            value, unit, quotes=True
+        )
     except LedgerError as error:
         raise _UnreadableError(f"does not fit: {error.detail}", error.code) from None
 
@@ -205,9 +207,10 @@ def _measure(text: str, shape: Shape, locale: Locale) -> tuple[CanonicalValue, s
     # Nobody writes 1.000 for one, whatever their browser's language.
     is_decimal = locale.has_decimal_point and re.search(r"\.\d\d[1-9]$", numeral.digits)
     if readings[0] != readings[-1] and not is_decimal:
-        thousands = re.sub("[.,]", "", numeral.digits) + numeral.exponent
-        decimals = f"{numeral.digits}0{numeral.exponent}"
-        advice = thousands if is_whole else f"{thousands}, or {decimals} for decimals"
+        rest = f"{numeral.exponent} {numeral.unit}".rstrip()
+        thousands, decimals = re.sub("[.,]", "", numeral.digits) + rest, f"{numeral.digits}0{rest}"
+        may_be_decimal = numeral.unit or not is_whole
+        advice = f"{thousands}, or {decimals} for decimals" if may_be_decimal else thousands
         raise _UnreadableError(f"may have thousands or decimals: write {advice}")
     if not math.isfinite(double := float(str(readings[0]))):
         raise _UnreadableError("is too large", Code.NOT_FINITE)
