@@ -267,7 +267,7 @@ def test_a_unit_is_converted_wherever_a_table_states_it(command, file, ledger, o
         (["time,temp", f"{AT},100 Grad", f"{LATER},20.5 Grad"], {"strip_units": True}),
         (["time,temp", ",Avg", f"{AT},100", f"{LATER},20.5"], {}),
         (["time,series,value,unit", f"{AT},temp,100,Boiler 2", f"{LATER},temp,20.5,"], {}),
-        (["time,temp", ",Grad", f"{AT},100", f"{LATER},20.5"], {"strip_units": True}),
+        (["time,temp", ",blips", f"{AT},100", f"{LATER},20.5"], {"strip_units": True}),
     ):
         plan = ledger.imports.plan(file(*lines), twin="oven", **more)
         assert (plan.present.samples, plan.new.total) == (2, 0), lines
@@ -275,11 +275,11 @@ def test_a_unit_is_converted_wherever_a_table_states_it(command, file, ledger, o
         "time,T [blips]",
         "time,T\n,bar",
         "time,T\n,Furlongs/Fortnight",
-        "time,T\n,Grad",
+        "time,T\n,blips",
     ):
         plan = ledger.imports.plan(file(heading, f"{AT},1"), twin="oven", series="temp")
         assert [each.code for each in plan.refusals] == [Code.UNIT_MISMATCH]
-    assert "without its unit 'Grad'" in str(ledger.imports.plan("data.csv", twin="no-model"))
+    assert "without its unit 'blips'" in str(ledger.imports.plan("data.csv", twin="no-model"))
 
 
 def test_properties_are_converted_and_strings_keep_their_digits(file, ledger, oven):
