@@ -7,10 +7,17 @@ from itertools import islice
 from typing import Final
 
 from twinledger.inputs.temperatures import Mark, mark_by_name, split_mark
-from twinledger.inputs.unit_names import NAMES, bare_symbol, is_temperature, read_unit
+from twinledger.inputs.unit_names import NAMES, bare_symbol, is_temperature, read_unit, symbols_like
 
-_WORD: Final = re.compile(r"(?i)deg(rees?)?[ _][CF]\b|[^\s_,;:()[\].-]{1,40}")
-_PLAIN_WORDS: Final = re.compile(r"(?i)min|in|sec|second|day|hour|hr|var|turn|bit")
+_WORD: Final = re.compile(r"(?i)deg(rees?)?[ _][CF](?![a-z])|[^\s_,;:()[\].-]{1,40}")
+_ENDINGS: Final = (
+    re.compile(r"(?i)[ _]([a-z]{1,3}3?_(?:s|h|hr|min|m2|m3))"),  # wind_km_h
+    re.compile(r"(?i)[ _(](psi|m?bar|kpa)[ga]"),  # pressure_psig
+    re.compile(r"[ _]([a-z]{2,5}|[A-Z]{2,5})"),  # power_mw
+    re.compile(r"(?<=[a-z]{3})([CF])|^[A-Z]/(\w+)"),  # tempF, P/kW
+)
+"""Further spellings of a unit at a header's end, none of which is certain."""
+_PLAIN_WORDS: Final = re.compile(r"(?i)min|in|second|day|hour|var|turn|bit")
 """Outside brackets, these seldom name a header's unit."""
 _BEFORE_AMOUNT: Final = re.compile(r"(?i)(per|pro|je|at[ _][\d.,]+|@ ?[\d.,]+)[ _]$")
 _NO_UNIT: Final = re.compile(
@@ -40,6 +47,8 @@ _FOREIGN: Final = re.compile(
 )
 """Units of trades, and symbols whose case leaves their size open."""
 _CANDIDATES_MAX: Final = 100
+_ENDING_MAX: Final = 40
+_MEDIUM_VOLTAGE: Final = "MV"
 
 
 def states_known_unit(text: str) -> bool:
@@ -47,6 +56,7 @@ def states_known_unit(text: str) -> bool:
     return any(read_unit(it) or _FOREIGN.fullmatch(f"({bare_symbol(it)})") for it in text.split(OR))
 
 
+@lru_cache(maxsize=1024)
 def unit_in(header: str) -> str:
     """Returns the unit in a header such as "Flow [l/s] (min)"; empty if none.
 
@@ -60,6 +70,13 @@ def unit_in(header: str) -> str:
 
 def _words(header: str) -> Iterator[str]:
     """Yields in braces the words that may be a unit, as in "ac_power_kw"."""
+    for match in (it for each in _ENDINGS for it in each.finditer(header[-_ENDING_MAX:])):
+        word = match[match.lastindex or 0].replace("_", "/")
+        is_last = _QUALIFIERS.fullmatch(match.string, match.end())
+        is_amount = _BEFORE_AMOUNT.search(match.string[: match.start() + 1])
+        if is_last and not (is_amount or _PLAIN_WORDS.fullmatch(word)):
+            readings = [word] if read_unit(word) else symbols_like(word)
+            yield from (f"{Mark.LABEL}{{{each}}}" for each in readings)
     for match in islice(_WORD.finditer(header), _CANDIDATES_MAX):
         before, word, after = (
             header[: match.start()],
@@ -73,7 +90,7 @@ def _words(header: str) -> Iterator[str]:
             continue
         is_last = _QUALIFIERS.fullmatch(after)
         if len(word) > 1:
-            is_sure = is_last and not before.rstrip(" _")[-1:].isdigit()
+            is_sure = is_last and word != _MEDIUM_VOLTAGE and not before.rstrip(" _")[-1:].isdigit()
             yield f"{Mark.NONE if is_sure else Mark.LABEL}{{{word}}}"
         elif is_last and before and not _BEFORE_LABEL.search(before[:-1]):
             yield f"{Mark.LABEL}{{{word}}}"
@@ -82,6 +99,15 @@ def _words(header: str) -> Iterator[str]:
 def is_mere_word(unit: str) -> bool:
     """Returns whether a result of `unit_in` matters only to a model of the same quantity."""
     return unit.endswith("}")
+
+
+def beyond_name(name: str, unit: str) -> str:
+    """Returns no unit if it is a mere word of the value's own name, as in `engine_hours`."""
+    return "" if is_mere_word(unit) and _readings(unit) <= _readings(unit_in(name)) else unit
+
+
+def _readings(unit: str) -> set[str | None]:
+    return {*map(read_unit, unit.split(OR))}
 
 
 def may_be_unit(cell: str) -> bool:
@@ -114,7 +140,7 @@ def _candidate(match: re.Match[str]) -> str:
         if letters.isalpha() and letters not in NAMES:
             return f"({letters})"
     if len(letters) > 1 or not (letters.isascii() and letters.isalpha()):
-        return text
+        return Mark.LABEL + text if letters == _MEDIUM_VOLTAGE else text
     return _letter(before, text, is_last=bool(is_last))
 
 

@@ -52,14 +52,15 @@ unity 1, percent 1e-2 %, partsPerMillion 1e-6 ppm, partsPerBillion 1e-9 ppb
 """
 # Further spellings of loggers and spreadsheets, without spaces or raised digits.
 _SPELLINGS: Final = """
-degreeCelsius °c ℃ DegC DEGC degc Celsius Cel GradC, kelvin Kelvin °K,
-degreeFahrenheit °f ℉ DegF DEGF degf Fahrenheit, bar Bar BAR, poundPerSquareInch PSI,
+degreeCelsius °c ℃ DegC DEGC degc Celsius Celcius Cel GradC oC, kelvin Kelvin °K,
+degreeFahrenheit °f ℉ DegF DEGF degf oF Fahrenheit, bar Bar BAR, poundPerSquareInch PSI,
 inchesOfMercury inHg, inchesOfWater inH2O, micrometre µm, nanometre nm, mile mi, hectare ha,
 second sec, microsecond µs, hour hr, day d, milligram mg, massPound lb, kilogramPerHour kg/h,
 kilogramPerSecond kg/s, kilogramPerCubicMetre kg/m3, gramPerCubicMetre g/m3,
 milligramPerCubicMetre mg/m3, microgramPerCubicMetre µg/m3 ug/m3, milliwatt mW, kilowatt KW kw,
 gigawatt GW, horsepower hp, megajoule MJ, gigajoule GJ, kilowattHour KWh KWH kwh, gigawattHour GWh,
-volt Volt Volts VDC VAC Vdc Vac, millibar mBar,
+volt Volt Volts VDC VAC Vdc Vac, millibar mBar mb, kilometrePerHour kph kmh, hour hrs,
+minute mins, revolutionPerMinute min-1, degreeOfArc degrees, percent %r.F.,
 kiloampere kA, milliampereHour mAh, voltAmpere VA, kilovoltAmpere kVA,
 megavoltAmpere MVA, voltAmpereReactive var VAr, kilovoltAmpereReactive kvar kVAr kVAR,
 kilovoltAmpereReactiveHour kvarh kVArh, ohm Ω Ohm, megahertz MHz, millilitre mL, gallon gal,
@@ -74,7 +75,9 @@ _IN_WORDS: Final = (
     ("^degrees(?=.)", "degree"),
 )
 """Turns "Meters/Second" and "degrees F" into known spellings."""
-_PLAIN: Final = str.maketrans("²³₂º\u03bc\u2126", "232°µΩ", " ^·")
+_RATE: Final = re.compile(r"(.+?)(?:/([hs])(?:r|our|ec)|(s|h|min)-1)")
+"""As in m3/hr and m s-1."""
+_PLAIN: Final = str.maketrans("²³₂º˚\u03bc\u2126", "232°°µΩ", " ^·")
 _WITH_ANY_PREFIX: Final = ("pascal", "newton", "newtonMetre", "litre", "ohm", "ampere", "volt")
 _LETTERS: Final = 2
 """Case matters in a symbol this short, in a first M or N, and in the B of bytes."""
@@ -139,11 +142,19 @@ def read_unit(text: str) -> str | None:
     """Returns DTDL's name for a unit or its symbol, which may stand in brackets; else None."""
     if name := NAMES.get(text) or NAMES.get(text := bare_symbol(text)):
         return name
+    if (rate := _RATE.fullmatch(text)) and (name := read_unit(f"{rate[1]}/{rate[2] or rate[3]}")):
+        return name
     word = text.lower()
     for written, meant in _IN_WORDS:
         word = re.sub(written, meant, word)
     name = _PRINTED.get(re.sub("^u", "µ", text)) or _CASELESS.get(text.lower())
     return name or _CASELESS.get(word) or _CASELESS.get(word.removesuffix("s"))
+
+
+@lru_cache(maxsize=1024)
+def symbols_like(text: str) -> tuple[str, ...]:
+    """Returns the symbols that a text may be if its case was lost: mw is mW or MW."""
+    return tuple(each for each in _PRINTED if each.lower() == text.lower())
 
 
 def bare_symbol(text: str) -> str:

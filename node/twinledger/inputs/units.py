@@ -16,10 +16,12 @@ from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 
-_HOMONYMS: Final = {"F": "farad", "C": "coulomb", "g": "gForce", "B": "bel"}
+_HOMONYMS: Final = {"F": "farad", "C": "coulomb", "g": "gForce", "G": "gForce", "B": "bel"}
 """The units that these symbols mean if the usual one is not of the model's quantity."""
 _LOOSE: Final = {
-    **dict.fromkeys(("degreeCelsius", "degreeFahrenheit"), ("°", "deg", "degrees", "Grad")),
+    **dict.fromkeys(
+        ("degreeCelsius", "degreeFahrenheit"), ("°", "deg", "Deg", "degrees", "Degrees", "Grad")
+    ),
     "pound": ("lb", "lbs"),
     "ton": ("t",),
     "minute": ("m",),
@@ -31,6 +33,7 @@ _WHICH_TEMPERATURE: Final = (
     "it may be a temperature or a difference of two; give its unit as 'abs {0}' or 'delta {0}'"
 )
 _GAUGE: Final = re.compile(r"(?i)(?:(?<=psi|bar)|(?<=pa))[(-]?[gadü]$")
+_UNMARKED: Final = str.maketrans("", "", Mark.DOUBTFUL + Mark.LABEL + "{}")
 _MAGNITUDE_MAX: Final = 2**63
 
 
@@ -116,7 +119,10 @@ def _is_label(unit: str, model_unit: str) -> bool:
 
 
 def _without_labels(unit: str, model_unit: str) -> str:
-    return OR.join(it for it in unit.split(OR) if not _is_label(it, model_unit))
+    """Of several mere words, the model's own unit wins."""
+    units = [it for it in unit.split(OR) if not _is_label(it, model_unit)]
+    own = (it for it in units if is_mere_word(it) and read_unit(it) == model_unit)
+    return next(own, OR.join(units))
 
 
 @lru_cache(maxsize=1024)
@@ -192,4 +198,4 @@ def unit_note(unit: str, model_unit: str) -> str:
 
 
 def _quoted(unit: str) -> str:
-    return f"'{printable(unit.replace(Mark.DOUBTFUL, '').replace(Mark.LABEL, ''), 40)}'"
+    return f"'{printable(unit.translate(_UNMARKED), 40)}'"

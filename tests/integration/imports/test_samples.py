@@ -331,6 +331,21 @@ def test_a_temperature_that_may_be_a_difference_needs_the_option_unit(command, f
     assert ledger.twins.get("chiller").properties[0].value == 100
 
 
+def test_a_word_of_the_models_own_name_is_no_unit(command, file, ledger):
+    kinds = {"engine_hours": "Telemetry", "idle_hours": "Property"}
+    parts = (
+        content([it, "TimeSpan"], k, schema="double", unit="second") for k, it in kinds.items()
+    )
+    ledger.models.add(model := interface(*parts, model_id="dtmi:utility:Tug;1", context=UNITS))
+    ledger.imports.load(file("Tag,idle_hours", "tug,2"), id="Tag", model=model["@id"])
+    ledger.imports.load(file("time,engine_hours", f"{AT},3600"), twin="tug")
+    record = "twin", "record", "tug", "engine_hours", "--csv"
+    assert command(*record, file("time,engine_hours", f"{AT},3600")).exit_code == 0
+    assert command(*record, file("time,x", f"{LATER},2"), "--unit", "engine_hours=h").exit_code == 0
+    assert ledger.twins.samples("tug", "engine_hours").values == [3600, 7200]
+    assert ledger.twins.get("tug").reported == {"idle_hours": 2}
+
+
 def test_a_plan_shows_the_leading_zeros_that_a_string_keeps(file, ledger, oven):
     ledger.twins.create("mixer", model=oven)
     plan = ledger.imports.plan(file("time,recipe", f"{AT},0071"), twin="mixer", number=["recipe"])

@@ -36,7 +36,7 @@ from twinledger.exchange.tables.samples import SampleReader
 from twinledger.exchange.tables.table import WRONG_WIDTH, Table, quoted
 from twinledger.files.text import as_utf8
 from twinledger.files.user_files import errors_naming, read_file
-from twinledger.inputs.headers import unit_in
+from twinledger.inputs.headers import beyond_name, unit_in
 from twinledger.inputs.numbers import LOGGER, read_number
 from twinledger.inputs.numerals import numeral_of
 from twinledger.inputs.times import parse_time
@@ -155,7 +155,7 @@ class SampleSource:
         if not self.mapping.given():
             with suppress(ValueError, csv.Error):
                 try:
-                    return _plain_samples(self.name, self.raw, as_text=self.as_text)
+                    return _plain_samples(self.name, self.raw, self.series, as_text=self.as_text)
                 except LedgerError as error:
                     return None if error.code is Code.BAD_REQUEST else error
         return None
@@ -204,13 +204,13 @@ def read_source(path: Path, mapping: TableMapping, series: str, *, as_text: bool
     return SampleSource(str(path), read_file(path, Code.BAD_REQUEST), mapping, series, as_text)
 
 
-def _plain_samples(name: str, raw: bytes, *, as_text: bool) -> SampleFile | None:
+def _plain_samples(name: str, raw: bytes, series: str, *, as_text: bool) -> SampleFile | None:
     """Reads a plain file. Another form gives None, a ValueError or a csv.Error."""
     samples, unit = SampleFile(name), ""
     rows = csv.reader(io.StringIO(as_utf8(raw).decode(), newline=""), strict=True)
     for position, row in enumerate(filter(None, rows)):
         if position == 0 and not any(map(str.isdigit, row[0])):
-            unit = unit_in(row[-1].strip())
+            unit = beyond_name(series, unit_in(row[-1].strip()))
             continue
         time_text, text = map(str.strip, row)
         if _FOREIGN_SEPARATOR.search(time_text):

@@ -34,7 +34,7 @@ from twinledger.exchange.tables.values import (
     Subject,
     ValueReader,
 )
-from twinledger.inputs.headers import unit_under
+from twinledger.inputs.headers import beyond_name, unit_under
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 
@@ -226,7 +226,7 @@ class _PropertyColumns:
         columns = {each: self._column(each, block.columns[each]) for each in self._names}
         for index, name in self._names.items():
             given = self._given_units.get(index)
-            if unit := given or self.reader.unit(index, self._table.unit(index)):
+            if unit := given or beyond_name(name, self.reader.unit(index, self._table.unit(index))):
                 self.units[name] = unit_under(self._table.header[index], unit)
         for row in range(len(block.lines)):
             yield {index: values[row] for index, values in columns.items()}

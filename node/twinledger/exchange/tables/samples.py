@@ -32,7 +32,7 @@ from twinledger.exchange.tables.table import (
 from twinledger.exchange.tables.times import NO_TIME, TimeReader, Times
 from twinledger.exchange.tables.values import GAP, Fault, Style, Subject, ValueReader
 from twinledger.inputs.findings import Weight
-from twinledger.inputs.headers import unit_under
+from twinledger.inputs.headers import beyond_name, unit_under
 from twinledger.inputs.units import SAME, conversion
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
@@ -77,7 +77,7 @@ class SampleReader:
     ) -> None:
         """With `one_series`, reads the table as `twin record` does for the series of this name."""
         self._table, self._mapping, self._tags = table, mapping, tags
-        self._is_one_series = one_series is not None
+        self._one_series, self._is_one_series = one_series, one_series is not None
         self._doubts = doubts = Doubts(table.name)
         first = first_block(table)
         self.layout = layout = find_layout(table, first, mapping, doubts, one_series)
@@ -209,7 +209,11 @@ class SampleReader:
             if name == "*":
                 choices |= {it: choice for it in self.layout.values if it not in choices}
             elif self.layout.series is None:
-                choices[self._table.index(name, option)] = choice
+                named = [
+                    i for i, it in self.layout.values.items() if name in (it, self._one_series)
+                ]
+                is_series = named and self._table.find(name) is None
+                choices[named[0] if is_series else self._table.index(name, option)] = choice
             else:
                 index = self._table.find(name)
                 is_column = index in self.layout.values
@@ -264,7 +268,9 @@ class SampleReader:
         counts = [(unit, len(list(equal))) for unit, equal in groupby(units)]
         for beside, count in counts or [("", len(values))] if values else ():
             part = slice(start, start := start + count)
-            unit = unit_under(key.series, self._unit(key, beside))
+            unit = unit_under(
+                key.series, beyond_name(self._one_series or names[1], self._unit(key, beside))
+            )
             samples = times_us[part], values[part], lines[part]
             yield SampleRun(self._table.name, *names, *samples, unit=unit, texts=texts[part])
 
