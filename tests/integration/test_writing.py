@@ -384,6 +384,16 @@ def test_a_stream_follows_another_client_s_migration(plant, ledger, twin, monkey
     assert ledger.twins.get(twin).reported == {"status": 2}
 
 
+def test_an_item_is_fitted_to_the_model_of_a_signed_migration_before_it(ledger, twin):
+    model = {"@context": "dtmi:dtdl:context;3", "@type": "Interface", "@id": "dtmi:utility:Pack;9"}
+    ledger.models.add(model | {"contents": [CONTENTS[0] | {"schema": "string"}]})
+    ledger.twins.create(twin, model=PACK)
+    migration = ledger.sign(ops.Operation(migrate_twin={"twin_id": twin, "model": model["@id"]}))
+    results = ledger.submit_many([migration, ops.update_twin(twin, set={"status": "Reused"})])
+    assert [each.error for each in results] == [None, None]
+    assert ledger.twins.get(twin).reported == {"status": "Reused"}
+
+
 def test_a_plan_is_simulated_and_submitted_exactly_as_it_was_shown(ledger, twin):
     ledger.twins.create(twin, model=PACK, set={"cells": {"a": 1}})
     plan = ledger.plan(ops.update_twin(twin, set={"cells/b": "Reused"}))

@@ -29,11 +29,10 @@ from twinledger.twins.models.table import Table, escaped, look_up, table_of
 from twinledger.v1.model_pb2 import ComplexSchema, Model, Quantity, Schema
 
 if TYPE_CHECKING:
-    from twinledger.inputs import headers, numerals, units
+    from twinledger.inputs import numerals, units
 else:
     numerals = deferred("twinledger.inputs.numerals")
     units = deferred("twinledger.inputs.units")
-    headers = deferred("twinledger.inputs.headers")
 
 NUMERIC: Final = ("double", "float", "integer", "long")
 _EXACT_MAX: Final = 2**53
@@ -92,7 +91,7 @@ class Target(NamedTuple):
             value, own_unit = _measure(text, takes_unit=bool(self.unit))
             unit, quotes = own_unit or unit, bool(own_unit)
         if unit:
-            value = units.converted(value, headers.unit_under(self.path, unit), self.unit)
+            value = units.converted_at(self.path, value, unit, self.unit)
         try:
             return self.conform(value)
         except LedgerError:

@@ -9,11 +9,12 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from twinledger.dtdl.units import units_by_type
-from twinledger.inputs.headers import OR, is_mere_word, may_be_label
+from twinledger.inputs.headers import OR, is_mere_word, may_be_label, unit_under
 from twinledger.inputs.temperatures import KELVIN_MIN, Mark, split_mark
 from twinledger.inputs.unit_names import SIZES, ZEROS, bare_symbol, read_unit
 from twinledger.ledger.canonical import CanonicalValue
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import path_name
 from twinledger.ledger.untrusted import printable
 
 _HOMONYMS: Final = {"F": "farad", "C": "coulomb", "g": "gForce", "G": "gForce", "B": "bel"}
@@ -171,6 +172,16 @@ def converted(
     if abs(top) >= _MAGNITUDE_MAX * bottom:
         raise LedgerError(Code.UNIT_MISMATCH, f"it is too large in {model_unit}")
     return top // bottom if isinstance(value, int) and not top % bottom else top / bottom
+
+
+def converted_at(path: str, value: CanonicalValue, unit: str, model_unit: str) -> CanonicalValue:
+    """Does as `converted` for a path, which may mark a difference, and is named in an error."""
+    try:
+        return converted(value, unit_under(path, unit), model_unit)
+    except LedgerError as error:
+        raise LedgerError(
+            error.code, f"{printable(path_name(path), 100)}: {error.detail}"
+        ) from None
 
 
 def unit_note(unit: str, model_unit: str) -> str:

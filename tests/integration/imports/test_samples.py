@@ -319,7 +319,7 @@ def test_a_temperature_that_may_be_a_difference_needs_the_option_unit(command, f
     ledger.twins.create("chiller", model=oven)
     words = "twin", "record", "chiller", "temp", "--csv", file("time,Lift [K]", f"{AT},5")
     assert "'abs K' or 'delta K'" in command(*words).stderr
-    assert "'delta K'" in str(ledger.imports.plan(words[-1], twin="chiller", series="temp"))
+    assert "temp: it may be" in str(ledger.imports.plan(words[-1], twin="chiller", series="temp"))
     assert "as a difference" in command(*words, "--unit", "Lift [K]=delta K").stdout
     long = file("time,series,value,unit", f"{LATER},temp,77,K")
     for wrong in ("tmep=abs K", "temp=blips", "K"):

@@ -93,6 +93,7 @@ class Pipeline:
         """Those of them that wait unsigned for a plan of their own, with the twins to read."""
         self._shaping: dict[tuple[str, str], bytes] = {}
         """The drafts under way that give a twin its model, or one of its objects a form."""
+        self._migrating: dict[tuple[str, str], bytes] = {}
         self._queues: dict[str, Ticket] = {}
         self._prove_receipt = writer.reads.prove_receipt if wait is Wait.CERTIFIED else None
         self._refusals = Refusals(session.nodes)
@@ -173,6 +174,9 @@ class Pipeline:
         await self._warn(bodies)
         doubts = await self._writer.planner.forms.doubts([*meant.values()], self._timeout_seconds)
         self._shaping = {k: it for k, it in self._shaping.items() if it in self._drafted}
+        self._note_migrations(
+            (it.id, bodies[at]) for at, it in enumerate(drafts) if at not in meant
+        )
         doubted = dict(zip(meant, doubts, strict=True))
         waiting = {at for at in meant if self._depends(meant[at], drafts[at].id, doubted[at])}
         plans = await self._plans(
@@ -191,6 +195,16 @@ class Pipeline:
                 ready[at] = self.draft(plan.operations)
                 self._depends(plan.operations, ready[at].id, set())
         return sign_together(ready)
+
+    def _note_migrations(self, signed: Iterable[tuple[bytes, TransactionBody]]) -> None:
+        """Has doubted drafts wait for the migrations that came signed, as for drafted ones."""
+        if self._migrating:
+            unsettled = {each.transaction.id for each in self._window.unsettled.values()}
+            self._migrating = {k: it for k, it in self._migrating.items() if it in unsettled}
+        for transaction_id, body in signed:
+            for each in (it for it in body.operations[:] if it.HasField("migrate_twin")):
+                self._migrating[each.migrate_twin.twin_id, ""] = transaction_id
+        self._shaping = self._migrating | self._shaping
 
     def _depends(self, operations: Sequence[Operation], draft_id: bytes, doubted: set[str]) -> bool:
         """Notes a draft; returns whether its form depends on another. Its twin is then doubted."""

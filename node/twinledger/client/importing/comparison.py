@@ -20,7 +20,7 @@ from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.headers import unit_under
 from twinledger.inputs.positions import check_positions
 from twinledger.inputs.unit_names import is_temperature
-from twinledger.inputs.units import converted, unit_note
+from twinledger.inputs.units import converted_at, unit_note
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import LedgerError
 from twinledger.ledger.escapes import path_name
@@ -151,7 +151,7 @@ class Comparison:
     ) -> Any:
         if isinstance(units, str):
             self.note_unit(path, units, model_unit := part.unit(keys) if part else "")
-            return converted(value, unit_under(path, units), model_unit)
+            return converted_at(path, value, units, model_unit)
         value = value.copy()
         for key, inner in units.items():
             value[key] = self._converted(path, value[key], inner, part, (*keys, key))
