@@ -16,6 +16,7 @@ from twinledger.client.operations import Change, Operation
 from twinledger.client.plans.fitting import fitted
 from twinledger.client.plans.meanings import is_reinterpreted, misread
 from twinledger.client.plans.objects import reshaped
+from twinledger.client.plans.rereading import until_current
 from twinledger.client.plans.writer import Attempt, Result, Writer
 from twinledger.client.records.twins import ChangedProperty, Twin
 from twinledger.client.wire import PropertyValue
@@ -34,7 +35,6 @@ from twinledger.twins.operations.exposure import path_of
 from twinledger.twins.records import Action
 from twinledger.v1 import operation_pb2
 
-_ATTEMPTS: Final = 5
 _PRIVATE: Final = "it is private, and its unit or enum changes; rename it in the new model"
 _NAMED_MAX: Final = 100
 _SPARE_BYTES: Final = 1_024
@@ -95,23 +95,22 @@ class Migration:
 
     async def run(self, attempt: Attempt[Result]) -> Result:
         """Attempts the migration, again while the twin's lists change under it."""
-        attempts_left = _ATTEMPTS
-        while True:
-            attempts_left -= 1
-            twin = await self._twin(self.twin_id)
-            if await self._misread(twin):
+
+        async def planned() -> tuple[Twin, list[Operation]]:
+            if await self._misread(twin := await self._twin(self.twin_id)):
                 raise DoesNotFit(await self._misfits())
-            if attempts_left == _ATTEMPTS - 1:
-                await self._warn_of_writers(twin)
-            transaction = await self._operations(twin)
-            try:
-                return await attempt(transaction)
-            except Rejected as rejected:
-                if rejected.code is Code.TWIN_DOES_NOT_FIT and (misfits := await self._misfits()):
-                    raise DoesNotFit(misfits) from rejected
-                is_outdated = rejected.code in (Code.MIGRATION_OUTDATED, Code.VERSION_MISMATCH)
-                if not is_outdated or not attempts_left:
-                    raise
+            return twin, await self._operations(twin)
+
+        async def renew(_: object, rejected: Rejected) -> list[Operation]:
+            if rejected.code is Code.TWIN_DOES_NOT_FIT and (misfits := await self._misfits()):
+                raise DoesNotFit(misfits) from rejected
+            if rejected.code not in (Code.MIGRATION_OUTDATED, Code.VERSION_MISMATCH):
+                raise rejected
+            return (await planned())[1]
+
+        twin, transaction = await planned()
+        await self._warn_of_writers(twin)
+        return await until_current(transaction, attempt, renew, "Pause the twin's writers")
 
     async def _warn_of_writers(self, twin: Twin) -> None:
         """No operation can expect a model, so a value that was made for the old one may follow."""

@@ -25,17 +25,23 @@ KELVIN_MIN: Final = 150
 _MARK: Final = re.compile(
     r"(?P<DIFFERENCE>[Δ∆]|\bdelta[ _]?)|(?P<ABSOLUTE>\babs[ _]?)|(?P<DOUBTFUL>¿)|(?P<LABEL>¡)"
 )
+_DELTA: Final = re.compile("[Δ∆]")
 _WORD: Final = re.compile(r"(?<![^\W\d_])dT(?:emp)?(?![a-z])|[A-ZÄÖÜ]?[a-zäöüß]+|[A-Z]+(?![a-z])")
-_NOUNS: Final = "delta|(t|temp)?diff|spread|superheat|subcool(ing)?|überhitzung|unterkühlung"
-_DIFFERENCE: Final = re.compile(
-    r"(?i)differen[cz](?!ial)|spreizung|hysteres|\b((?-i:dT)(emp)?|deviation|dead ?band)\b"
-    r"|\bdelta ?t(emp\w*)?\b"
-    rf"|\b({_NOUNS})( (in|deg|degree|[cfk]|kelvin|celsius|fahrenheit|avg|mean|min|max))*$"
+_NOUNS: Final = (
+    r"delta|(t|temp)?diff|spread|superheat|subcool(ing)?|überhitzung|unterkühlung|deviation"
+    r"|dead ?band|\w*(differen(ce|z)|spreizung|hysteres(is|e))"
+)
+_OF_TEMPERATURE: Final = r"(?-i:dT)(emp)?|delta ?t(emp\w*)?|temp\w* ?differen(ce|z)"
+_ANYWHERE: Final = re.compile(rf"(?i)\b({_OF_TEMPERATURE})\b")
+_AT_THE_END: Final = re.compile(
+    rf"(?i)\b({_NOUNS}|{_OF_TEMPERATURE})"
+    r"( (in|deg|degree|[cfk]|kelvin|celsius|fahrenheit|avg|mean))*( (min|max)(?<!band m..))?$"
 )
 _DOUBTFUL: Final = re.compile(
-    rf"(?i)\b(t|temp)?({_NOUNS}|dt|differential|lift|rise|drop|approach|offset|swing"
+    rf"(?i)\b(t|temp)?({_NOUNS}|dt|deltat|differential|lift|rise|drop|approach|offset|swing"
     r"|gradient|change|increase|decrease|error|tolerance|margin|anomaly|drift|bias|correction"
     r"|accuracy|uncertainty|depression|glide|std|stdd?ev|sd)\b|abweichung|anstieg|toleranz|urhub"
+    r"|differenztemp"
 )
 
 
@@ -47,7 +53,8 @@ def split_mark(unit: str) -> tuple[Mark, str]:
 
 def mark_by_name(name: str) -> Mark:
     """Returns the mark that a header or a path implies. "Lift" may be a rise, or an elevator."""
-    words = " ".join(_WORD.findall(name))
-    if "Δ" in name or "∆" in name or _DIFFERENCE.search(words):
+    last = name.rpartition("/")[2]
+    words, last_words = (" ".join(_WORD.findall(each)) for each in (name, last))
+    if _DELTA.search(last) or _ANYWHERE.search(last_words) or _AT_THE_END.search(words):
         return Mark.DIFFERENCE
-    return Mark.DOUBTFUL if _DOUBTFUL.search(words) else Mark.NONE
+    return Mark.DOUBTFUL if _DELTA.search(name) or _DOUBTFUL.search(words) else Mark.NONE

@@ -131,7 +131,7 @@ def to_model(unit: str, model_unit: str) -> Conversion:
     """Returns the conversion of a stated unit to a model's, or raises UNIT_MISMATCH."""
     if change := _stated_conversion(_without_labels(unit, model_unit), model_unit):
         return change
-    detail = f"it is in {_quoted(unit)}, and the model has {model_unit}"
+    detail = f"it is in {quoted_unit(unit)}, and the model has {model_unit}"
     raise LedgerError(Code.UNIT_MISMATCH, detail)
 
 
@@ -189,10 +189,12 @@ def unit_note(unit: str, model_unit: str) -> str:
     if is_mere_word(unit) and not (model_unit and _without_labels(unit, model_unit)):
         return ""
     if unit and not model_unit:
-        return f"is stored as written, without its unit {_quoted(unit)}: no model gives it a unit"
+        return (
+            f"is stored as written, without its unit {quoted_unit(unit)}: no model gives it a unit"
+        )
     stated = _without_labels(unit, model_unit)
     if unit and not stated:
-        return f"is stored as written, in {model_unit}: {_quoted(unit)} is taken for a label"
+        return f"is stored as written, in {model_unit}: {quoted_unit(unit)} is taken for a label"
     change = _stated_conversion(stated, model_unit)
     mark, bare = split_mark(stated)
     if change is None or change is SAME or _doubted_below(unit, model_unit) == math.inf:
@@ -208,5 +210,6 @@ def unit_note(unit: str, model_unit: str) -> str:
     return f"is converted from {name} to {model_unit}{how}"
 
 
-def _quoted(unit: str) -> str:
+def quoted_unit(unit: str) -> str:
+    """Returns a stated unit for a message."""
     return f"'{printable(unit.translate(_UNMARKED), 40)}'"

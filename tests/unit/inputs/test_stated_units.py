@@ -6,7 +6,7 @@ import pytest
 
 from twinledger.client import LedgerError
 from twinledger.dtdl.units import units_by_type
-from twinledger.inputs.headers import unit_in
+from twinledger.inputs.headers import unit_in, unit_under
 from twinledger.inputs.unit_names import read_unit
 from twinledger.inputs.units import converted, unit_note
 from twinledger.proofs.wording.units import symbol
@@ -190,3 +190,11 @@ def test_every_symbol_that_a_page_prints_is_read_as_its_unit() -> None:
 def test_a_rare_spelling_in_a_header_is_not_dropped(header, model_unit, expected) -> None:
     with nullcontext() if expected else pytest.raises(LedgerError, match="UNIT_MISMATCH"):
         assert converted(5, unit_in(header), model_unit) == expected
+
+
+@pytest.mark.parametrize(
+    "path",
+    ["differenzdruck/temperatur", "hysteresisController/setpoint", "deadbandHigh", "dT/in_t"],
+)
+def test_a_word_that_names_something_else_makes_no_difference_of_a_value(path) -> None:
+    assert converted(212, unit_under(path, "°F"), "degreeCelsius", doubt=len) == 100

@@ -10,11 +10,10 @@ from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS
 from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.headers import is_mere_word, unit_under
-from twinledger.inputs.units import SAME, to_model, unit_note
+from twinledger.inputs.units import SAME, quoted_unit, to_model, unit_note
 from twinledger.inputs.values import read_value
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.escapes import path_name
-from twinledger.ledger.untrusted import excerpt
 
 
 def check_readable(source: SampleSource) -> None:
@@ -48,7 +47,7 @@ async def fitted_file(
             and force
             and not source.mapping.strip_units
         ):
-            unit = excerpt(next(iter(file.units.values())))
+            unit = quoted_unit(next(iter(file.units.values())))
             text = (
                 f"{file.name} is in {unit}, and is not converted: {twin_id} cannot be read. If its"
                 " model has that unit, add --strip-units; otherwise ask for the right to read it."

@@ -154,7 +154,8 @@ class Comparison:
             return converted_at(path, value, units, model_unit)
         value = value.copy()
         for key, inner in units.items():
-            value[key] = self._converted(path, value[key], inner, part, (*keys, key))
+            below = f"{path}/{key}" if isinstance(key, str) else path
+            value[key] = self._converted(below, value[key], inner, part, (*keys, key))
         return value
 
     def note_unit(self, path: str, unit: str, model_unit: str) -> None:

@@ -21,7 +21,7 @@ def misread(
             was, becomes = before.unit(at), after.unit(at)
             if was and becomes and was != becomes:
                 yield name, f"is in {was}, and would be read as {becomes}"
-            schemas = (_complex(it, it.quantity_at(at)) for it in (before, after))
+            schemas = (it.complex_schema(it.quantity_at(at)) for it in (before, after))
             for stored, was, becomes in _renumbered(*schemas):
                 if stored == item:
                     yield name, f"is {was}, and would be read as {becomes}"
@@ -45,7 +45,7 @@ def is_reinterpreted(old: Mapping[str, Part], new: Mapping[str, Part], path: str
             and key not in seen
         ):
             seen.add(key)
-            schemas = _complex(before, was), _complex(after, becomes)
+            schemas = before.complex_schema(was), after.complex_schema(becomes)
             if _renumbered(*schemas):
                 return True
             pairs += _matched(*map(_inside, schemas))
@@ -69,11 +69,6 @@ def _quantities(part: Part, keys: Sequence[str]) -> dict[str, Quantity]:
 def _inside(schema: ComplexSchema) -> dict[str, Quantity]:
     fields = {each.name: each.quantity for each in schema.object.fields}
     return fields | {"*": schema.map, "[]": Quantity(schema=schema.array)}
-
-
-def _complex(part: Part, quantity: Quantity) -> ComplexSchema:
-    schema = quantity.schema
-    return part.model.schemas[schema.complex] if schema.HasField("complex") else ComplexSchema()
 
 
 def _renumbered(old: ComplexSchema, new: ComplexSchema) -> list[tuple[object, str, str]]:

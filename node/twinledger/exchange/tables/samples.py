@@ -115,13 +115,19 @@ class SampleReader:
             self._doubts.stop_if_any()
             example = example or self._example(records)
             yield from records
-        for name in self._given_units.keys() - {it for key in self._keys for it in key[1:]}:
-            label = quoted(name) if isinstance(name, str) else self._table.label(name)
-            self._doubts.add(
-                f"--unit names {label}, which has no samples: correct or remove it", "unit"
-            )
+        self._check_given_units()
         self._doubts.stop_if_any()
         yield from self._notes(example)
+
+    def _check_given_units(self) -> None:
+        """A series may be absent, but its name may be a typo while another has no unit given."""
+        given = self._given_units.keys()
+        absent = given - {it for key in self._keys for it in key[1:]}
+        if absent and any(given.isdisjoint(key[1:]) for key in self._keys):
+            name = min(absent, key=str)
+            label = quoted(name) if isinstance(name, str) else self._table.label(name)
+            advice = "correct it, remove it, or give each series its unit"
+            self._doubts.add(f"--unit names {label}, which has no samples: {advice}", "unit")
 
     def _check_times(self, block: Block, times: Times) -> bool:
         """Returns whether a row has a time. Many rows without one need an option, not refusals."""

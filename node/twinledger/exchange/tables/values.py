@@ -28,7 +28,7 @@ from twinledger.inputs.digits import REGISTER_CODE, SAMPLE_CODE, VERSION
 from twinledger.inputs.findings import Weight
 from twinledger.inputs.headers import is_mere_word, may_be_unit, states_known_unit
 from twinledger.inputs.numerals import Numeral, numeral_of
-from twinledger.inputs.units import SAME, conversion
+from twinledger.inputs.units import SAME, conversion, quoted_unit
 from twinledger.inputs.values import BOOLEANS, json_value
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.errors import Code, LedgerError
@@ -195,7 +195,8 @@ class ValueReader:
         unit = next(iter(stated), "")
         for other in stated[1:]:
             if not is_mere_word(other) and conversion(other, unit) not in (None, SAME):
-                self._doubts.add(f"{quoted(unit)} contradicts the unit {quoted(other)}: remove one")
+                first, second = quoted_unit(unit), quoted_unit(other)
+                self._doubts.add(f"{first} contradicts the unit {second}: remove one")
         # Cells with units cannot be read without the option, so there it is no wish to drop one.
         if (
             unit

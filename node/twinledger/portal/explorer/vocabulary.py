@@ -15,7 +15,7 @@ from twinledger.mirror.reading.models import models_of, path_label, schema_at
 from twinledger.mirror.reading.view import View
 from twinledger.portal.explorer import words
 from twinledger.twins.models.describing import Part, plain_label, unit_at
-from twinledger.v1.model_pb2 import ComplexSchema, Quantity
+from twinledger.v1.model_pb2 import ComplexSchema
 
 _SECTIONS: Final = ("reported", "desired", "telemetry")
 _CHOICES_MAX: Final = 50
@@ -78,7 +78,7 @@ class Vocabulary:
         if (part := self.parts.get(command)) is None:
             return words.value(content)
         quantity = part.content.command.request.quantity
-        name = _enum_name(_complex(part, quantity), content)
+        name = _enum_name(part.complex_schema(quantity), content)
         return name or words.value(content, quantity.unit)
 
     def fields(self, key: str) -> dict[str, str]:
@@ -115,11 +115,6 @@ class Vocabulary:
 
 PLAIN: Final = Vocabulary()
 """The words for a twin without a model."""
-
-
-def _complex(part: Part, quantity: Quantity) -> ComplexSchema:
-    schema = quantity.schema
-    return part.model.schemas[schema.complex] if schema.HasField("complex") else ComplexSchema()
 
 
 def _enum_name(schema: ComplexSchema, content: CanonicalValue) -> str:

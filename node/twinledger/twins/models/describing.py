@@ -72,6 +72,12 @@ class Part(NamedTuple):
             quantity = item if isinstance(key, int) else next(fields, schema.map)
         return quantity
 
+    def complex_schema(self, quantity: model_pb2.Quantity) -> model_pb2.ComplexSchema:
+        """Returns the schema of one of its quantities; empty if that is a standard one."""
+        if quantity.schema.HasField("complex"):
+            return self.model.schemas[quantity.schema.complex]
+        return model_pb2.ComplexSchema()
+
     @property
     def _quantity(self) -> model_pb2.Quantity:
         is_property = self.kind == "property"

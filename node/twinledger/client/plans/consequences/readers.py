@@ -20,7 +20,6 @@ from twinledger.twins.access_rules import Effect, Permission, Subject
 from twinledger.twins.content.rights import member_of_reader
 
 _CODE: Final = "READER_LEFT_OUT"
-_EXAMINED_MAX: Final = 64
 _SECONDS_MAX: Final = 2.0
 _PAUSE_SECONDS: Final = 0.05
 
@@ -41,7 +40,7 @@ async def left_out(
     findings, policies = list[Finding](), dict[str, TwinPolicy]()
     async with best_effort(session, seconds), asyncio.timeout(_SECONDS_MAX):
         state = await PlainReads(session).consortium(None, allow_uncertified=True)
-        for twin_id, path, text in named[:_EXAMINED_MAX]:
+        for twin_id, path, text in named:
             reader, holder = Subject.parse(text), member_of_reader(text)
             if state.consortium.member(holder) is None:
                 findings.append(_gone(twin_id, holder))
