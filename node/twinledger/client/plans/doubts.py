@@ -39,7 +39,7 @@ def _of_operation(operation: Operation, now_us: int) -> Iterator[Finding]:
     elif time_us in EARLY_1970_US and not stated_times([operation]):  # else `times` warns
         yield Finding("TIME_DOUBTFUL", f"The observation is dated in 1970. {WRONG_UNIT}")
     for name, value in named_values(operation):
-        if _degrees(name) or value.WhichOneof("kind") in _WITH_TIMES:
+        if degrees_of(name) or value.WhichOneof("kind") in _WITH_TIMES:
             yield from _of_value(name, value)
     for batch in operation.record.batches[:] if operation.HasField("record") else ():
         yield from _of_numbers(batch.series, batch.doubles or batch.ints)
@@ -61,12 +61,13 @@ def _of_value(name: str, value: Value) -> Iterator[Finding]:
 
 
 @lru_cache(4096)
-def _degrees(name: str) -> tuple[str, int] | None:
+def degrees_of(name: str) -> tuple[str, int] | None:
+    """Returns the coordinate that a path names and its largest value; None for other paths."""
     return _DEGREES.get(name.rpartition("/")[2].lower())
 
 
 def _of_numbers(name: str, numbers: Iterable[float]) -> Iterator[Finding]:
-    if degrees := _degrees(name):
+    if degrees := degrees_of(name):
         kind, most = degrees
         if any(abs(each) > most for each in numbers):
             text = (

@@ -6,6 +6,7 @@ from functools import lru_cache
 from typing import Final
 
 from twinledger.client.operations import Operation
+from twinledger.client.plans.doubts import degrees_of
 from twinledger.client.samples import batch_message, checked_samples, cut_into_batches
 from twinledger.client.wire import PropertyValue, batch_values, from_message, to_message
 from twinledger.inputs.fitting import NUMERIC, ResolvedModel, Slot
@@ -13,7 +14,7 @@ from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
 from twinledger.ledger.limits import WIDEST_LIMITS
 from twinledger.twins.models import ValueType
-from twinledger.v1.operation_pb2 import SECTION_DESIRED
+from twinledger.v1.operation_pb2 import SECTION_DESIRED, UpdateTwin
 from twinledger.v1.value_pb2 import Value
 
 WITH_CHANGES: Final = frozenset({"create_twin", "update_twin", "migrate_twin"})
@@ -50,6 +51,22 @@ def fits(operation: Operation, model: ResolvedModel) -> bool:
     except LedgerError:
         return False
     return True
+
+
+def is_routine(update: UpdateTwin, model: ResolvedModel | None) -> bool:
+    """Returns whether an update only sets scalars that fit, and has no time, object or position."""
+    try:
+        for each in update.changes[:]:
+            path, kind = each.path, each.set.WhichOneof("kind") or ""
+            if kind not in _SCALARS or "/" in path or degrees_of(path):
+                return False
+            slot = Slot.DESIRED if each.section == SECTION_DESIRED else Slot.REPORTED
+            value_type = model and _type_of(model, slot, path)
+            if value_type and _WHOLLY.get(value_type.text) != kind:
+                value_type.conform(getattr(each.set, kind))
+    except LedgerError:
+        return False
+    return not update.HasField("observed_at_us")
 
 
 def fitted(operation: Operation, model: ResolvedModel) -> Operation:

@@ -17,7 +17,7 @@ from twinledger.client.connection.attempts import Deadline
 from twinledger.client.connection.failures import Rejected
 from twinledger.client.connection.session import Session
 from twinledger.client.operations import Operation
-from twinledger.client.plans.fitting import WITH_CHANGES, WITH_VALUES, fits, fitted
+from twinledger.client.plans.fitting import WITH_CHANGES, WITH_VALUES, fits, fitted, is_routine
 from twinledger.client.plans.order import changed_twin
 from twinledger.client.plans.plan import WritePlan, stopped
 from twinledger.client.plans.twin_models import TwinModels
@@ -100,6 +100,14 @@ class Forms:
             if is_doubted:
                 doubts[number].add(twin_id)
         return doubts
+
+    def is_routine(self, operation: Operation) -> bool:
+        """Returns whether memory shows that an operation's values need no look at all."""
+        update = operation.update_twin
+        if not update.twin_id or (hint := self._models.hints.get(update.twin_id)) is None:
+            return False
+        model = self._models.remembered(hint)
+        return bool(model or not hint.startswith(CHECKED_PREFIX)) and is_routine(update, model)
 
     def _is_ahead(self, operation: Operation) -> bool:
         latest_us = self._session.time.now_us + SAMPLE_LEAD_US_MAX

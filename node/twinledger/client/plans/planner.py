@@ -112,6 +112,9 @@ class Planner:
         if dry_run:  # otherwise it is checked when it is signed
             check_operations(meant, self._session.time.now_us)
         is_thorough = is_thorough or self._may_be_thorough()
+        is_routine = not (is_thorough or dry_run) and all(map(self.forms.is_routine, meant))
+        if is_routine and self.lookout.is_idle(meant):  # as nearly all of a device's writes are
+            return plan
         since = self.lookout.read_ahead(meant) if is_thorough and member else math.inf
         try:
             findings = await self.of_values(meant, seconds, dry_run=dry_run)

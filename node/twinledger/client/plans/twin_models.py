@@ -97,9 +97,13 @@ class TwinModels:
         self.hints.clear()
         self._trusted.clear()
 
+    def remembered(self, model_id: str) -> ResolvedModel | None:
+        """Returns a model that `hinted` has read."""
+        return self._resolved.get((model_id, self._plain))
+
     async def hinted(self, model_id: str, seconds: float | None) -> ResolvedModel | None:
         """Does what `get` does by any node's word; None also if it cannot be read."""
-        if model := self._resolved.get((model_id, self._plain)):
+        if model := self.remembered(model_id):
             return model
         async with best_effort(self._session, seconds):
             return await self._model(model_id, self._plain)

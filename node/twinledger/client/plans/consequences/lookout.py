@@ -99,7 +99,7 @@ class Lookout:
         is_thorough = dry_run or (
             is_thorough and not all(it.HasField("record") for it in operations)
         )
-        if not is_thorough and self._is_idle(operations):
+        if not is_thorough and self.is_idle(operations):
             return []
         cache, kinds = self.cache, {*map(_kind_of, operations)}
         findings: list[Finding] = []
@@ -145,7 +145,7 @@ class Lookout:
             self.cache.reading()
         return since
 
-    def _is_idle(self, operations: Sequence[Operation]) -> bool:
+    def is_idle(self, operations: Sequence[Operation]) -> bool:
         """Returns whether a write of a stream concerns no rule. Each of them pays for this."""
         cache = self.cache
         for each in operations:
