@@ -15,7 +15,6 @@ from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import LedgerWarning, warn
 from twinledger.client.content.opening import Opener, opened_proof
 from twinledger.client.exporting.result import Export, ExportProgress
-from twinledger.client.models import Models
 from twinledger.client.operations import Operation
 from twinledger.client.plans.plan import WritePlan, plan_or_operations
 from twinledger.client.plans.planner import Planner
@@ -57,6 +56,7 @@ from twinledger.ledger.heads.endorsement import KeyEndorsement
 if TYPE_CHECKING:
     from twinledger.client import access as access_module
     from twinledger.client import identities as identities_module
+    from twinledger.client import models as models_module
     from twinledger.client import operated_node
     from twinledger.client import predictions as predictions_module
     from twinledger.client import rules as rules_module
@@ -86,6 +86,7 @@ else:
     twins_module = deferred("twinledger.client.twins")
     calls = deferred("twinledger.client.typed.calls")
     nodes = deferred("twinledger.consortium.operations.nodes")
+    models_module = deferred("twinledger.client.models")
 
 Source: TypeAlias = Annotated[Iterable[TransactionInput], READ_LATER]
 """The items of `submit_many`, which may be endless."""
@@ -125,9 +126,9 @@ class Ledger:
         return contents.Contents(self._session, self._writer, self._reads, self._opener)
 
     @cached_property
-    def models(self) -> Models:
+    def models(self) -> "models_module.Models":
         """Registers and reads the models of twins."""
-        return Models(self._writer, self._reads)
+        return models_module.Models(self._writer, self._reads)
 
     @cached_property
     def typed(self) -> "calls.TypedTwins":

@@ -8,22 +8,23 @@ from typing import Final
 
 from twinledger.inputs.findings import Finding
 from twinledger.inputs.numbers import LOGGER, read_number
+from twinledger.ledger.patterns import lazy_pattern
 from twinledger.ledger.untrusted import shortened
 
 
 def _codes(*others: str) -> re.Pattern[str]:
     """Matches the numbers that may be meant as codes: 0071, 4E21, and those of one dialect."""
-    return re.compile("|".join((r"0\d+|\d+[Ee]\d+", *others)), re.ASCII)
+    return lazy_pattern("|".join((r"0\d+|\d+[Ee]\d+", *others)), re.ASCII)
 
 
 ARGUMENT_CODE: Final = _codes(r"0\d+\.\d+")
 PAYLOAD_CODE: Final = _codes(r"\d+(_\d+)+")
 SAMPLE_CODE: Final = _codes(r"\d{16,}")
 REGISTER_CODE: Final = _codes(r"0\d[\d.]*", r"\d{12,}", r"\+[\d ]+")
-VERSION: Final = re.compile(r"\d+\.\d+0", re.ASCII)
+VERSION: Final = lazy_pattern(r"\d+\.\d+0", re.ASCII)
 """Such as 1.10. Among measurements, that is only padding."""
-_LONG: Final = re.compile(r"[+-]?(?=\d*[.eE])(?=[\d.]{16})\d*\.?\d*([eE][+-]?\d{1,4})?", re.ASCII)
-_ANY_OF_THESE: Final = re.compile(r"\.\d+0\b|\d[Ee]\d|\.\d{8}|\d{8}\.", re.ASCII)
+_LONG: Final = lazy_pattern(r"[+-]?(?=\d*[.eE])(?=[\d.]{16})\d*\.?\d*([eE][+-]?\d{1,4})?", re.ASCII)
+_ANY_OF_THESE: Final = lazy_pattern(r"\.\d+0\b|\d[Ee]\d|\.\d{8}|\d{8}\.", re.ASCII)
 
 
 def doubtful_numerals(text: str) -> list[str]:

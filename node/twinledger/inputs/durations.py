@@ -4,12 +4,13 @@ import re
 from typing import Final, NamedTuple
 
 from twinledger.ledger.limits import DAY_US, UNITS_US
+from twinledger.ledger.patterns import lazy_pattern
 
-WAIT: Final = re.compile(r"([1-9][0-9]{0,4})([smhd])")
+WAIT: Final = lazy_pattern(r"([1-9][0-9]{0,4})([smhd])")
 """The dialect of an option that says how long."""
-STEP: Final = re.compile(r"([1-9][0-9]{0,4})(ms|s|m|h|d|w|mo|y)")
+STEP: Final = lazy_pattern(r"([1-9][0-9]{0,4})(ms|s|m|h|d|w|mo|y)")
 """That of a bucket's length."""
-FROM_NOW: Final = re.compile(r"now(?:([+-][0-9]{1,7})([smhd]))?")
+FROM_NOW: Final = lazy_pattern(r"now(?:([+-][0-9]{1,7})([smhd]))?")
 _LENGTHS_US: Final = UNITS_US | {"w": 7 * DAY_US, "mo": 30 * DAY_US, "y": 360 * DAY_US}
 
 

@@ -3,6 +3,8 @@
 import re
 from typing import Final, NamedTuple
 
+from twinledger.ledger.patterns import lazy_pattern
+
 
 class Dialect(NamedTuple):
     """The texts that a source means as an int, and those that it means as a double."""
@@ -11,17 +13,19 @@ class Dialect(NamedTuple):
     real: re.Pattern[str]
 
 
-_JSON_INT: Final = re.compile(r"-?(0|[1-9][0-9]{0,639})")
-JSON: Final = Dialect(_JSON_INT, re.compile(r"(?a)-?(0|[1-9]\d*)(?=[.eE])(\.\d+)?([eE][+-]?\d+)?"))
+_JSON_INT: Final = lazy_pattern(r"-?(0|[1-9][0-9]{0,639})")
+JSON: Final = Dialect(
+    _JSON_INT, lazy_pattern(r"(?a)-?(0|[1-9]\d*)(?=[.eE])(\.\d+)?([eE][+-]?\d+)?")
+)
 """A property on the command line, where +49 and 0071 are texts."""
 LOGGER: Final = Dialect(
-    re.compile(r"[+-]?[0-9]{1,19}"),
-    re.compile(r"(?ai)[+-]?(?!\d+\Z)((\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?|nan|inf|infinity)"),
+    lazy_pattern(r"[+-]?[0-9]{1,19}"),
+    lazy_pattern(r"(?ai)[+-]?(?!\d+\Z)((\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?|nan|inf|infinity)"),
 )
 """A sample on the command line or in a plain file: also +5, 007, .5 and nan."""
-DEVICE: Final = Dialect(_JSON_INT, re.compile(r"(?s)(?!-?[1-9][0-9]*\Z).+"))
+DEVICE: Final = Dialect(_JSON_INT, lazy_pattern(r"(?s)(?!-?[1-9][0-9]*\Z).+"))
 """A bare MQTT payload, where any number beyond JSON's is a double."""
-DOUBLES: Final = Dialect(re.compile(r"(?!)"), re.compile(r"(?s).+"))
+DOUBLES: Final = Dialect(lazy_pattern(r"(?!)"), lazy_pattern(r"(?s).+"))
 """A text that is declared to hold a measurement."""
 
 

@@ -1,7 +1,6 @@
 """Reads times in ISO 8601, as counts since 1970, or relative to a time that the caller gives."""
 
 import math
-import re
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import Final, NamedTuple
@@ -9,14 +8,15 @@ from typing import Final, NamedTuple
 from twinledger.inputs.durations import FROM_NOW, read_duration
 from twinledger.ledger.canonical import EPOCH, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.patterns import lazy_pattern
 
 WALL_EPOCH: Final = datetime(1970, 1, 1)  # noqa: DTZ001 - for times as a clock shows them
 MICROSECOND: Final = timedelta(microseconds=1)
 UNITS_NS: Final = {"s": 10**9, "ms": 10**6, "us": 1000, "ns": 1}
 SECONDS_OR_MILLISECONDS: Final = range(10**9, 10**13)
 """The years from 2001 to 2286 in those units; as microseconds, the first months of 1970."""
-_COARSE_FRACTION: Final = re.compile(r"(?<![0-9]{2}:[0-9]{2}:[0-9]{2})(?<![0-9]{6})[.,][0-9]")
-_MILLISECONDS: Final = re.compile(r"\.[0-9]{3}[Z+-]")
+_COARSE_FRACTION: Final = lazy_pattern(r"(?<![0-9]{2}:[0-9]{2}:[0-9]{2})(?<![0-9]{6})[.,][0-9]")
+_MILLISECONDS: Final = lazy_pattern(r"\.[0-9]{3}[Z+-]")
 
 
 class Dialect(NamedTuple):

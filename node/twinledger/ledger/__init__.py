@@ -10,7 +10,7 @@ and ``transaction`` (building and signing), ``block``, ``header`` and ``receipt`
 ``state`` (the interface that operations read and write), ``trees`` (Merkle trees and their proofs)
 and ``heads`` (the statements that members sign). ``json_form`` is the JSON dialect; ``key_file``,
 ``key_proof`` and ``read_token`` are small formats of their own. ``untrusted`` escapes and shortens
-foreign text for every layer. ``frozen`` and ``deferred`` keep the start of a program short.
+foreign text for every layer. ``frozen``, ``deferred`` and ``patterns`` keep a start short.
 """
 
 import twinledger.compiled  # noqa: F401 - chooses the form of the modules in this package

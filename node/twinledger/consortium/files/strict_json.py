@@ -16,15 +16,16 @@ from typing import Any, Final
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.frozen import frozen
+from twinledger.ledger.patterns import lazy_pattern
 from twinledger.ledger.untrusted import excerpt
 
-_KEY: Final = re.compile(r"[0-9a-f]{64}")
+_KEY: Final = lazy_pattern(r"[0-9a-f]{64}")
 _DEPTH_MAX: Final = 8
 """The deepest nesting of objects and lists. No file of ours has more than 5 levels."""
 _DIGITS_MAX: Final = 20
 # Strings are matched whole, because brackets inside them do not nest. An unterminated string is
 # matched too, and nothing backtracks, so the time is linear in the file's size.
-_TEXT_OR_BRACKET: Final = re.compile(r'"(?:[^"\\]++|\\.)*+"?|[\[\]{}]', re.DOTALL)
+_TEXT_OR_BRACKET: Final = lazy_pattern(r'"(?:[^"\\]++|\\.)*+"?|[\[\]{}]', re.DOTALL)
 
 
 @frozen

@@ -14,10 +14,12 @@ import shlex
 from enum import Enum, unique
 from typing import Final
 
+from twinledger.ledger.patterns import lazy_pattern
+
 PROGRAM: Final = "twinledger"
-PLACEHOLDER: Final = re.compile(r"\b[A-Z][A-Z_]+\b")
-INLINE: Final = re.compile(rf"`({PROGRAM} [^`]+)`")
-_WORD: Final = re.compile(r"(?:'[^']*'|[^\s`'])+")
+PLACEHOLDER: Final = lazy_pattern(r"\b[A-Z][A-Z_]+\b")
+INLINE: Final = lazy_pattern(rf"`({PROGRAM} [^`]+)`")
+_WORD: Final = lazy_pattern(r"(?:'[^']*'|[^\s`'])+")
 
 _JOIN_INIT: Final = (
     "consortium join init NEW_FOLDER --member MEMBER --node NEW_NODE"
@@ -165,7 +167,7 @@ class Step(Enum):
 
 _ADVISED_BY_NODES: Final = (Step.CALL_FOR_LEADER, Step.ROTATE_CERTIFICATE, Step.SUBMIT_EVIDENCE)
 _PLAIN_VALUE: Final = "[A-Za-z0-9][A-Za-z0-9_./-]*"
-_ADVICE_OR_BACKTICK: Final = re.compile(
+_ADVICE_OR_BACKTICK: Final = lazy_pattern(
     "|".join([*(PLACEHOLDER.sub(_PLAIN_VALUE, step.inline()) for step in _ADVISED_BY_NODES), "`"])
 )
 

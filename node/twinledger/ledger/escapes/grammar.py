@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import Final
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.patterns import lazy_pattern
 from twinledger.ledger.untrusted import excerpt
 
 _LEAD: Final = "x"
@@ -18,7 +19,7 @@ _SHORT: Final = str.maketrans("0123456789ABCDEF", "ghijklmnopqrstuv")
 _LONG: Final = {letter: digit for digit, letter in _SHORT.items()}
 _JOINERS: Final = "\u200c\u200d"
 """Invisible, but part of the spelling in Persian and in Indian scripts."""
-_INVISIBLE: Final = re.compile(
+_INVISIBLE: Final = lazy_pattern(
     r"[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0f\uffa0"
     r"\U000e0100-\U000e01ef]"
 )
@@ -33,14 +34,14 @@ class Grammar:
     def __init__(
         self, code: Code, legal: str, first: str, others: str, marker: str, length_max: int
     ) -> None:
-        self.is_legal = re.compile(legal).fullmatch
+        self.is_legal = lazy_pattern(legal).fullmatch
         self._code, self._marker, self._length_max = code, marker, length_max
         mark = re.escape(marker)
         forbidden = rf"[^{others}]|(?<=_){re.escape(marker[1])}"
         # Also in a segment, which needs no lead: a text then has one reading, whatever it names.
         at_start = rf"^[^{first or others}]|^{_LEAD}(?=[^{others}])"
-        self._forbidden = re.compile(rf"([^\x00-\xff]+)|{at_start}|{forbidden}")
-        self._escape = re.compile(
+        self._forbidden = lazy_pattern(rf"([^\x00-\xff]+)|{at_start}|{forbidden}")
+        self._escape = lazy_pattern(
             rf"{mark}(?:([0-9A-F]{{2}})|u([0-9A-F]{{4}}(?:[0-9A-F]{{4}}|[g-v]{{2}})*)_)"
         )
         self._has_lead = bool(first)

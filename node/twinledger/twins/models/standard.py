@@ -11,6 +11,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from twinledger.ledger.canonical import CanonicalValue, Timestamp
+from twinledger.ledger.patterns import lazy_pattern
 from twinledger.twins.numbers import as_double
 
 _FLOAT_MAX: Final = 3.4028235e38
@@ -19,10 +20,10 @@ _DAY: Final = r"([0-9]{4})-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])"
 _CLOCK: Final = r"(?:[01][0-9]|2[0-3]):[0-5][0-9]:(?:[0-5][0-9]|60)(?:\.[0-9]{1,18})?"
 _OFFSET: Final = r"(?:[Zz]|[+-](?:[01][0-9]|2[0-3]):[0-5][0-9])"
 _AMOUNT: Final = r"[0-9]{1,18}(?:\.[0-9]{1,18}(?=.\Z))?"  # only the last may have a fraction
-_DATE: Final = re.compile(_DAY)
-_TIME: Final = re.compile(rf"{_CLOCK}{_OFFSET}?")
-_DATE_TIME: Final = re.compile(rf"{_DAY}[Tt]{_CLOCK}{_OFFSET}")
-_DURATION: Final = re.compile(
+_DATE: Final = lazy_pattern(_DAY)
+_TIME: Final = lazy_pattern(rf"{_CLOCK}{_OFFSET}?")
+_DATE_TIME: Final = lazy_pattern(rf"{_DAY}[Tt]{_CLOCK}{_OFFSET}")
+_DURATION: Final = lazy_pattern(
     rf"-?P(?=.)(?:{_AMOUNT}Y)?(?:{_AMOUNT}M)?(?:{_AMOUNT}W)?(?:{_AMOUNT}D)?"
     rf"(?:T(?=.)(?:{_AMOUNT}H)?(?:{_AMOUNT}M)?(?:{_AMOUNT}S)?)?"
 )
