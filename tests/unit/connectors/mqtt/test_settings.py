@@ -33,7 +33,7 @@ def test_files_lie_beside_the_settings_and_covered_filters_are_left_out(tmp_path
         ("", "neither"),
         (mapping("a", twin="{x}"), "readings.0: the topic has no part {x}"),
         (mapping("a", twin="a "), "'a '"),
-        (mapping("a", 'unit = "celsius"'), "readings.0.unit: 'celsius' is no unit"),
+        (mapping("a", 'unit = "blips"'), "readings.0.unit: 'blips' is no unit"),
         (mapping("a", 'property = "p"'), "either a series or a property"),
         (mapping("a", 'time_at = "t"'), "need value_at"),
         (mapping("a", "sereis = 1"), "readings.0.sereis: there is no such setting"),
