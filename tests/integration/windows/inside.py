@@ -17,8 +17,8 @@ import pytest
 from twinledger.client.blocking.loop_thread import LoopThread
 from twinledger.connectors.store import Store
 from twinledger.credentials.external import ssh_agent
-from twinledger.exchange.tables import times
 from twinledger.files import durable, platform
+from twinledger.inputs import dates
 from twinledger.ledger.errors import LedgerError
 
 
@@ -90,7 +90,7 @@ def test_the_precise_clock_agrees_with_that_of_python() -> None:
 
 
 def test_a_time_format_may_have_letters_that_the_locale_lacks() -> None:
-    times._check_pattern("%Y年%m月%d日")
+    dates.check_pattern("%Y年%m月%d日")
 
 
 @pytest.fixture
