@@ -26,6 +26,7 @@ _HELP: Final = {
     "series_column": ("COL", "The column that names each row's series or tag."),
     "value_column": ("COL", "The column of values."),
     "column": ("COL[=NAME]", "Import only this column, and perhaps rename it. Repeatable."),
+    "rename": ("COL=NAME", "Rename this column or series, and keep all others. Repeatable."),
     "ignore": ("COL", "Leave this column out. Repeatable."),
     "text": ("COL", "Read this column or series as texts, such as 0071. Repeatable."),
     "number": ("COL", "Read this column or series as numbers. Repeatable."),

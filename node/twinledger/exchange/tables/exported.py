@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from twinledger.exchange.packages import open_zip
+from twinledger.exchange.questions import Doubts
 from twinledger.exchange.records import (
     Gaps,
     Loss,
@@ -29,7 +30,6 @@ from twinledger.exchange.tables.samples import NO_NAME
 from twinledger.exchange.tables.sheets import Workbook
 from twinledger.exchange.tables.table import (
     Block,
-    Doubts,
     Table,
     argument,
     listed,

@@ -2,21 +2,19 @@
 
 import re
 from collections import Counter
-from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Final
 
-from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS, Kind, kind_of, written
-from twinledger.exchange.tables.header import HEAD_ROWS, TIME_HEADER
+from twinledger.exchange.questions import Doubts
+from twinledger.exchange.tables.cells import Kind, kind_of
+from twinledger.exchange.tables.columns import Columns, is_from_mirror
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.midnights import midnight_option
-from twinledger.exchange.tables.table import Block, Doubts, Table, folded, listed, quoted
-from twinledger.inputs.dates import CLOCK, date_in, looks_like_time
+from twinledger.exchange.tables.table import Block, Table, folded, listed, quoted
+from twinledger.exchange.tables.time_columns import take_times
+from twinledger.inputs.dates import looks_like_time
 from twinledger.inputs.unit_names import read_unit
 
-_ROW_NUMBERS: Final = re.compile(r"|Unnamed: 0|index|level_0|__index_level_0__")
-_COUNTERS: Final = ("#", "RECORD")
-"""The row numbers of loggers, which may stand in any column."""
 _NAMING: Final = re.compile(
     r"(sensor|tag|channel|device|meter|asset|kanal|gerät|zähler|messstelle|messpunkt)"
     r"[ -]?(id|no|nr|number|nummer)\.?|id|sensor|tag|channel|device|kanal|gerät|messstelle"
@@ -33,7 +31,6 @@ _VERDICT: Final = re.compile(
 )
 _OR_REGISTER: Final = "; a register of twins needs --id COL"
 _ADVISED_MAX: Final = 8
-_MIRROR_HEADER: Final = ["time", "time_us", "value"]
 
 
 @dataclass(slots=True)
@@ -61,108 +58,6 @@ class Layout:
     notes: list[str] = field(default_factory=list)
 
 
-class Columns:
-    """Hands out each column of a table once.
-
-    Attributes:
-        free: The columns that have no purpose yet.
-        ignored: The columns that --ignore names.
-        notes: Sentences about columns that are left out.
-    """
-
-    def __init__(self, table: Table, first: Block, mapping: TableMapping, doubts: Doubts) -> None:
-        self._table, self._first, self._mapping, self._doubts = table, first, mapping, doubts
-        self.free = dict.fromkeys(range(len(table.header)))
-        self.ignored = ignored = [self.take(each, "--ignore") for each in mapping.ignore]
-        self.notes = [f"columns left out: {table.labels(ignored)}"] if ignored else []
-
-    def take(self, wanted: str, option: str) -> int:
-        """Returns the column that an option names."""
-        index = self._table.index(wanted, option)
-        self.free.pop(index, None)
-        return index
-
-    def take_optional(self, wanted: str | None, option: str) -> int | None:
-        """Returns the column that an option names, if it is given."""
-        return None if wanted is None else self.take(wanted, option)
-
-    def take_usual(self, *names: str) -> int | None:
-        """Returns the free column with the first of these headers that there is."""
-        for name in names:
-            matches = [each for each in self.free if folded(self._table.header[each]) == name]
-            if len(matches) == 1:
-                del self.free[matches[0]]
-                return matches[0]
-        return None
-
-    def take_chosen(self) -> dict[int, str]:
-        """Returns the columns that --column names, with their new names."""
-        chosen = {}
-        for text in self._mapping.column:
-            # Headers and names may both contain "=".
-            cuts = [len(text), *(each.start() for each in re.finditer("=", text))]
-            cut = next((at for at in cuts if at and self._table.find(text[:at]) is not None), None)
-            index = self.take(text[:cut], "--column")
-            chosen[index] = text[len(text[:cut]) + 1 :] or self._table.header[index]
-        return chosen
-
-    def take_rest(self, chosen: dict[int, str]) -> dict[int, str]:
-        """Returns the names of the chosen columns, or else of all free ones that have values."""
-        if chosen and self.free:
-            self.notes.append(f"columns left out: {self._table.labels(self.free)}")
-            self.free.clear()
-        for index in [] if chosen else list(self.free):
-            name, cells = self._table.header[index], self.cells(index)
-            is_counter = name in _COUNTERS or (index == 0 and _ROW_NUMBERS.fullmatch(name))
-            if is_counter and cells and all(map(str.isdecimal, cells)):
-                self.notes.append(f"column {index + 1} is taken for row numbers, and left out")
-                del self.free[index]
-            elif name or cells:
-                chosen[index] = name
-                del self.free[index]
-        return chosen
-
-    def typed(self) -> set[int | None]:
-        """Returns the columns that --text or --number names, and so declares to hold values."""
-        return set(map(self._table.find, (*self._mapping.text, *self._mapping.number)))
-
-    def check_names(self, names: dict[int, str]) -> None:
-        """Adds a doubt for each column without a name of its own."""
-        seen: dict[str, int] = {}
-        for index, name in names.items():
-            number = index + 1
-            advice = f"add --ignore {number}, or choose columns as in --column {number}=NAME"
-            if not name:
-                self._doubts.add(
-                    f"column {number} has no name: {advice}", "ignore column", topic="no name"
-                )
-            elif (other := seen.setdefault(name, number)) != number:
-                sentence = f"columns {other} and {number} are both called {quoted(name)}"
-                self._doubts.add(f"{sentence}: {advice}", "ignore column")
-
-    def cells(self, index: int) -> list[str]:
-        """Returns the first cells of a column that are no gaps."""
-        texts = map(
-            written,
-            self._first.columns[index][: min(HEAD_ROWS, 50_000 // len(self._first.columns))],
-        )
-        return [each for each in texts if each.lower() not in GAPS_AMONG_NUMBERS]
-
-    def mostly(self, test: Callable[[str], Any], among: Iterable[int]) -> list[int]:
-        """Returns the columns in which at least half of the first cells pass a test."""
-        columns = ((index, self.cells(index)) for index in among)
-        return [
-            i
-            for i, cells in columns
-            if cells and 2 * sum(map(bool, map(test, cells))) >= len(cells)
-        ]
-
-
-def is_from_mirror(table: Table) -> bool:
-    """Returns whether a table is the mirror's export of a series."""
-    return list(table.header[: len(_MIRROR_HEADER)]) == _MIRROR_HEADER
-
-
 def find_layout(
     table: Table, first: Block, mapping: TableMapping, doubts: Doubts, one_series: str | None
 ) -> Layout:
@@ -184,7 +79,7 @@ def find_layout(
     if is_pair and not layout.times and columns.mostly(looks_like_time, [0]):
         layout.times = [columns.take("1", "--time")]  # its values may look like times too
     advice = _OR_REGISTER if one_series is None else ""
-    layout.times = layout.times or _take_times(table, columns, mapping, doubts, advice)
+    layout.times = layout.times or take_times(table, columns, mapping, doubts, advice)
     if not layout.times:
         return layout
     if not is_pair:
@@ -208,56 +103,6 @@ def find_layout(
     layout.unit = units[0] if units and len(layout.values) == 1 else None
     layout.unused += (each for each in columns.free if each != layout.unit)
     return layout
-
-
-def _take_times(
-    table: Table, columns: Columns, mapping: TableMapping, doubts: Doubts, advice: str
-) -> list[int]:
-    named = [each for each in columns.free if TIME_HEADER.fullmatch(folded(table.header[each]))]
-    dates = columns.mostly(looks_like_time, columns.free)
-    clocks = columns.mostly(CLOCK.fullmatch, columns.free)
-    times = [each for each in dates if each in named] or dates or named
-    if is_from_mirror(table):
-        times = [0]
-    elif not times and 0 in columns.free:
-        has_format = mapping.time_format or not any(table.header)
-        digits = re.compile(r"-?\d|.*\b\d{4}\b.*\d" if has_format else r"\d{8,}(\.\d+)?$")
-        times = columns.mostly(digits.match, [0])
-    if (
-        len(times) == 1
-        and dates
-        and all(map(_is_day, filter(looks_like_time, columns.cells(times[0]))))
-    ):
-        # The time of day must not be taken for a series, or all samples would be at midnight.
-        times += (
-            [each for each in clocks if each in named]
-            or clocks
-            or [it for it in named if it not in times]
-        )
-        is_clear = len(times) == 1 or (len(times) == len(("date", "clock")) and times[1] in clocks)
-    else:
-        is_clear = len(times) == 1
-    if not times:
-        doubts.add(
-            f"there is no time column among {table.labels(columns.free)}: add --time COL with"
-            f" --time-format{advice}",
-            "time time_format id",
-        )
-    elif not is_clear:
-        doubts.add(
-            f"the time may be in the columns {table.labels(times)}: add --time COL, or twice for a"
-            " date and a time of day; if they belong to different values, also choose those with"
-            f" --column COL{advice}",
-            "time column id",
-        )
-        return []
-    for each in times:
-        columns.free.pop(each, None)
-    return times
-
-
-def _is_day(text: str) -> bool:
-    return bool(re.fullmatch(r"([T ]00?:00(:00(\.0+)?)?)?", text.removeprefix(date_in(text))))
 
 
 def _take_usual(

@@ -63,6 +63,7 @@ class TableMapping:
     target_column: str | None = None
     relationship: str | None = None
     unit: tuple[str, ...] = ()
+    rename: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, options: Mapping[str, object]) -> "TableMapping":
@@ -151,7 +152,7 @@ _DEFAULTS: Final = {each.name: each.default for each in fields(TableMapping)}
 
 def _converted(key: str, value: object) -> Any:
     if isinstance(_DEFAULTS[key], tuple):
-        if isinstance(value, Mapping) and key in ("column", "relate", "unit"):
+        if isinstance(value, Mapping) and key in ("column", "relate", "rename", "unit"):
             return tuple(f"{_text(key, left)}={_text(key, it)}" for left, it in value.items())
         items = value if isinstance(value, list | tuple | set | frozenset) else [value]
         return tuple(_text(key, each) for each in items)

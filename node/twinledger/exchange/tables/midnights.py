@@ -4,8 +4,9 @@ import re
 from collections.abc import Hashable, Iterable, Sequence
 from typing import Any, Final, NamedTuple
 
+from twinledger.exchange.questions import Doubts
 from twinledger.exchange.tables.cells import written
-from twinledger.exchange.tables.table import Block, Doubts, Table, argument, quoted
+from twinledger.exchange.tables.table import Block, Table, argument, quoted
 
 _MIDNIGHT: Final = re.compile(r"(?i)0+([:., ]0+)*(?![\d:.,]| \d)|12(:00)+ ?a")
 

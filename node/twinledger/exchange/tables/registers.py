@@ -4,6 +4,7 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final, TypeVar
 
+from twinledger.exchange.questions import Doubts
 from twinledger.exchange.records import Loss, Note, Position, Record, RelationshipEntry, TwinEntry
 from twinledger.exchange.tables.cells import (
     GAPS,
@@ -14,11 +15,10 @@ from twinledger.exchange.tables.cells import (
     value_label,
     written,
 )
-from twinledger.exchange.tables.layout import Columns
+from twinledger.exchange.tables.columns import Columns
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import (
     Block,
-    Doubts,
     Row,
     Table,
     argument,

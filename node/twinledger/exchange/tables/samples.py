@@ -8,6 +8,7 @@ from itertools import chain, compress, groupby
 from operator import itemgetter
 from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
 
+from twinledger.exchange.questions import Doubts
 from twinledger.exchange.records import Gaps, Loss, Note, Record, SampleRun, advising
 from twinledger.exchange.tables.cells import (
     FORMULA_SIGN,
@@ -17,11 +18,11 @@ from twinledger.exchange.tables.cells import (
     value_label,
     written,
 )
-from twinledger.exchange.tables.layout import find_layout, is_from_mirror
+from twinledger.exchange.tables.columns import is_from_mirror
+from twinledger.exchange.tables.layout import find_layout
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import (
     Block,
-    Doubts,
     Table,
     argument,
     first_block,

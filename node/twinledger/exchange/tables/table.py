@@ -37,11 +37,13 @@ class Block(NamedTuple):
         lines: The line of each row.
         columns: The cells of each column.
         misfits: The rows with a wrong number of cells, which are not in `columns`.
+        remarks: The rows that are no data, such as a footer, with a plural noun for their kind.
     """
 
     lines: Sequence[int]
     columns: Sequence[Sequence[Any]]
     misfits: Sequence[Row] = ()
+    remarks: Sequence[tuple[Row, str]] = ()
 
     @classmethod
     def of(cls, rows: Sequence[Row], width: int, misfits: Sequence[Row] = ()) -> "Block":
@@ -52,7 +54,7 @@ class Block(NamedTuple):
     def only(self, keep: Sequence[bool]) -> "Block":
         """Returns the rows for which `keep` is true."""
         columns = [list(compress(each, keep)) for each in self.columns]
-        return Block(list(compress(self.lines, keep)), columns, self.misfits)
+        return Block(list(compress(self.lines, keep)), columns, self.misfits, self.remarks)
 
     def row(self, index: int) -> Row:
         """Returns one row."""
@@ -113,10 +115,15 @@ class Table:
             raise LedgerError(Code.BAD_REQUEST, f"{detail}; it has {columns}")
         return index
 
+    def reference(self, index: int) -> str:
+        """Returns what stands for a column in an option: its header, or else its number."""
+        name = self.header[index]
+        is_plain = name and name == printable(name, 100) and self.header.count(name) == 1
+        return name if is_plain else str(index + 1)
+
     def label(self, index: int) -> str:
         """Returns what a user types for a column."""
-        name = self.header[index]
-        return argument(name) if name and self.header.count(name) == 1 else str(index + 1)
+        return argument(self.reference(index))
 
     def labels(self, indexes: Iterable[int]) -> str:
         """Returns some columns for a sentence."""
@@ -152,36 +159,6 @@ class Table:
         """Yields a refusal for each row of a block that has a wrong number of cells."""
         for row in block.misfits:
             yield self.refusal(row, WRONG_WIDTH, f"{len(row[1])} instead of {len(self.header)}")
-
-
-class Doubts:
-    """Collects what only the user can decide, so that one message names all the options."""
-
-    def __init__(self, name: str) -> None:
-        self._name = name
-        self._sentences: dict[object, str] = {}
-        self._options: set[str] = set()
-
-    def add(self, sentence: str, options: str = "", *, topic: object = None, line: int = 0) -> None:
-        """Adds a doubt with the options that decide it, unless there is one on this topic."""
-        self._options.update(() if topic in self._sentences else options.split())
-        text = f"line {line}: {sentence}" if line else sentence
-        self._sentences.setdefault(topic or sentence, text)
-
-    def stop_if_any(self) -> None:
-        """Raises FILE_AMBIGUOUS if there is a doubt."""
-        if self._sentences:
-            raise self.error()
-
-    def error(self) -> LedgerError:
-        """Returns the error that states the doubts."""
-        first, *others = self._sentences.values()
-        detail = f"{self._name}{',' if first.startswith('line ') else ':'} {first}"
-        questions = [detail, *others[:_NAMED_MAX]]
-        if more := len(others[_NAMED_MAX:]):
-            questions[-1] += f". There are {more:,} more like these"
-        fields = {"problem": "\n".join(questions), "options": " ".join(sorted(self._options))}
-        return LedgerError(Code.FILE_AMBIGUOUS, ". Also, ".join(questions), fields=fields)
 
 
 def check_width(name: str, width: int) -> None:

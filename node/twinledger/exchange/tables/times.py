@@ -8,11 +8,12 @@ from itertools import repeat
 from operator import sub
 from typing import Final, NamedTuple
 
+from twinledger.exchange.questions import Doubts
 from twinledger.exchange.records import advising
 from twinledger.exchange.tables.cells import written
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.midnights import Midnights, midnight_option
-from twinledger.exchange.tables.table import Block, Doubts, Table, quoted
+from twinledger.exchange.tables.table import Block, Table, quoted
 from twinledger.exchange.tables.zones import RepeatedHours, Zone, zone_in
 from twinledger.inputs.dates import (
     CALENDAR_US,

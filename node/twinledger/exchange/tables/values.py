@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Any, Final, NamedTuple
 
+from twinledger.exchange.questions import Doubts
 from twinledger.exchange.records import advising
 from twinledger.exchange.tables.cells import (
     GAPS,
@@ -23,7 +24,7 @@ from twinledger.exchange.tables.cells import (
     written,
 )
 from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.table import Doubts, Table, listed, quoted
+from twinledger.exchange.tables.table import Table, listed, quoted
 from twinledger.inputs.digits import REGISTER_CODE, SAMPLE_CODE, VERSION
 from twinledger.inputs.findings import Weight
 from twinledger.inputs.headers import is_mere_word, may_be_unit, states_known_unit
