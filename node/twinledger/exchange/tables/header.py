@@ -46,10 +46,12 @@ class Heading:
     first_line: int
     titles: int = 0
     units: Sequence[Row] = ()
+    above: Sequence[Row] = ()
 
     def table(self, name: str, blocks: Callable[[], Iterator[Block]], remarks: list[str]) -> Table:
         """Returns the table with this heading."""
         table = Table(name, self.header, blocks, remarks)
+        table.titles = [" ".join(filter(None, map(written, it))) for _, it in self.above]
         if self.titles:
             table.heading_remarks.append(f"{self.titles} title row{'s' * (self.titles > 1)}")
         if not any(self.header):
@@ -97,7 +99,7 @@ def find_heading(name: str, head: Sequence[Row], mapping: TableMapping) -> Headi
         width = len(names)
     titles = mapping.header_row - 1 if mapping.header_row else header
     padded = [*names, *[""] * width][:width]
-    return Heading(padded, len(names), first_line, titles, head[header + 1 : first])
+    return Heading(padded, len(names), first_line, titles, head[header + 1 : first], head[:header])
 
 
 def _line_count(row: Row) -> int:

@@ -73,6 +73,7 @@ class Table:
         heading_remarks: What stands above its data, such as "2 title rows".
         notes: What else its user should know, as sentences.
         units: The rows between the header and the data.
+        titles: The lines above the header.
         separator: That of a text file; empty for the formats whose cells have types.
         has_typed_columns: Whether a column of texts is known to be meant as texts.
         is_encoding_assumed: Whether it is not Unicode, and nobody named its encoding.
@@ -85,6 +86,7 @@ class Table:
     heading_remarks: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     units: list[list[str]] = field(default_factory=list)
+    titles: list[str] = field(default_factory=list)
     separator: str = ""
     has_typed_columns: bool = False
     is_encoding_assumed: bool = False
