@@ -3,8 +3,9 @@
 Ids and paths are the file's own names. The import escapes them (``ledger.escapes``).
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from enum import StrEnum, auto
 from typing import Any, NamedTuple, TypeAlias
 
 from twinledger.inputs.findings import Finding, Weight
@@ -190,6 +191,65 @@ class Note(NamedTuple):
     """Whether it only shows a row, or says that the file is plain CSV."""
 
 
+class Item(StrEnum):
+    """What an import accounts for. Entries are to a JSON file what rows are to a table."""
+
+    ROWS = auto()
+    ENTRIES = auto()
+    TWINS = auto()
+    RELATIONSHIPS = auto()
+    READINGS = auto()
+
+
+class Fate(StrEnum):
+    """The fields of `ImportAccount`. Each item counts as `READ`, and as one of the others."""
+
+    READ = auto()
+    WITH_DATA = auto()
+    NEW = auto()
+    PRESENT = auto()
+    CORRECTIONS = auto()
+    MERGED = auto()
+    GAPS = auto()
+    LEFT_OUT = auto()
+    CONFLICTS = auto()
+    REFUSED = auto()
+
+
+class Tally(NamedTuple):
+    """Counts items for the plan's accounts.
+
+    A reader counts its rows, its readings unless they are from a ledger, and all that it drops
+    other than `Gaps`. The import counts the rest.
+
+    Attributes:
+        item: Their kind.
+        fate: What became of them.
+        number: How many there are.
+        what: A plural noun phrase, if the plan is to list them with their lines.
+        position: Where they stand, in that case.
+    """
+
+    item: Item
+    fate: Fate
+    number: int = 1
+    what: str = ""
+    position: Position = Position("")
+
+
+class RefusedTwin(NamedTuple):
+    """The name and model in a refused row. The twin is created if other rows need it."""
+
+    entry: TwinEntry
+
+
+class ShortName(NamedTuple):
+    """A name that a reader has shortened, and the path segment that it has become."""
+
+    name: str
+    escaped: str
+
+
 Record: TypeAlias = (
     ModelDocument
     | TwinEntry
@@ -200,4 +260,19 @@ Record: TypeAlias = (
     | Loss
     | Gaps
     | Note
+    | Tally
+    | RefusedTwin
+    | ShortName
 )
+
+
+def counted_row(records: Iterable[Record], item: Item = Item.ROWS) -> Iterator[Record]:
+    """Yields the records of one row or entry, and then the fate that they show."""
+    fate = Fate.GAPS
+    for record in records:
+        if type(record) in (TwinEntry, RelationshipEntry, Tally):
+            fate = Fate.WITH_DATA
+        elif type(record) is Refusal and fate is Fate.GAPS:
+            fate = Fate.REFUSED
+        yield record
+    yield Tally(item, fate)

@@ -9,7 +9,17 @@ from operator import itemgetter
 from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
 
 from twinledger.exchange.questions import Doubts
-from twinledger.exchange.records import Gaps, Loss, Note, Record, SampleRun, advising
+from twinledger.exchange.records import (
+    Fate,
+    Gaps,
+    Item,
+    Loss,
+    Note,
+    Record,
+    SampleRun,
+    Tally,
+    advising,
+)
 from twinledger.exchange.tables.cells import (
     FORMULA_SIGN,
     OWN_TIME,
@@ -21,6 +31,7 @@ from twinledger.exchange.tables.cells import (
 from twinledger.exchange.tables.columns import is_from_mirror
 from twinledger.exchange.tables.layout import find_layout
 from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.row_counts import SampleRows
 from twinledger.exchange.tables.table import (
     Block,
     Table,
@@ -99,6 +110,7 @@ class SampleReader:
         self._keys: set[_Key] = set()
         self._units: dict[_Key, str] = {}
         self._unit_above = cache(table.unit)
+        self._rows = SampleRows(table)
         self._unlisted: set[str] = set()
         self._bad_qualities: Counter[str] = Counter()
 
@@ -145,7 +157,6 @@ class SampleReader:
 
     def _records_of(self, block: Block, times: Times) -> Iterator[Record]:
         table, times_us = self._table, times.times_us
-        yield from table.misfits(block)
         yield from unused_cells(table, block, self.layout.unused)
         keep = self._good_rows(block)
         if keep is not None and self.layout.quality is not None:
@@ -154,11 +165,16 @@ class SampleReader:
                 is_named = quality in self._bad_qualities or len(self._bad_qualities) < _NAMED_MAX
                 self._bad_qualities[quality if is_named else "others"] += count
                 yield Gaps(count * len(self.layout.values))
+        dropped = {
+            index: Fate.REFUSED if any(map(written, block.row(index)[1])) else Fate.GAPS
+            for index in times.faults
+            if keep is None or keep[index]
+        }
+        yield from self._rows.count(block, len(self.layout.values), dropped)
         for index, (cause, text) in times.faults.items():
             keep = keep or [True] * len(times_us)
-            row = block.row(index)
-            if keep[index] and any(map(written, row[1])):
-                yield table.refusal(row, cause, quoted(text))
+            if dropped.get(index) is Fate.REFUSED:
+                yield table.refusal(block.row(index), cause, quoted(text))
             keep[index] = False
         if keep is not None:
             block, times_us = block.only(keep), list(compress(times_us, keep))
@@ -247,9 +263,11 @@ class SampleReader:
         names = key[:2] if self._tags is None else self._tags.get(key.series)
         if rows and not self._is_one_series and (not key.series or (names and not names[0])):
             yield from (self._table.refusal(block.row(each), NO_NAME) for each in rows)
+            yield Tally(Item.READINGS, Fate.REFUSED, len(rows))
             return
         if names is None:
             yield self._unlisted_tag(key.series, len(cells))
+            yield Tally(Item.READINGS, Fate.LEFT_OUT, len(cells))
             return
         units = self._row_units(key, block, rows)
         values, has_faults = (cells, False) if numbers else self._values.read(key, cells)
@@ -265,6 +283,7 @@ class SampleReader:
                     row = block.row(index if rows is None else rows[index])
                     where = "" if self._is_one_series else f" in {printable(key.series, 100)}"
                     yield self._table.refusal(row, fault.cause, quoted(cells[index]) + where)
+                    yield Tally(Item.READINGS, Fate.REFUSED)
             if gaps := sum(fault is GAP for _, fault in faults):
                 yield Gaps(gaps)
             columns = times_us, values, lines, texts, units
