@@ -19,7 +19,7 @@ from typing import Final
 
 from twinledger.client import PropertyValue, Samples
 from twinledger.client.internal.writing import sample_of
-from twinledger.exchange.records import Gaps, Loss, Note, Refusal, SampleRun, code_of
+from twinledger.exchange.records import Gaps, Loss, Note, Refusal, SampleRun, Tally, code_of
 from twinledger.exchange.tables import times, values
 from twinledger.exchange.tables.cells import (
     GAPS_AMONG_NUMBERS,
@@ -270,8 +270,8 @@ def _samples_in(table: Table, mapping: TableMapping, series: str, twin: str) -> 
                 raise _error_of(record, table)
             case Gaps(number):
                 samples.gaps += number
-            case Loss(what, _) if (note := f"left out: {what}") not in samples.notes:
-                samples.notes.append(note)
+            case Loss(what=what) | Tally(what=what) if what:
+                samples.notes += {f"left out: {what}"}.difference(samples.notes)
             case Note(text, is_routine=False):
                 samples.notes.append(text)
     for run in _of_one_series(runs, table.name, (twin, series)):

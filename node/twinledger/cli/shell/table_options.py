@@ -39,6 +39,8 @@ _HELP: Final = {
     "id": ("COL", "Read a register of twins, whose names are in this column."),
     "model": ("MODEL", "The model of a register's twins, or of new twins for samples."),
     "model_column": ("COL", "The column with each twin's model."),
+    "label": ("TYPE", "Keep this type a free label, though a model has its name. Repeatable."),
+    "sum": ("COL", "Add up this quantity over repeated rows, or none. Repeatable."),
     "relate": ("NAME=COL", "Relate each twin to the one in this column. Repeatable."),
     "split": ("CHAR", "What separates several targets in a cell, or none."),
     "source_column": ("COL", "In a table of relationships, the column of sources."),

@@ -69,7 +69,9 @@ class Importer:
         mapping = saved.merged(TableMapping.of(options))
         # Without a register, the model is that of the twins that samples name.
         of_files = mapping if mapping.id else replace(mapping, model=None)
-        request = Request(await self._read(sources, of_files), mapping.model or "", choices)
+        request = Request(
+            await self._read(sources, of_files), mapping.model or "", choices, mapping.label
+        )
         return await self._compare(request, Journal(self.session.chain_id).mark())
 
     async def run(self, plan: ImportPlan, *, exactly: bool) -> ImportResult:

@@ -79,11 +79,13 @@ class Request:
 
     Attributes:
         model: The model of the twins that only samples name.
+        labels: The types that stand for no model, whatever their names; `*` for all.
     """
 
     staging: Staging
     model: str
     choices: Choices
+    labels: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -64,6 +64,8 @@ class TableMapping:
     relationship: str | None = None
     unit: tuple[str, ...] = ()
     rename: tuple[str, ...] = ()
+    label: tuple[str, ...] = ()
+    sum: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, options: Mapping[str, object]) -> "TableMapping":

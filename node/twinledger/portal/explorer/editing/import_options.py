@@ -50,6 +50,8 @@ OPTIONS: Final = {
     "good": _Option("Good qualities"),
     "model": _Option("Model of new twins"),
     "model_column": _Option("Column of models"),
+    "label": _Option("Types that stay free labels", "Pump, or * for all"),
+    "sum": _Option("Quantities to add up", "Qty, or none"),
     "relate": _Option("Relationships", "locatedIn=Room"),
     "split": _Option("Separator of several targets"),
     "source_column": _Option("Column of sources"),
