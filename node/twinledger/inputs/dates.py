@@ -12,31 +12,76 @@ from twinledger.inputs.times import MICROSECOND, WALL_EPOCH, Time, read_iso
 from twinledger.inputs.zones import parse_offset
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, SECOND_US
+from twinledger.ledger.patterns import lazy_pattern
 from twinledger.ledger.untrusted import printable
 
 ORDERS: Final = ("dmy", "mdy", "ymd")
 
-_MONTHS: Final = {
+_MONTH_NAMES: Final = (
+    "january february march april may june july august september october november december",
+    "januar februar märz april mai juni juli august september oktober november dezember",
+    "janvier février mars avril mai juin juillet août septembre octobre novembre décembre",
+    "jänner fevrier mrz avril maj juin juillet aout septembre octobre novembre desember",
+    "enero febrero marzo abril mayo junio julio agosto septiembre octubre noviembre diciembre",
+    "janeiro fevereiro março abril maio junho julho agosto setembro outubro novembro dezembro",
+    "gennaio febbraio marzo aprile maggio giugno luglio agosto settembre ottobre novembre dicembre",
+    "januari februari maart april mei juni juli augustus september oktober november december",
+    "januari februari mrt april maj juni juli augusti september oktober november december",
+    "ocak şubat mart nisan may\u0131s haziran temmuz ağustos eylül ekim kas\u0131m aral\u0131k",
+)
+MONTHS: Final = {
     name[:length]: number
-    for names in (
-        "january february march april may june july august september october november december",
-        "januar februar märz april mai juni juli august september oktober november dezember",
-    )
+    for names in _MONTH_NAMES
     for number, name in enumerate(names.split(), start=1)
     for length in (3, 4, None)
-} | {"mrz": 3}
-_MONTH: Final = "|".join(sorted(_MONTHS, key=len, reverse=True))
+    if name[:length] != "jui"
+}
+"""The number of each month, by its names and their abbreviations in lower case."""
+_WORD: Final = r"[^\W\d_]{3,10}"
 _DATE: Final = (
-    r"\d{4}[-/.]\d\d?[-/.]\d\d?|\d\d?[-/.]\d\d?[-/.](?:\d{4}|\d\d)"
-    rf"|\d\d?(?:st|nd|rd|th|\.)?[- ]?(?:{_MONTH})\.?[- ,]*(?:\d{{4}}|\d\d)"
-    rf"|(?:{_MONTH})\.? \d\d?(?:st|nd|rd|th)?,? \d{{4}}"
+    r"\d{4}(?:[-/年]|\. ?)\d\d?(?:[-/月]|\. ?)\d\d?[.日]?"
+    r"|\d\d?(?:[-/]|\. ?)\d\d?(?:[-/]|\. ?)(?:\d{4}|\d\d)"
+    rf"|\d\d?(?:st|nd|rd|th|er|\.| de)?[-/ ]?{_WORD}\.?(?: de)?[-/ ,]*(?:\d{{4}}|\d\d)"
+    rf"|{_WORD}\.?[-/ ] ?\d\d?(?:st|nd|rd|th)?(?:, ?|[-/ ])\d{{4}}|\d{{4}}[-/ ]{_WORD}[-/ ]\d\d?"
+)
+_YEAR: Final = r"(?:1[89]|20)\d\d"
+_MONTH_OF_YEAR: Final = (
+    rf"{_YEAR}[-/M](?:0[1-9]|1[0-2])|(?:0?[1-9]|1[0-2])/{_YEAR}|{_WORD}\.?[- ]{_YEAR}"
+    rf"|{_YEAR}[- ]{_WORD}"
 )
 _OFFSET: Final = r"z|cest|cet|mesz|mez|utc|gmt|(?:utc|gmt)? ?[+-]\d\d?(?::?\d\d)?"
-_CLOCK: Final = rf"(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d+))?)? ?(?:([ap])\.?m\.?)? ?({_OFFSET})?"
-_WEEKDAY: Final = r"(?:(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*,? )?"
-_FLAGS: Final = re.IGNORECASE | re.ASCII
-CLOCK: Final = re.compile(_CLOCK, _FLAGS)
-_TIME: Final = re.compile(rf"{_WEEKDAY}({_DATE})(?:(?:[T_]|,? +)(\d\d?:.+))?", _FLAGS)
+CLOCK: Final = lazy_pattern(
+    r"(?ai)(\d\d?)[:h](\d\d|\d(?=:))(?::(\d\d?)(?:(?:[.,]|:(?=\d{3}(?!\d)))(\d+))?)?"
+    rf"(?: ?(?:uhr|h))? ?(?:([ap])(?:\.? ?m\.?)?)? ?\(?({_OFFSET})?\)?"
+)
+_WEEKDAY: Final = (
+    r"(?:(?:mo|tu|we|th|fr|sa|su|di|mi|do|so|lu|ma|me|je|ve|ju|vi|sá|gi|wo|vr|za|zo)"
+    r"[^\W\d_]{0,8}\.?,? )??"
+)
+_TIME: Final = lazy_pattern(
+    rf"(?i){_WEEKDAY}({_DATE}|(?:{_MONTH_OF_YEAR})$)(?:(?:[T_:-]|,? +(?:at |um |à |[-@] )?)"
+    r"(\d\d?(?::.+|h\d\d)))?"
+)
+_RESPELLINGS: Final = [
+    (lazy_pattern(f"(?i){pattern}"), usual)
+    for pattern, usual in (
+        (rf"({_YEAR})([01]\d)([0-3]\d)[-:_ ]([0-2]\d)([0-5]\d)", r"\1-\2-\3 \4:\5"),
+        (rf"({_YEAR})([01]\d)([0-3]\d)[-:_ ]([0-2]\d)([0-5]\d)(\d\d)", r"\1-\2-\3 \4:\5:\6"),
+        (rf"({_YEAR})([01]\d)([0-3]\d)[-_ ]?(\d\d:\d\d.*)", r"\1-\2-\3 \4"),
+        (rf"({_DATE})[-_T ](\d\d?)[-._](\d\d)[-._](\d\d(?:\.\d+)?(?: [ap]m)?)", r"\1 \2:\3:\4"),
+        (rf"({_DATE}),? (\d\d?) ?([ap]m)", r"\1 \2:00 \3"),
+        (rf"(\d\d?:[\d:.]+(?: ?[ap]m)?),? +({_DATE})", r"\2 \1"),
+        (r"(?:\w{3} )?(\w{3}) +(\d\d?) (\d\d:[\d:.]+(?: \S+)?) (\d{4})", r"\2 \1 \4 \3"),
+        (rf"({_DATE}) (?:[-\u2013]|to|bis) (?:{_DATE})", r"\1"),
+    )
+]
+"""Rarer spellings, such as 20160101:0010 or that of C's `ctime`, and their usual forms."""
+_AFTER_OFFSET: Final = lazy_pattern(r"([+-]\d\d:?\d\d)(?: [A-Z]{3,4}| \(\D+\)|\[\D+\])$")
+_DATE_PART: Final = lazy_pattern(rf"\d+|{_WORD}")
+_MONTH_WORD: Final = lazy_pattern(_WORD)
+_YEAR_OR_DAY: Final = lazy_pattern(r"[0-9]{2}")
+_CHARACTERS_MAX: Final = 200
+_WIDTHS: Final = {"Y": 4, "j": 3} | dict.fromkeys("ymdHIMS", 2)
 _OTHER_ISO: Final = re.compile(r"\d{4}-?(\d\d-?\d\d[T ]\d[\d:.,Z+-]+|W\d\d[\dT :.Z+-]*)", re.ASCII)
 CALENDAR_US: Final = range(-62_135_000_000 * SECOND_US, 253_402_000_000 * SECOND_US)
 _EXCEL_DAYS_TO_1970: Final = 25_569
@@ -53,14 +98,33 @@ class UnknownOrderError(Exception):
 
 def looks_like_time(text: str) -> bool:
     """Returns whether a text has the form of a date, perhaps with a time of day."""
-    text = text.strip().translate(_SPACES)
-    return bool(_TIME.fullmatch(text) or _OTHER_ISO.fullmatch(text))
+    text = text.strip()
+    return bool(_date_and_clock(text) or _OTHER_ISO.fullmatch(text))
 
 
 def date_in(text: str) -> str:
     """Returns the date in a time; an empty text if it has none."""
-    match = _TIME.fullmatch(text if text.isascii() else text.translate(_SPACES))
+    match = _date_and_clock(text)
     return match[1] if match else ""
+
+
+def clock_in(text: str) -> str:
+    """Returns what follows the date in a time; an empty text if nothing does."""
+    match = _date_and_clock(text)
+    return (match[2] or "") if match else text[len("yyyymmddT") :]
+
+
+def _date_and_clock(text: str) -> re.Match[str] | None:
+    if not len("1/1/26") <= len(text) <= _CHARACTERS_MAX or not _YEAR_OR_DAY.search(text):
+        return None
+    if text.lstrip("-").replace(".", "", 1).isdigit():
+        return None
+    text = text if text.isascii() else text.translate(_SPACES)
+    if not (match := _TIME.fullmatch(text)):
+        spellings = (it.expand(to) for form, to in _RESPELLINGS if (it := form.fullmatch(text)))
+        match = _TIME.fullmatch(next(spellings, ""))
+    word = match and _MONTH_WORD.search(match[1])
+    return None if word and word[0].lower() not in MONTHS else match
 
 
 def parse_date_and_clock(text: str, order: str | None) -> Time:
@@ -70,11 +134,11 @@ def parse_date_and_clock(text: str, order: str | None) -> Time:
         ValueError: It is no time.
         UnknownOrderError: It needs an `order`.
     """
-    if match := _TIME.fullmatch(text if text.isascii() else text.translate(_SPACES)):
+    if match := _date_and_clock(text):
         day_us = parse_date(match[1], order)
         if not match[2]:
             return Time(day_us)
-        if clock := _parse_clock(match[2]):
+        if clock := parse_clock(match[2]):
             return Time(day_us + clock.clock_us, clock.offset_us)
     if not _OTHER_ISO.fullmatch(text):
         raise ValueError(text)
@@ -84,24 +148,27 @@ def parse_date_and_clock(text: str, order: str | None) -> Time:
 @lru_cache(maxsize=4096)
 def parse_date(text: str, order: str | None) -> int:
     """Returns the microseconds of a date's midnight, or raises as `parse_date_and_clock` does."""
-    parts = re.findall(rf"\d+|{_MONTH}", text.lower())
+    parts = _DATE_PART.findall(text.lower())
+    if len(parts) == len(("year", "month")):
+        parts = [*sorted(parts, key=lambda it: not re.fullmatch(_YEAR, it)), "1"]
     if len(parts[0]) == len("yyyy") and parts[0].isdigit():
         order = "ymd"
-    elif parts[0] in _MONTHS:
+    elif parts[0] in MONTHS:
         order = "mdy"
-    elif parts[1] in _MONTHS and len(parts[2]) == len("yyyy"):
+    elif parts[1] in MONTHS and len(parts[2]) == len("yyyy"):
         order = "dmy"
     elif order is None:
         raise UnknownOrderError
-    numbers = {key: _MONTHS.get(it) or int(it) for key, it in zip(order, parts, strict=True)}
+    numbers = {key: MONTHS.get(it) or int(it) for key, it in zip(order, parts, strict=True)}
     if len(parts[order.index("y")]) <= len("yy"):
         numbers["y"] = _FIRST_YEAR + (numbers["y"] - _FIRST_YEAR) % 100
     return (date(numbers["y"], numbers["m"], numbers["d"]) - WALL_EPOCH.date()).days * DAY_US
 
 
 @lru_cache(maxsize=4096)
-def _parse_clock(text: str) -> Time | None:
-    if not (match := CLOCK.fullmatch(text)):
+def parse_clock(text: str) -> Time | None:
+    """Returns a time of day as a time of 1 January 1970, or None."""
+    if not (match := CLOCK.fullmatch(text) or CLOCK.fullmatch(_AFTER_OFFSET.sub(r"\1", text))):
         return None
     hour, minute, second = (int(each or 0) for each in match.group(1, 2, 3))
     fraction, half, offset = match.group(4, 5, 6)
@@ -145,11 +212,57 @@ def spreadsheet_time(days: Decimal) -> Time:
 
 
 def patterned_time(text: str, pattern: str) -> Time:
-    """Reads a time by a pattern of `strptime`, or raises ValueError."""
-    is_compact = text.isdigit() and pattern.replace("%", "").isalpha()
-    if is_compact and len(text) != len(_formatted(WALL_EPOCH, pattern)):
-        raise ValueError(text)  # strptime would read 2026111 as one of two days
-    return Time.of(datetime.strptime(text, pattern))  # noqa: DTZ007 - the zone comes later
+    """Reads a time by a pattern of `strptime`, or raises ValueError.
+
+    Adjacent fields are one number, which may have lost its first zeros: `strptime` alone reads 130
+    as 13:00. The hour 24 ends its day.
+    """
+    shape, runs = _runs_of(pattern)
+    if len(text) > _CHARACTERS_MAX or not (match := shape.fullmatch(text)):
+        raise ValueError(text)
+    ends_day = False
+    for group, fields in reversed(list(enumerate(runs, start=1))):
+        digits = _padded(match[group], fields)
+        if "H" in fields:
+            at = sum(map(_WIDTHS.__getitem__, fields.partition("H")[0]))
+            if ends_day := digits.startswith("24", at):
+                digits = f"{digits[:at]}00{digits[at + 2 :]}"
+        text = text[: match.start(group)] + digits + text[match.end(group) :]
+    time = Time.of(datetime.strptime(text, pattern))  # noqa: DTZ007 - the zone comes later
+    if ends_day and time.clock_us % DAY_US:
+        raise ValueError(text)
+    return Time(time.clock_us + ends_day * DAY_US, time.offset_us)
+
+
+@lru_cache(maxsize=64)
+def _runs_of(pattern: str) -> tuple[re.Pattern[str], list[str]]:
+    """Returns an expression with a group for each run of adjacent numbers, and their fields."""
+    shape, runs = "", []
+    for run, other, literal in re.findall(
+        r"(?s)((?:%[YjymdHIMS])+(?:%f)?)|((?:%[^YjymdHIMS][^%]*)+)|(\s+|.)", pattern
+    ):
+        if run:
+            runs.append(fields := run.replace("%", ""))
+            shape += rf" ?(\d{{1,{sum(_WIDTHS.get(each, 6) for each in fields)}}}+)"
+        else:
+            shape += ".+?" if other else r"\s+" if literal.isspace() else re.escape(literal)
+    return re.compile(shape, re.IGNORECASE), runs
+
+
+def _padded(digits: str, fields: str) -> str:
+    width = sum(_WIDTHS.get(each, 3) for each in fields)
+    if len(fields) == 1 or len(digits) == width:
+        return digits
+    if fields.endswith("f"):
+        is_valid = digits[0] == "0" or len(digits) - width not in (-1, 2)
+        is_valid, width = is_valid or fields[0] not in "HIdm", 0
+    else:  # 2026111 may be one of two days
+        is_clock = set(fields) <= set("HIMS")
+        is_valid = (is_clock or width - len(digits) < _WIDTHS[fields[0]]) and fields[0] not in "Yy"
+        is_valid = is_valid and (digits[0] != "0" or not int(digits) or fields == "HM")
+    if not is_valid:
+        raise ValueError(digits)
+    return digits.zfill(width)
 
 
 def _formatted(time: datetime, pattern: str) -> str:

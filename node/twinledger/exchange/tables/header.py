@@ -9,6 +9,7 @@ from typing import Any, Final
 from twinledger.exchange.tables.cells import name_in, written
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import NO_HEADER, Block, Row, Table, folded, listed
+from twinledger.exchange.tables.time_headers import TIME_HEADER
 from twinledger.inputs.dates import looks_like_time
 from twinledger.inputs.numerals import numeral_of
 from twinledger.ledger.errors import Code, LedgerError
@@ -16,11 +17,6 @@ from twinledger.ledger.untrusted import printable
 
 HEAD_ROWS: Final = 200
 EXPORTED_COLUMNS: Final = ("id", "model", "owner", "retired", "successor")
-TIME_HEADER: Final = re.compile(
-    r"(local |utc )?(t|ts|time|date|date ?[/-]? ?time|(t|time) ?stamp|epoch|zeit|datum|uhrzeit"
-    r"|zeitstempel|datum ?/? ?(uhr)?zeit)( ?[(\[].*| utc.*| gmt.*| [mun]?s| local)?"
-)
-"""Matches a folded header."""
 _UNIT: Final = re.compile(
     r"[(\[].*[)\]]|.*[°%³²µ].*|[-1]|units?|([kMGm]?(W|Wh|VA|var|V|A|Pa|bar|Hz|J|g|m|l|L|s|N|Nm)"
     r"|h|min|K|C|F|deg ?[CF]?|psi|rpm|ppm|m3|m2|t|1|lx|dB)(/\S{1,5})?"

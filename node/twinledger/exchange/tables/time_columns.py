@@ -4,9 +4,9 @@ import re
 
 from twinledger.exchange.questions import Doubts
 from twinledger.exchange.tables.columns import Columns, is_from_mirror
-from twinledger.exchange.tables.header import TIME_HEADER
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Table, folded
+from twinledger.exchange.tables.time_headers import TIME_HEADER
 from twinledger.inputs.dates import CLOCK, date_in, looks_like_time
 
 
