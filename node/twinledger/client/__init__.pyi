@@ -21,7 +21,9 @@ from twinledger.client.delivery.recording import RecordingError as RecordingErro
 from twinledger.client.delivery.recording import Unrecorded as Unrecorded
 from twinledger.client.delivery.window import TransactionResult as TransactionResult
 from twinledger.client.exporting.result import Export as Export
+from twinledger.client.importing.plan import ImportAccount as ImportAccount
 from twinledger.client.importing.plan import ImportCounts as ImportCounts
+from twinledger.client.importing.plan import ImportLines as ImportLines
 from twinledger.client.importing.plan import ImportPlan as ImportPlan
 from twinledger.client.importing.plan import ImportProblem as ImportProblem
 from twinledger.client.importing.plan import ImportResult as ImportResult

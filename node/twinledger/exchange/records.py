@@ -128,6 +128,8 @@ class SampleRun:
 
 
 RUN_SAMPLES_MAX = 100_000
+ENTRIES_MAX = 2_000_000
+"""The most twins, relationships and series of one import. Unlike samples they stay in memory."""
 
 
 class EarlierModels(NamedTuple):
@@ -244,10 +246,10 @@ class RefusedTwin(NamedTuple):
 
 
 class ShortName(NamedTuple):
-    """A name that a reader has shortened, and the path segment that it has become."""
+    """A name that a reader has shortened, and what it has become."""
 
     name: str
-    escaped: str
+    short: str
 
 
 Record: TypeAlias = (
@@ -264,6 +266,12 @@ Record: TypeAlias = (
     | RefusedTwin
     | ShortName
 )
+
+
+def dropped(item: Item, fate: Fate, position: Position) -> list[Record]:
+    """Returns the counts of a twin or a relationship that a reader does not pass on."""
+    what = "" if fate is Fate.REFUSED else f"repeated {item}"
+    return [Tally(item, Fate.READ), Tally(item, fate, 1, what, position)]
 
 
 def counted_row(records: Iterable[Record], item: Item = Item.ROWS) -> Iterator[Record]:

@@ -1,7 +1,9 @@
 """An import of twins orders its work, foresees refusals, and changes nothing unasked."""
 
 import json
-from dataclasses import replace
+import random
+from dataclasses import astuple, replace
+from itertools import islice
 from pathlib import Path
 
 import pytest
@@ -49,7 +51,7 @@ def test_a_header_with_a_unit_that_the_model_lacks_gets_advice_and_no_note(file,
     model = interface(prop("limit"), model_id="dtmi:utility:Oven;1")
     files = file("Tag,limit [°F]", "oven,212"), file(json.dumps(model), name="oven.json")
     plan = ledger.imports.plan(*files, id="Tag", model="dtmi:utility:Oven;1")
-    assert "--column 'limit [°F]=limit'" in plan.refusals[0].cause
+    assert "--rename 'limit [°F]=limit'" in plan.refusals[0].cause
     assert "as written" not in str(plan)
 
 
@@ -99,7 +101,7 @@ def test_a_twin_that_does_not_fit_is_refused_with_its_relationships(file, ledger
     ledger.models.add(
         interface(prop("n", "integer"), content("Relationship", "locatedIn"), model_id=model)
     )
-    name = file("Tag,n,Room", "fits,1,misfit", "misfit,1.5,", "=,2,", "a" * 200 + ",3,")
+    name = file("Tag,n,Room", "fits,1,misfit", "misfit,1.5,", "=,2,", "a\u200bb,3,")
     plan = ledger.imports.plan(name, **REGISTER, model=model)
     assert (plan.new.twins, plan.new.relationships) == (2, 0)
     assert [cause[:14] for cause in sorted(causes(plan.refusals))] == [
@@ -225,3 +227,105 @@ def test_a_relationship_to_an_existing_twin_shares_the_transaction_of_its_source
     assert (result.recorded.relationships, result.transactions) == (2, 1)
     result = ledger.imports.load(file("Tag,Room", "door-3,porch", "porch,hall"), **REGISTER)
     assert (result.recorded.relationships, result.transactions) == (2, 2)
+
+
+def test_repeated_rows_of_a_parts_list_are_added_up_and_named(command, file, ledger):
+    rows = "frame,has,bolt,4", "lid,has,bolt,2", "frame,has,bolt,4"
+    words = "import", file("source,name,target,Qty", *rows), "--create-missing", "--yes"
+    assert "--sum Qty" in command(*words, "--column", "Qty").stderr
+    text = command(*words, "--sum", "Qty").stdout
+    assert "read 3 relationships = 2 new + 1 merged" in text
+    assert "1 x repeated relationships (data.csv, line 4)" in text
+    assert ledger.twins.get("frame").relationships[0].properties == {"Qty": 8}
+    plan = json.loads(command(*words, "--sum", "Qty", "--json").stdout)["plan"]
+    assert (plan["accounts"]["relationships"]["present"], plan["merged"][0]["lines"]) == (2, [4])
+
+
+def test_a_refused_row_does_not_cost_the_rows_that_refer_to_its_twin(file, ledger):
+    name = file("Tag,Type,Room", "attic,Loft,#REF!", "cellar,Vault,#REF!", "lamp,Light,attic")
+    plan = ledger.imports.plan(name, **REGISTER, model_column="Type", skip_refused=True)
+    assert str(ledger.imports.run(plan).recorded) == "2 twins, 1 relationship"
+    assert ledger.twins.get("attic").model == "Loft"
+
+
+@pytest.mark.parametrize("label", ["Stool", "*"])
+def test_a_type_can_stay_a_free_label_beside_a_model_of_its_name(file, ledger, label):
+    model = file(json.dumps(interface(model_id="dtmi:utility:Stool;1")), name="stool.json")
+    files = file("Tag,Type,Colour", "stool-1,Stool,red"), model
+    plan = ledger.imports.plan(*files, id="Tag", model_column="Type")
+    assert "--label Stool" in plan.refusals[0].cause
+    plan = ledger.imports.plan(*files, id="Tag", model_column="Type", label=label)
+    assert (plan.new.twins, plan.refusals, plan.warnings) == (1, (), ())
+
+
+def test_long_names_of_every_kind_are_shortened_and_found_again(file, ledger):
+    twin, label, path, link = (f"{each} of many words" * 9 for each in "abcd")
+    name = file(f"Tag,Type,{path},To", f"{twin},{label},1,", f"near,,2,{twin}")
+    options = {"id": "Tag", "model_column": "Type", "relate": {link: "To"}}
+    ledger.imports.run(plan := ledger.imports.plan(name, **options))
+    assert plan.shortened.keys() == {twin, label, path, link}
+    assert ledger.twins.get(plan.shortened[twin]).reported == {plan.shortened[path]: 1}
+    again = ledger.imports.plan(name, **options)
+    assert (again.new.total, again.refusals) == (0, ())
+
+
+def test_the_advised_rename_of_a_series_is_exact_and_never_joins_two(file, ledger):
+    series = (content("Telemetry", each, schema="double") for each in ("temp", "flow"))
+    model = file(json.dumps(interface(*series, model_id="dtmi:utility:Kiln;1")), name="kiln.json")
+    name = file("time,Temp (°C),flow (in),flow (out)", "2026-03-01T08:00Z,1,2,3")
+    text = str(ledger.imports.plan(name, model, twin="kiln", model="dtmi:utility:Kiln;1"))
+    assert "add --rename 'Temp (°C)=temp'" in text
+    assert "=flow" not in text
+
+
+def random_file(kind, chance, prefix):
+    """Returns the header, 40 lines with repeats and faults, and the options of a file."""
+
+    def twin():
+        return chance.choice([*(f"{prefix}-{n}" for n in range(7)), "", "a\u200bb"])
+
+    def value():
+        return chance.choice([*"11111122", "", "#REF!", "1,1"])
+
+    def time():
+        return f"{chance.choice([2026] * 9 + [2200])}-03-01T{chance.choice([10, 11, 12, 77])}:00Z"
+
+    def entry():
+        link = {"$relationshipName": "feeds", "$targetId": twin() or None}
+        return json.dumps(
+            {"$dtId": twin()} | chance.choice([link, link | {"a": 1}, {"a": value()}])
+        )
+
+    header, line, options = {
+        "samples": (
+            ["time,twin,a,b,Quality"],
+            lambda: f"{time()},{twin()},{value()},{value()},{chance.choice(['ok'] * 5 + ['bad'])}",
+            {"twin_column": "twin", "time": "time", "quality": "Quality", "good": "ok"},
+        ),
+        "register": (["Tag,a,Room"], lambda: f"{twin()},{value()},{twin()}", REGISTER),
+        "links": (
+            ["source,name,target,a"],
+            lambda: f"{twin()},feeds,{twin()},{value()}",
+            {"column": "a", "create_missing": True},
+        ),
+        "graph": ([], entry, {}),
+    }[kind]
+    return header, [*islice((it for it in iter(line, None) if it.strip(",")), 40)], options
+
+
+@pytest.mark.parametrize("kind", ["samples", "register", "links", "graph"])
+def test_the_accounts_of_random_files_add_up(file, ledger, kind):
+    chance = random.Random(kind)
+    choices = [{"on_conflict": "skip"}, {"on_conflict": "write"}, {"correct": True, "reason": "r"}]
+    for turn in range(6):
+        header, lines, options = random_file(kind, chance, kind)
+        options = options | choices[turn % 3] | {"header_row": 1, "skip_refused": True}
+        plan = ledger.imports.plan(file(*header, *lines), **options)
+        assert plan.accounts["rows" if header else "entries"].read == len(lines)
+        for read, *fates in map(astuple, plan.accounts.values()):
+            assert read == sum(fates), str(plan)
+        assert sum(it.count for it in plan.merged) == sum(
+            it.merged for it in plan.accounts.values()
+        )
+        if not turn:
+            assert ledger.imports.run(plan).recorded == plan.new

@@ -9,5 +9,5 @@ Read in this order: ``imports`` (the calls), ``plan`` (what they return), ``impo
 has), ``comparison`` and its three parts for twins, relationships and samples (``classifying``), and
 then ``sample_writes`` and ``delivery`` with its ``journal``. ``findings`` and ``refused_file``
 report what is left out. ``routes``, ``routing`` and ``route_steps`` replay the migrations of
-exported twins.
+exported twins. ``naming`` fits the files' names, and ``accounts`` counts what becomes of each row.
 """

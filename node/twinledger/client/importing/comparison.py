@@ -1,19 +1,33 @@
 """The shared state and the planned writes of comparing twins, relationships and samples."""
 
-import re
 from collections import Counter
-from collections.abc import Hashable, Sequence
+from collections.abc import Callable, Hashable, Sequence
+from copy import deepcopy
+from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
+from twinledger.client.importing.accounts import Accounts
 from twinledger.client.importing.corrections import PlannedCorrections
 from twinledger.client.importing.findings import Problems
 from twinledger.client.importing.lookups import ModelLibrary
+from twinledger.client.importing.naming import is_defined, renames
 from twinledger.client.importing.plan import OnConflict
 from twinledger.client.importing.staging import Staging
 from twinledger.client.operations import Operation
 from twinledger.client.records.twins import TwinSummary
 from twinledger.client.sending.packing import Cost
-from twinledger.exchange.records import Position, Refusal, RelationshipEntry, TwinEntry, Units
+from twinledger.exchange.records import (
+    Fate,
+    Item,
+    Position,
+    Refusal,
+    RelationshipEntry,
+    TwinEntry,
+    Units,
+    advised_options,
+    advising,
+    code_of,
+)
 from twinledger.exchange.tables.table import argument
 from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import ResolvedModel, Slot
@@ -67,6 +81,7 @@ class Comparison:
         existing: The twins that the ledger has.
         models: The model of each twin that exists or will be created, unless it is refused.
         refused_twins: The twins that will not be created or changed.
+        types: By twin, the type in a table that was taken for the short name of a model.
         creations: The operations that create twins.
         stages: Those that lead twins along their routes, each list before its stage's samples.
         changes: Those that need the twins: updates and relationships.
@@ -95,6 +110,7 @@ class Comparison:
         self.models: dict[str, str] = {
             it.id: it.model for it in existing.values() if it.id not in self.refused_twins
         }
+        self.types: dict[str, str] = {}
         self.creations: list[Write] = []
         self.stages: list[tuple[int, list[Write]]] = []
         self.changes: list[Write] = []
@@ -107,6 +123,8 @@ class Comparison:
         self.new: Counter[str] = Counter()
         self.present: Counter[str] = Counter()
         self.series_count = self.repeats = 0
+        self.accounts: Accounts = deepcopy(staging.accounts)
+        self.renames: Callable[..., dict[str, str]] = lru_cache(256)(renames)
         self.denial = ""
         self.losses: Counter[str] = staging.losses.copy()
         self.notes: list[str] = []
@@ -133,9 +151,30 @@ class Comparison:
     ) -> Any:
         """Returns a property of an entry as it will be stored, or raises as `fit` does."""
         path = f"{entry.name}/{name}" if isinstance(entry, RelationshipEntry) else name
+        try:
+            return self._fitted(model, slot, (path, name), value, entry)
+        except LedgerError as error:
+            if not (model and entry.is_from_table) or is_defined(model, slot, path):
+                raise
+            values = entry.reported if isinstance(entry, TwinEntry) else entry.properties
+            headers = tuple(map(self.staging.naming.header, values))
+            if not (options := self.renames(model, slot, headers, path.removesuffix(name))):
+                raise
+            detail = f"{error.detail}; add {' '.join(options.values())}"
+            raise LedgerError(error.code, detail, fields={"options": "rename"}) from None
+
+    def _fitted(
+        self,
+        model: ResolvedModel | None,
+        slot: Slot,
+        names: tuple[str, str],
+        value: Any,
+        entry: TwinEntry | RelationshipEntry,
+    ) -> Any:
+        path, name = names
         if units := entry.units.get(name):
             if model:  # no note is due about the unit of something that is refused
-                _check_defined(model, slot, path, name if entry.is_from_table else "")
+                model.type_of(slot, path)
             part, keys = part_at(model.parts if model else {}, path)
             value = self._converted(path, value, units, part, keys)
         if model:
@@ -172,6 +211,13 @@ class Comparison:
                 name = path_name(path) if len(paths) <= limit else "all else in this unit"
                 self.notes.append(f"{name} {note}")
 
+    def with_label_advice(self, cause: str, twin_id: str) -> str:
+        """Adds the way out to the cause of a refusal by a model that the file may not mean."""
+        if twin_id not in self.types:
+            return cause
+        options = " ".join([*advised_options(cause), "label"])
+        return advising(f"{cause}; {label_advice(self.types[twin_id])}", options, code_of(cause))
+
     def is_retired(self, twin_id: str) -> bool:
         """Returns whether the ledger has a twin as retired."""
         return twin_id in self.existing and self.existing[twin_id].retired
@@ -186,6 +232,17 @@ class Comparison:
         """Adds an operation to one of the lists."""
         writes.append(write)
         self.new[write.kind] += write.number
+
+    def account(self, item: Item, fate: Fate, repeats: Sequence[Position]) -> None:
+        """Counts a twin or a relationship, and the further rows that have it."""
+        is_refused = fate is Fate.REFUSED
+        self.accounts.add(item, fate, 1 + len(repeats) * is_refused)
+        for position in repeats:
+            if is_refused:
+                refusal = Refusal(position, f"repeats of refused {item}")
+                self.staging.spool.add_refusal(refusal, is_of_file=False)
+            else:
+                self.accounts.add(item, Fate.MERGED, 1, f"repeated {item}", position)
 
     def refuse(
         self, position: Position, cause: str, detail: str, cells: Sequence[str] = (), count: int = 1
@@ -205,16 +262,9 @@ class Comparison:
         return is_written
 
 
-def _check_defined(model: ResolvedModel, slot: Slot, path: str, column: str) -> None:
-    """Raises MODEL_VIOLATION for an unknown path, with advice if its header also has a unit."""
-    try:
-        model.type_of(slot, path)
-    except LedgerError as error:
-        header = path_name(column)
-        if (bare := re.split(r"\s*[\[(]", header)[0]) in (header, ""):
-            raise
-        detail = f"{error.detail}; --column {argument(f'{header}={bare}')} renames the column"
-        raise LedgerError(error.code, detail, fields={"options": "column"}) from None
+def label_advice(label: str) -> str:
+    """Returns how a type is kept from standing for the model of that name."""
+    return f"--label {argument(label)} keeps the type a free label"
 
 
 def identity(value: Any) -> Hashable:

@@ -4,12 +4,13 @@ import os
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, fields
 from enum import StrEnum
+from itertools import islice
 from pathlib import Path
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from twinledger.client.plans.rehearsing.tally import refusal
 from twinledger.client.records.rules import RuleFirings
-from twinledger.inputs.findings import Finding
+from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
@@ -18,6 +19,27 @@ ProgressCallback: TypeAlias = Callable[[str, int, int], object]
 """Gets a stage's name, how many of its items are done, and their total; 0 if that is unknown."""
 
 _SHOWN_MAX: Final = 10
+
+TWO_READINGS: Final = Finding(
+    "",
+    "the time has different values in the import itself; for several sensors, --series-column or"
+    " --twin-column names the column that tells them apart",
+    Weight.STOP,
+    options="series_column twin_column",
+)
+TWO_VALUES: Final = Finding(
+    "",
+    "the property has different values in the import itself; --id must name a column that tells"
+    " the twins apart, and --sum adds up a quantity",
+    Weight.STOP,
+    options="id sum",
+)
+_SETTLE_INSIDE: Final = (
+    "Rows of the import contradict each other. Import files of different things one by one, check"
+    " that the zone is right and that no column of the time or the name is left out, or correct"
+    " the rows. Only if one sensor took both readings, --on-conflict write records both."
+    " Nothing was recorded."
+)
 
 
 class OnConflict(StrEnum):
@@ -103,6 +125,76 @@ class ImportProblem:
 
 
 @dataclass(frozen=True, slots=True)
+class ImportAccount:
+    """What becomes of the things of one kind in the files. The other numbers add up to `read`.
+
+    Attributes:
+        read: How many the files have.
+        with_data: Rows or entries that hold the readings, twins or relationships.
+        new: Those that will be recorded.
+        present: Those that the ledger already has.
+        corrections: Readings that correct a recorded sample.
+        merged: Those that repeat an earlier one, and become one with it.
+        gaps: Those that are empty, or of bad quality.
+        left_out: Those that the plan lists as left out or not imported, such as footers.
+        conflicts: Readings that are not recorded because of a conflict.
+        refused: Those that cannot be imported.
+    """
+
+    read: int = 0
+    with_data: int = 0
+    new: int = 0
+    present: int = 0
+    corrections: int = 0
+    merged: int = 0
+    gaps: int = 0
+    left_out: int = 0
+    conflicts: int = 0
+    refused: int = 0
+
+    def __str__(self) -> str:
+        numbers = {words: getattr(self, name) for name, words in _FATES.items()}
+        numbers["not accounted for"] = self.read - sum(numbers.values())
+        return " + ".join(f"{number:,} {words}" for words, number in numbers.items() if number)
+
+
+_FATES: Final = {
+    "with_data": "with data",
+    "new": "new",
+    "present": "there already",
+    "corrections": "to correct",
+    "merged": "merged",
+    "gaps": "without a value",
+    "left_out": "left out",
+    "conflicts": "in conflict",
+    "refused": "refused",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class ImportLines:
+    """The things of one kind in one file that are merged, or left out without being a fault.
+
+    Attributes:
+        what: Their kind, such as "repeated relationships".
+        count: How many there are.
+        file: Their file.
+        lines: Up to 1,000 of their lines; none if the format has no lines.
+    """
+
+    what: str
+    count: int
+    file: str
+    lines: tuple[int, ...]
+
+    def __str__(self) -> str:
+        lines = ", ".join(map(str, self.lines[:_SHOWN_MAX]))
+        lines += ", ..." if self.lines[_SHOWN_MAX:] else ""
+        where = lines and f", {'lines' if self.lines[1:] else 'line'} {lines}"
+        return printable(f"{self.count:,} x {self.what} ({self.file}{where})")
+
+
+@dataclass(frozen=True, slots=True)
 class ImportPlan:
     """The plan of an import. `str(plan)` is the text that `twinledger import` shows.
 
@@ -122,6 +214,11 @@ class ImportPlan:
         corrections: The first few of `new.corrections`, in words.
         firings: What each rule would do about the import.
         allow_commands: Whether old samples may make a rule command a machine.
+        accounts: What becomes of the files' `rows`, JSON `entries`, `twins`, `relationships` and
+            `readings`, as far as they have any.
+        merged: The repeats, which become one with an earlier row.
+        left_out: The rows that are left out and stop nothing, such as footers.
+        shortened: The names that do not fit, and what the ledger calls each.
     """
 
     notes: tuple[str, ...]
@@ -140,6 +237,10 @@ class ImportPlan:
     corrections: tuple[str, ...] = ()
     firings: tuple[RuleFirings, ...] = ()
     allow_commands: bool = False
+    accounts: Mapping[str, ImportAccount] = field(default_factory=dict)
+    merged: tuple[ImportLines, ...] = ()
+    left_out: tuple[ImportLines, ...] = ()
+    shortened: Mapping[str, str] = field(default_factory=dict)
 
     def check(self) -> None:
         """Raises what `Imports.run` would raise before it sends anything.
@@ -153,7 +254,9 @@ class ImportPlan:
         if self.refusals and not self.skip_refused:
             raise LedgerError(Code.IMPORT_REFUSED, _summary(self.refusals))
         if self.conflicts and self.on_conflict is OnConflict.STOP:
-            raise LedgerError(Code.IMPORT_CONFLICT, _summary(self.conflicts))
+            is_inside = any(each.cause in (TWO_READINGS, TWO_VALUES) for each in self.conflicts)
+            step = _SETTLE_INSIDE if is_inside else ""
+            raise LedgerError(Code.IMPORT_CONFLICT, _summary(self.conflicts), next_step=step)
         if not self.allow_commands and (error := refusal(self.firings)):
             raise error
 
@@ -169,8 +272,19 @@ class ImportPlan:
     def __str__(self) -> str:
         return "\n".join(map(printable, self._lines()))
 
+    def _reading_lines(self) -> Iterator[str]:
+        for name, short in islice(self.shortened.items(), _SHOWN_MAX):
+            yield f"the name {printable(name, 200)} is shortened to {short}"
+        if (more := len(self.shortened) - _SHOWN_MAX) > 0:
+            yield f"and so are {more:,} more, which --json lists"
+        for items, account in self.accounts.items():
+            count = plural(account.read, "entry" if items == "entries" else items[:-1], items)
+            is_all_data = account == ImportAccount(account.read, with_data=account.read)
+            yield f"  read {count}" if is_all_data else f"  read {count} = {account}"
+
     def _lines(self) -> Iterator[str]:
         yield from self.notes
+        yield from self._reading_lines()
         for kind, nouns in _NOUNS.items():
             new, present = getattr(self.new, kind), getattr(self.present, kind)
             if kind == "samples" and (new or present or self.gaps or self.series):
@@ -185,6 +299,8 @@ class ImportPlan:
             yield from (f"  {each}" for each in self.corrections)
             yield from [f"  and {more:,} more"] if (more := count - len(self.corrections)) else ()
         yield from (each.sentence() for each in self.firings)
+        yield from _section("Merged with an earlier row:", self.merged)
+        yield from _section("Left out:", self.left_out)
         if self.losses:
             yield "Not imported:"
             yield from (f"  {what}: {count:,}" for what, count in self.losses.items())
@@ -201,7 +317,7 @@ _CONFLICT_HEADINGS: Final = {
 }
 
 
-def _section(heading: str, problems: tuple[ImportProblem, ...]) -> Iterator[str]:
+def _section(heading: str, problems: tuple[ImportProblem | ImportLines, ...]) -> Iterator[str]:
     if problems:
         yield heading
         yield from (f"  {each}" for each in problems[:_SHOWN_MAX])

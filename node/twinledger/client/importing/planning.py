@@ -14,7 +14,7 @@ from twinledger.client.connection.session import Session
 from twinledger.client.connection.warning import redirected
 from twinledger.client.correcting.recounting import RECOUNT_NEEDED
 from twinledger.client.delivery.loads import Batch
-from twinledger.client.importing.comparison import Comparison, Write
+from twinledger.client.importing.comparison import Comparison, Write, label_advice
 from twinledger.client.importing.delivery import operations_of, refused_position, transactions_of
 from twinledger.client.importing.findings import cause_of
 from twinledger.client.importing.lookups import ModelLibrary, existing_twins
@@ -45,11 +45,12 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.sending.packing import Cost
 from twinledger.consortium.members import Consortium
 from twinledger.consortium.namespaces import require_namespaces
-from twinledger.exchange.records import Position, TwinEntry
-from twinledger.inputs.findings import Finding
+from twinledger.exchange.graphs.properties import is_label
+from twinledger.exchange.records import Fate, Item, Position, TwinEntry, advising
+from twinledger.inputs.findings import Finding, Weight
 from twinledger.ledger import names
 from twinledger.ledger.errors import Code, LedgerError, suppress_codes
-from twinledger.ledger.escapes import escape_twin_id, twin_name
+from twinledger.ledger.escapes import twin_name
 from twinledger.rule_text.coverage import mistaken_for
 from twinledger.twins.models.describing import difference
 from twinledger.twins.models.records import CHECKED_PREFIX
@@ -154,6 +155,10 @@ class Planner:
             await self._try_routes(comparison, [it for each in models for it in each])
             await self._try_corrections(comparison)
         request, staging = self._request, self._staging
+        accounts = comparison.accounts
+        accounts.add(Item.READINGS, Fate.NEW, comparison.new["samples"])
+        accounts.add(Item.READINGS, Fate.PRESENT, comparison.present["samples"])
+        accounts.add(Item.READINGS, Fate.CORRECTIONS, comparison.corrections.count)
         return ImportPlan(
             notes=(*staging.notes, *comparison.notes),
             new=ImportCounts(**comparison.new, corrections=comparison.corrections.count),
@@ -170,6 +175,10 @@ class Planner:
             _work=Work(request, self._session.chain_id, mark, height, models, comparison),
             corrections=comparison.corrections.examples(),
             allow_commands=request.choices.allow_commands,
+            accounts=accounts.totals(),
+            merged=accounts.listed(Fate.MERGED),
+            left_out=accounts.listed(Fate.LEFT_OUT),
+            shortened=dict(staging.naming.shortened),
         )
 
     async def _compare(
@@ -263,14 +272,16 @@ class Planner:
         """Returns entries for the twins that are to be created although no file describes them."""
         staging, model = self._staging, self._request.model
         wanted = [(it.twin_id, it.position, model) for it in staging.series.values()]
-        if self._request.choices.create_missing:
-            for (source, _, target), position in staging.relationships.items():
-                wanted += [(source, position, ""), (target, position, "")]
+        creates = self._request.choices.create_missing
+        for (source, _, target), position in staging.relationships.items():
+            ends = (it for it in (source, target) if creates or it in staging.stand_ins)
+            wanted += ((each, position, "") for each in ends)
         implied: dict[str, list[TwinEntry]] = {}
         for twin_id, position, its_model in wanted:
             is_known = twin_id in staging.twins or twin_id in comparison.existing
             if not (is_known or twin_id in staging.refused_twins):
-                implied.setdefault(twin_id, [bare_entry(position, twin_id, its_model)])
+                entry = staging.stand_ins.get(twin_id) or bare_entry(position, twin_id, its_model)
+                implied.setdefault(twin_id, [entry])
         if implied:
             listed = some([*map(twin_name, implied)])
             comparison.notes.append(f"not in the ledger yet, and created empty: {listed}")
@@ -294,16 +305,20 @@ class Planner:
             known.update(await model_parents(PlainReads(self._session)))
         model_ids = {}
         for number, label in enumerate(labels):
-            meant = mistaken_for(label, known) if number < _LABELS_MAX else []
+            is_free = number >= _LABELS_MAX or not {label, "*"}.isdisjoint(self._request.labels)
+            meant = [] if is_free else mistaken_for(label, known)
             if len(meant) == 1 and of_tables[label]:
                 model_ids[label] = meant[0]
             elif meant:
                 comparison.warnings.append(label_warning(label, meant))
-            elif not label.isascii():
+            elif not is_label(label):
                 with suppress_codes(Code.BAD_TWIN_ID):  # the twin is then refused for its model
-                    model_ids[label] = escape_twin_id(label)
+                    model_ids[label] = self._staging.naming.twin_id(label)
         for label, model_id in islice(model_ids.items(), _TRIED_MAX):
-            comparison.notes.append(f"the model {label} is written as {model_id}")
+            note = f"the model {label} is written as {model_id}"
+            if model_id in known:
+                note = advising(f"{note}; {label_advice(label)}", "label", weight=Weight.NOTE)
+            comparison.notes.append(note)
         return model_ids
 
     async def _is_denied(self, transaction: Sequence[operations.Operation]) -> bool:
@@ -378,6 +393,7 @@ class Planner:
             except Rejected as rejection:
                 if rejection.code not in RECOUNT_NEEDED:
                     count = planned.drop(series)
+                    comparison.accounts.add(Item.READINGS, Fate.REFUSED, count)
                     comparison.refuse(position, cause_of(rejection), rejection.detail, count=count)
             except LedgerError as error:
                 if error.code is not Code.ACCESS_DENIED:  # not every writer may simulate

@@ -18,7 +18,7 @@ from twinledger.client.reading.best_effort import best_effort
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.sending.packing import Cost
 from twinledger.client.wire import to_message
-from twinledger.exchange.records import Position, advising
+from twinledger.exchange.records import Fate, Item, Position, advising
 from twinledger.inputs.findings import Finding
 from twinledger.inputs.fitting import Slot
 from twinledger.ledger.errors import Code, LedgerError
@@ -55,6 +55,7 @@ class RelationshipComparison:
         """Plans one relationship, or refuses it."""
         comparison, key = self._comparison, (source, name, target)
         cause = detail = ""
+        planned = comparison.new["relationships"]
         try:
             if key in self._stored:
                 cause = self._update(key, position)
@@ -62,6 +63,11 @@ class RelationshipComparison:
                 self._create(key, position)
         except LedgerError as error:
             cause, detail = cause_and_detail(error)
+            if error.code is Code.MODEL_VIOLATION:
+                cause = comparison.with_label_advice(cause, source)
+        fate = Fate.NEW if comparison.new["relationships"] > planned else Fate.PRESENT
+        repeats = comparison.staging.repeated.get(key, ())
+        comparison.account(Item.RELATIONSHIPS, Fate.REFUSED if cause else fate, repeats)
         if cause:
             text = " ".join(_cells(key)) + (detail and f": {detail}")
             comparison.refuse(position, cause, text, _cells(key))
@@ -113,9 +119,11 @@ class RelationshipComparison:
             for name, written in entry.properties.items():
                 value = comparison.fitted(model, Slot.RELATIONSHIP, name, written, entry)
                 if identity(values.setdefault(name, value)) != identity(value):
-                    raise LedgerError(
-                        Code.BAD_VALUE, f"{excerpt(name)} has two values in the import"
-                    )
+                    detail = f"{excerpt(name)} has two values in the import"
+                    detail += f", the second in {entry.position}"
+                    if entry.is_from_table and type(value) in (int, float):
+                        detail += "; --sum COL adds up a quantity"
+                    raise LedgerError(Code.BAD_VALUE, detail)
         return values
 
     def _write(self, key: _Key, properties: dict[str, Any], position: Position) -> Write:
@@ -157,7 +165,7 @@ class RelationshipComparison:
                 rule.check_target("the target", of_target.compiled if of_target else None)
                 rule.check_count(self._named[source, name] + 1)
             except LedgerError as error:
-                return error.detail
+                return comparison.with_label_advice(error.detail, source)
         return ""
 
     async def warn_of_hubs(self, session: Session, timeout_seconds: float | None) -> None:

@@ -22,7 +22,7 @@ from twinledger.client.operations import Operation
 from twinledger.client.reading.best_effort import some
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.exchange.archive.earlier_models import units_of
-from twinledger.exchange.records import EarlierModels, TwinEntry
+from twinledger.exchange.records import EarlierModels, Fate, Item, TwinEntry
 from twinledger.inputs.findings import findings
 from twinledger.inputs.fitting import Slot
 from twinledger.ledger.errors import LedgerError
@@ -256,6 +256,8 @@ class Router:
             else:
                 comparison.present["twins"] -= 1
                 comparison.new["twins"] += 1
+                comparison.accounts.add(Item.TWINS, Fate.PRESENT, -1)
+                comparison.accounts.add(Item.TWINS, Fate.NEW)
             writes[PRESENT][-1] = writes[PRESENT][-1]._replace(number=1)
         if writes:
             order = *sorted({*writes} - {PRESENT}), PRESENT

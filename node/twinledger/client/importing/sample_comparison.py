@@ -8,6 +8,7 @@ import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
+from functools import cached_property
 from itertools import chain, groupby
 from operator import eq
 from typing import Any, Final, TypeAlias
@@ -19,7 +20,7 @@ from twinledger.client.importing.comparison import Comparison, identity
 from twinledger.client.importing.corrections import CORRECTIONS_MAX
 from twinledger.client.importing.findings import TWIN_REFUSED, cause_and_detail, value_text
 from twinledger.client.importing.lookups import whole
-from twinledger.client.importing.plan import OnConflict
+from twinledger.client.importing.plan import TWO_READINGS, OnConflict
 from twinledger.client.importing.routes import PRESENT
 from twinledger.client.importing.spool import Hour
 from twinledger.client.importing.staging import (
@@ -38,7 +39,7 @@ from twinledger.client.reading.series.corrected_hours import (
 from twinledger.client.reading.series.recorded_samples import read_samples
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.wire import PAGE_SIZE
-from twinledger.exchange.records import Position, advising
+from twinledger.exchange.records import Fate, Item, Position, advising
 from twinledger.inputs.fitting import ResolvedModel, Slot
 from twinledger.inputs.units import SAME, to_model
 from twinledger.ledger.canonical import Timestamp
@@ -73,7 +74,7 @@ _CAUSES: Final = {
     Clash.DIFFERS: "the time already has another value in the ledger",
     Clash.UNCLEAR: "the time has several values, so it is not clear which to correct",
     Clash.UNDOES: _REPLACED,
-    Clash.IN_FILE: "the time has different values in the import itself",
+    Clash.IN_FILE: TWO_READINGS,
     Clash.WITHDRAWN: "the sample was withdrawn by a correction",
 }
 _OF_EXPORTS: Final = Dialect(identity, surplus_conflicts=True, replaced_may_return=True)
@@ -107,7 +108,7 @@ class SampleComparison:
         if cause := self._fault(series):
             count = sum(len(each.lines) for each in spool.staged(series.number, str(series)))
             detail = f"{series}, all {count:,} samples"
-            comparison.refuse(series.position, cause, detail, count=count)
+            self._refuse(series.position, cause, detail, count=count)
             self._note(count)
             return
         before = comparison.new["samples"]
@@ -123,7 +124,7 @@ class SampleComparison:
             if new and comparison.is_retired(series.twin_id):
                 count = sum(len(each.lines) for each in new)
                 cause = "the twin is retired, and takes no samples"
-                comparison.refuse(self._position(new[0], 0), cause, str(series), count=count)
+                self._refuse(self._position(new[0], 0), cause, str(series), count=count)
             else:
                 new = [it for each in new if (it := self._on_route(series, each)).lines]
                 spool.add_outgoing(series.number, new)
@@ -142,8 +143,7 @@ class SampleComparison:
             try:
                 model.compiled.series_type(series.path)
             except LedgerError as error:
-                advice = "--column renames a column, and --ignore leaves it out"
-                return advising(f"{error.detail}; {advice}", "column ignore", error.code)
+                return self._undefined(series, model, error)
         twin = whole(comparison.existing.get(twin_id))
         if twin and not comparison.is_public and has_private_name(twin, series.path):
             return _PRIVATE
@@ -154,6 +154,29 @@ class SampleComparison:
                 return f"a twin may have {limit:,} series; a vote can raise max_properties"
         return ""
 
+    def _undefined(self, series: StagedSeries, model: ResolvedModel, error: LedgerError) -> str:
+        """Returns the cause for a series that its model lacks."""
+        header = self._comparison.staging.naming.header(series.path)
+        options = self._comparison.renames(model, Slot.SERIES, self._headers[series.twin_id])
+        advice = "--rename COL=NAME renames a column, and --ignore leaves it out"
+        advice = f"add {options[header]}" if header in options else advice
+        cause = advising(f"{error.detail}; {advice}", "rename ignore", error.code)
+        return self._comparison.with_label_advice(cause, series.twin_id)
+
+    @cached_property
+    def _headers(self) -> dict[str, frozenset[str]]:
+        """What the files call the series of each twin."""
+        staging, headers = self._comparison.staging, defaultdict[str, list[str]](list)
+        for twin_id, path in staging.series:
+            headers[twin_id].append(staging.naming.header(path))
+        return {twin_id: frozenset(each) for twin_id, each in headers.items()}
+
+    def _refuse(
+        self, position: Position, cause: str, detail: str, cells: Sequence[str] = (), count: int = 1
+    ) -> None:
+        self._comparison.refuse(position, cause, detail, cells, count)
+        self._comparison.accounts.add(Item.READINGS, Fate.REFUSED, count)
+
     def _on_route(self, series: StagedSeries, hour: Hour) -> Hour:
         """Notes the stages of new samples, and refuses those whose model the twin cannot get."""
         if (route := self._comparison.staging.routes.get(series.twin_id)) is None:
@@ -161,7 +184,7 @@ class SampleComparison:
         stages = route.stages(series.path, hour)
         for stage in sorted(route.closed.keys() & stages):
             position, count = self._position(hour, stages.index(stage)), stages.count(stage)
-            self._comparison.refuse(position, route.closed[stage], str(series), count=count)
+            self._refuse(position, route.closed[stage], str(series), count=count)
         route.used |= {*stages} - {PRESENT, *route.closed}
         kept = []
         for index in (index for index, it in enumerate(stages) if it not in route.closed):
@@ -169,7 +192,7 @@ class SampleComparison:
                 cause = (
                     "it would pass a later sample of the same time, which needs an earlier model"
                 )
-                self._comparison.refuse(self._position(hour, index), cause, str(series))
+                self._refuse(self._position(hour, index), cause, str(series))
             else:
                 kept.append(index)
         return selected(hour, kept)
@@ -183,7 +206,9 @@ class SampleComparison:
             return hour
         firsts: dict[object, int] = {}
         for index, (time_us, value) in enumerate(zip(hour.times_us, hour.values, strict=True)):
-            firsts.setdefault((time_us, identity(value)), index)
+            if firsts.setdefault((time_us, identity(value)), index) != index:
+                repeat = "repeated readings", self._position(hour, index)
+                self._comparison.accounts.add(Item.READINGS, Fate.MERGED, 1, *repeat)
         self._comparison.repeats += len(hour.lines) - len(firsts)
         return selected(hour, [*firsts.values()])
 
@@ -217,7 +242,7 @@ class SampleComparison:
                 names = twin_name(series.twin_id), path_name(series.path)
                 cells = sample_cells(*names, hour.times_us[index], value)
                 position, (cause, _) = self._position(hour, index), cause_and_detail(error)
-                self._comparison.refuse(position, cause, value_text(value), cells)
+                self._refuse(position, cause, value_text(value), cells)
         return selected(hour, fitting)
 
     async def _new(self, series: StagedSeries, hours: list[Hour]) -> list[Hour]:
@@ -237,7 +262,7 @@ class SampleComparison:
         for hour in hours:
             if (of_hour := recorded.get(_start(hour), ())) is None:
                 position = self._position(hour, 0)
-                self._comparison.refuse(position, _PRUNED, str(series), count=len(hour.lines))
+                self._refuse(position, _PRUNED, str(series), count=len(hour.lines))
             else:
                 new.append(self._missing(series, hour, of_hour, former))
         return [each for each in new if each.lines]
@@ -333,9 +358,12 @@ class SampleComparison:
         values = (both if others else "was {}").format(*map(value_text, (*others[:1], value)))
         detail = f"{series} at {Timestamp(time_us).isoformat()} {values}"
         if self._may_undo and others:  # whoever corrects does not want both values to count
-            self._comparison.refuse(position, _CAUSES[clash], detail, count=len(indexes))
+            self._refuse(position, _CAUSES[clash], detail, count=len(indexes))
             return False
-        return self._comparison.conflict(position, _CAUSES[clash], detail)
+        if self._comparison.conflict(position, _CAUSES[clash], detail):
+            return True
+        self._comparison.accounts.add(Item.READINGS, Fate.CONFLICTS, len(indexes))
+        return False
 
     def _position(self, hour: Hour, index: int) -> Position:
         return Position(self._comparison.staging.files[hour.files[index]], hour.lines[index])

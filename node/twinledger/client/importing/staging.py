@@ -3,41 +3,47 @@
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
-from functools import lru_cache
 from operator import le
 from typing import Any, Final
 
+from twinledger.client.importing.accounts import Accounts
 from twinledger.client.importing.findings import Problems, cause_of, value_text
+from twinledger.client.importing.naming import Naming
 from twinledger.client.importing.routes import Route
 from twinledger.client.importing.spool import Hour, Spool
 from twinledger.client.samples import are_plain, sample_of
 from twinledger.client.wire import to_message
 from twinledger.exchange.records import (
+    ENTRIES_MAX,
     EarlierModels,
+    Fate,
     Gaps,
+    Item,
     Loss,
     ModelDocument,
     Note,
     Position,
     Record,
     Refusal,
+    RefusedTwin,
     RelationshipEntry,
     SampleRun,
+    ShortName,
+    Tally,
     TwinEntry,
     advising,
 )
 from twinledger.inputs.findings import Finding, Weight
 from twinledger.inputs.positions import check_positions
-from twinledger.ledger import escapes, names
+from twinledger.ledger import escapes
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import HOUR_US, Limits
 from twinledger.ledger.values import from_wire
 from twinledger.twins.records import SAMPLE_LEAD_US_MAX
 
-ENTRIES_MAX: Final = 2_000_000
-"""The most twins, relationships and series of one import. Unlike samples they stay in memory."""
 _NOTES_MAX: Final = 40
 _UNITS_MAX: Final = 100
 _LOSSES_MAX: Final = 100
@@ -68,7 +74,9 @@ class Staging:
         documents: The DTDL documents, by name.
         twins: The entries of each twin. A twin may stand in several rows or files.
         refused_twins: The twins that have a refused entry.
+        stand_ins: The name and model of the twins whose rows a reader has refused.
         relationships: The position of each source, name and target.
+        repeated: The further positions of those that stand in several rows.
         described: The entries of those that have properties.
         series: The series, by twin and path.
         earlier_models: The models of their samples, where an archive tells them.
@@ -81,8 +89,10 @@ class Staging:
     def __init__(self, limits: Limits, now_us: int, entries_max: int | None) -> None:
         self._limits, self._entries_max = limits, entries_max or ENTRIES_MAX
         self._latest_us = now_us + SAMPLE_LEAD_US_MAX
-        depth = limits.max_path_depth
-        self._path = lru_cache(4096)(lambda name: names.path(escapes.escape_path(name), depth))
+        self.naming: Naming = Naming(limits.max_path_depth)
+        self.accounts: Accounts = Accounts()
+        self.stand_ins: dict[str, TwinEntry] = {}
+        self.repeated: dict[tuple[str, str, str], list[Position]] = {}
         self.spool: Spool = Spool()
         self.documents: dict[str, bytes] = {}
         self.twins: dict[str, list[TwinEntry]] = {}
@@ -114,6 +124,9 @@ class Staging:
             LedgerError: FILE_TOO_LARGE.
         """
         match record:
+            case Tally():
+                self.accounts.add(*record)
+                return
             case TwinEntry():
                 self._add_twin(record)
             case RelationshipEntry():
@@ -124,6 +137,18 @@ class Staging:
                 self._add_earlier_models(record)
             case ModelDocument(name, content):
                 self._add_document(name, content)
+            case RefusedTwin(entry):
+                with suppress(LedgerError):  # its row is refused already
+                    self.stand_ins.setdefault(self.naming.twin_id(entry.id), entry)
+            case _:
+                self._add_remark(record)
+        self._entry_count += type(record) in (TwinEntry, RelationshipEntry, RefusedTwin)
+        self._check_size()
+
+    def _add_remark(self, record: Refusal | Loss | Gaps | Note | ShortName) -> None:
+        match record:
+            case ShortName(name, short):
+                self.naming.shortened[name] = short
             case Refusal():
                 self._refuse(record)
             case Loss(what, number):
@@ -131,10 +156,9 @@ class Staging:
                 self.losses[what if is_listed else "things of other kinds"] += number
             case Gaps(number):
                 self.gaps += number
+                self.accounts.add(Item.READINGS, Fate.GAPS, number)
             case Note(text):
                 self.notes[text if len(self.notes) < _NOTES_MAX else "..."] = None
-        self._entry_count += type(record) in (TwinEntry, RelationshipEntry)
-        self._check_size()
 
     def _check_size(self) -> None:
         if self._entry_count + len(self.series) > (most := self._entries_max):
@@ -158,34 +182,40 @@ class Staging:
 
     def _add_twin(self, entry: TwinEntry) -> None:
         twin_id = ""
+        self.accounts.add(Item.TWINS, Fate.READ)
         try:
-            twin_id = names.twin_id(escapes.escape_twin_id(entry.id))
+            twin_id = self.naming.twin_id(entry.id)
             if entry.units or entry.texts:  # a column without values may have any name
                 used = entry.units.keys() & {*entry.reported, *entry.desired}
                 entry.units = self._by_path({name: entry.units[name] for name in used})
                 entry.texts = self._by_path(entry.texts)
             entry.reported, entry.desired = map(self._by_path, (entry.reported, entry.desired))
-            entry.successor = entry.successor and escapes.escape_twin_id(entry.successor)
+            entry.successor = entry.successor and self.naming.twin_id(entry.successor)
         except LedgerError as error:
             self.refused_twins.add(twin_id)
+            self.accounts.add(Item.TWINS, Fate.REFUSED)
             self._refuse(Refusal(entry.position, _cause_of_name(error), error.detail, [entry.id]))
         else:
             self.twins.setdefault(twin_id, []).append(entry)
 
     def _by_path(self, values: Mapping[str, Any]) -> dict[str, Any]:
-        by_path: dict[str, Any] = {self._path(name): value for name, value in values.items()}
+        by_path: dict[str, Any] = {self.naming.path(name): value for name, value in values.items()}
         if len(by_path) < len(values):
             raise LedgerError(Code.BAD_PATH, "two properties have the same name")
         return by_path
 
     def _add_relationship(self, entry: RelationshipEntry) -> None:
+        self.accounts.add(Item.RELATIONSHIPS, Fate.READ)
         try:
-            source = names.twin_id(escapes.escape_twin_id(entry.source))
-            name = names.relationship(escapes.escape_relationship(entry.name))
-            target = names.twin_id(escapes.escape_twin_id(entry.target))
+            source = self.naming.twin_id(entry.source)
+            name = self.naming.relationship(entry.name)
+            target = self.naming.twin_id(entry.target)
         except LedgerError as error:
             self._refuse(Refusal(entry.position, cause_of(error), error.detail, entry[1:4]))
+            self.accounts.add(Item.RELATIONSHIPS, Fate.REFUSED)
         else:
+            if (source, name, target) in self.relationships:
+                self.repeated.setdefault((source, name, target), []).append(entry.position)
             self.relationships.setdefault((source, name, target), entry.position)
             if entry.properties:
                 self.described.setdefault((source, name, target), []).append(
@@ -193,14 +223,17 @@ class Staging:
                 )
 
     def _add_samples(self, run: SampleRun) -> None:
+        if run.is_from_ledger:
+            self.accounts.add(Item.READINGS, Fate.READ, len(run.lines))
         try:
-            key = names.twin_id(escapes.escape_twin_id(run.twin)), self._path(run.series)
+            key = self.naming.twin_id(run.twin), self.naming.path(run.series)
         except LedgerError as error:
             if run.lines:
                 position, count = Position(run.file, run.lines[0]), len(run.lines)
                 detail = f"{error.detail}; all {count:,} samples from here"
                 cells = [run.twin, run.series]
                 self._refuse(Refusal(position, _cause_of_name(error), detail, cells), count)
+                self.accounts.add(Item.READINGS, Fate.REFUSED, count)
             return
         if not (are_plain(run.times_us, run.values) and max(run.times_us) <= self._latest_us):
             run = self._valid_part(run)
@@ -251,11 +284,12 @@ class Staging:
     def _refuse_sample(self, run: SampleRun, index: int, cause: str, detail: str) -> None:
         cells = sample_cells(run.twin, run.series, run.times_us[index], run.values[index])
         self._refuse(Refusal(Position(run.file, run.lines[index]), cause, detail, cells))
+        self.accounts.add(Item.READINGS, Fate.REFUSED)
 
 
 def _cause_of_name(error: LedgerError) -> str:
-    text = f"{cause_of(error)}; in a table, --column COL=NAME renames a column"
-    return advising(text, "column", error.code) if error.code is Code.BAD_PATH else cause_of(error)
+    text = f"{cause_of(error)}; in a table, --rename COL=NAME renames a column"
+    return advising(text, "rename", error.code) if error.code is Code.BAD_PATH else cause_of(error)
 
 
 def sample_cells(twin: str, series: str, time_us: int, value: Any) -> list[str]:

@@ -7,12 +7,19 @@ from twinledger.client.delivery.lateness import date_update
 from twinledger.client.importing.comparison import Comparison, Write, identity
 from twinledger.client.importing.findings import cause_and_detail, value_text
 from twinledger.client.importing.lookups import whole
+from twinledger.client.importing.plan import TWO_VALUES
 from twinledger.client.operations import Change, Operation
 from twinledger.client.plans.objects import reshaped
 from twinledger.client.records.twins import Twin
 from twinledger.client.sending.packing import Cost, Room
 from twinledger.client.wire import to_message
-from twinledger.exchange.records import Position, TwinEntry, advising
+from twinledger.exchange.records import (
+    Fate,
+    Item,
+    Position,
+    TwinEntry,
+    advising,
+)
 from twinledger.inputs.fitting import Slot
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.escapes import path_name, segment_name, twin_name
@@ -59,9 +66,14 @@ class TwinComparison:
 
     def add(self, twin_id: str, entries: Sequence[TwinEntry]) -> None:
         """Plans one twin, or refuses it whole."""
+        fate = self._plan(twin_id, entries)
+        if twin_id in self._comparison.staging.twins:  # else no file describes it
+            self._comparison.account(Item.TWINS, fate, [each.position for each in entries[1:]])
+
+    def _plan(self, twin_id: str, entries: Sequence[TwinEntry]) -> Fate:
         comparison, position = self._comparison, entries[0].position
         if twin_id in comparison.refused_twins:  # another of its rows is
-            return
+            return Fate.REFUSED
         twin = whole(comparison.existing.get(twin_id))
         route = comparison.staging.routes.get(twin_id)
         try:
@@ -73,12 +85,15 @@ class TwinComparison:
             cause, detail = refusal.args
         except LedgerError as error:
             cause, detail = cause_and_detail(error)
+            if error.code in (Code.MODEL_VIOLATION, Code.UNIT_MISMATCH):
+                cause = comparison.with_label_advice(cause, twin_id)
         else:
-            return
+            return Fate.PRESENT if twin and not (route and route.is_resumed) else Fate.NEW
         comparison.refused_twins.add(twin_id)
         comparison.models.pop(twin_id, None)
         name = twin_name(twin_id)
         comparison.refuse(position, cause, f"{name}: {detail}" if detail else name, [name])
+        return Fate.REFUSED
 
     def add_retirement(self, twin_id: str, entry: TwinEntry) -> None:
         """Plans the retirement of a twin, once all twins are planned."""
@@ -104,6 +119,8 @@ class TwinComparison:
     def _create(self, twin_id: str, entries: Sequence[TwinEntry]) -> None:
         comparison, label = self._comparison, _model_named(entries)
         model = comparison.models[twin_id] = self._model_ids.get(label, label)
+        if model != label and model.startswith(CHECKED_PREFIX):
+            comparison.types[twin_id] = label
         if model.startswith(CHECKED_PREFIX) and comparison.model_of(twin_id) is None:
             raise _RefusedError(_MODEL_MISSING, model)
         if self._requires_models and not model.startswith(CHECKED_PREFIX):
@@ -135,6 +152,9 @@ class TwinComparison:
         if label and twin.model not in (label, model) and not route:
             if twin.model or model.startswith(CHECKED_PREFIX):
                 cause = "the twin exists with another model or none; migrate it first"
+                if not twin.model and model != label:
+                    comparison.types[twin.id] = label
+                    cause = comparison.with_label_advice(cause, twin.id)
                 raise _RefusedError(cause, f"{twin.model or 'none'} in the ledger, {label} here")
             comparison.losses[_LATE_LABELS] += 1
 
@@ -202,9 +222,8 @@ class TwinComparison:
                 value = self._comparison.fitted(model, _SLOTS[key[0]], key[1], written, entry)
                 if key in values and identity(values[key]) != identity(value):
                     both = f"{value_text(values[key])} and {value_text(value)}"
-                    cause = "the property has different values in the import itself"
                     detail = f"{_subject(twin_id, key)} is {both}"
-                    if not self._comparison.conflict(entry.position, cause, detail):
+                    if not self._comparison.conflict(entry.position, TWO_VALUES, detail):
                         left_out.add(key)
                 values[key] = value
         for key in left_out:

@@ -15,7 +15,17 @@ from typing import Any, Final
 from basyx.aas import model
 
 from twinledger.exchange.graphs.properties import Measured, Properties, is_label, loss_records
-from twinledger.exchange.records import Note, Position, Record, RelationshipEntry, TwinEntry, Units
+from twinledger.exchange.records import (
+    Fate,
+    Item,
+    Note,
+    Position,
+    Record,
+    RelationshipEntry,
+    TwinEntry,
+    Units,
+    dropped,
+)
 from twinledger.ledger.canonical import EPOCH, Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DEFAULT_LIMITS
@@ -104,7 +114,7 @@ class _Reader:
             for name, submodel in _by_name(submodels).items():
                 self._spread(reported, (name,), self._collection(submodel.submodel_element))
         entry.units = desired.units | reported.units
-        self.twins += [entry, *reported.refusals, *desired.refusals]
+        self.twins += [entry, *reported.records, *desired.records]
 
     def _asset(self, shell: model.AssetAdministrationShell, *, is_labelled: bool) -> _Collection:
         asset = shell.asset_information
@@ -219,7 +229,9 @@ class _Reader:
             self._related.add((source, name, target))
             entry = RelationshipEntry(self._position, source, name, target, properties.values)
             self.relationships.append(entry._replace(units=properties.units))
-        self.relationships += properties.refusals
+        else:
+            self.relationships += dropped(Item.RELATIONSHIPS, Fate.MERGED, self._position)
+        self.relationships += properties.records
 
 
 def _units(value: Any) -> Units:

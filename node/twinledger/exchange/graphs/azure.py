@@ -2,18 +2,23 @@
 
 import json
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import count
 from typing import Any, Final
 
 from twinledger.exchange.graphs.properties import Properties, loss_records
 from twinledger.exchange.records import (
+    Fate,
+    Item,
     ModelDocument,
     Position,
     Record,
     Refusal,
     RelationshipEntry,
+    Tally,
     TwinEntry,
+    counted_row,
+    dropped,
 )
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
@@ -52,7 +57,7 @@ class AzureGraph:
                         properties.put((key, inner), item)
             else:
                 properties.put((key,), value)
-        return [TwinEntry(position, twin, model, properties.values), *properties.refusals]
+        return [TwinEntry(position, twin, model, properties.values), *properties.records]
 
     def relationship(
         self,
@@ -60,21 +65,25 @@ class AzureGraph:
         source: str,
         name: str,
         target: str,
-        values: Iterable[tuple[str, Any]] = (),
+        values: Sequence[tuple[str, Any]] = (),
     ) -> list[Record]:
         """Returns a relationship and the refusals of its values, unless the file has had it."""
         if (ends := (source, name, target)) in self._relationships:
             self.losses["relationships that repeat another's source, name and target"] += 1
-            return []
+            return dropped(Item.RELATIONSHIPS, Fate.LEFT_OUT if values else Fate.MERGED, position)
         self._relationships.add(ends)
         properties = Properties(position, source, self.losses)
         for key, value in values:
             properties.put_entry(key, value)
         entry = RelationshipEntry(position, source, name, target, properties.values)
-        return [entry, *properties.refusals]
+        return [entry, *properties.records]
 
     def item(self, position: Position, item: Any) -> list[Record]:
         """Returns the records of a twin or relationship in JSON."""
+        records = counted_row(self._item(position, item), Item.ENTRIES)
+        return [Tally(Item.ENTRIES, Fate.READ), *records]
+
+    def _item(self, position: Position, item: Any) -> list[Record]:
         keys = item if isinstance(item, dict) else {}
         if "$targetId" in keys or "$relationshipName" in keys:
             return self._json_relationship(position, keys)

@@ -11,7 +11,18 @@ from typing import Final
 from twinledger.exchange.graphs.azure import AzureGraph
 from twinledger.exchange.graphs.documents import values_of_text
 from twinledger.exchange.graphs.properties import loss_records
-from twinledger.exchange.records import Position, Record, Refusal
+from twinledger.exchange.records import (
+    Fate,
+    Item,
+    Position,
+    Record,
+    Refusal,
+    RefusedTwin,
+    Tally,
+    TwinEntry,
+    counted_row,
+    dropped,
+)
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import excerpt
 
@@ -68,30 +79,57 @@ class _Sheet:
             known = {self._columns[at]: it for at, it in enumerate(cells) if at in self._columns}
             others = sum(it != "" for at, it in enumerate(cells) if at not in self._columns)
             self._graph.losses["cells in columns that Explorer's format does not have"] += others
-            try:
-                texts = [_text(known.get(title, "")) for title in _TITLES]
-                yield from self._row(position, texts) if any(texts) else ()
-            except _RowError as error:
-                yield Refusal(position, error.args[0], error.args[1], [*map(str, cells)])
+            if any(each != "" for each in cells):
+                yield Tally(Item.ROWS, Fate.READ)
+                yield from counted_row(self._row(position, known, cells))
         yield from loss_records(self._graph.losses)
 
-    def _row(self, position: Position, texts: Sequence[str]) -> list[Record]:
-        model, twin, source, name, data = texts
+    def _row(
+        self, position: Position, known: dict[str, object], cells: list[object]
+    ) -> Iterator[Record]:
+        try:
+            yield from self._parts(position, [known.get(title, "") for title in _TITLES])
+        except _RowError as error:
+            yield Refusal(position, error.args[0], error.args[1], [*map(str, cells)])
+
+    def _parts(self, position: Position, cells: Sequence[object]) -> Iterator[Record]:
+        """Yields a row's twin, and then its relationship, whose faults do not cost the twin."""
+        model, twin = map(_text, cells[:2])
         if not twin:
-            raise _RowError("a row has no ID", "")
-        if bool(source) != bool(name):
-            raise _RowError("a row has only one of a relationship's source and name", excerpt(twin))
-        if not model and (data or not source):
+            if any(map(_text, cells)):
+                raise _RowError("a row has no ID", "")
+            return
+        if model:
+            yield from self._twin(position, twin, model, cells[4])
+        try:
+            source, name = map(_text, cells[2:4])
+            _check_ends(source, name, twin)
+        except _RowError:
+            yield from dropped(Item.RELATIONSHIPS, Fate.REFUSED, position) if model else ()
+            raise
+        if not model and (_text(cells[4]) or not source):
             raise _RowError("a row without a ModelID can only add a relationship", excerpt(twin))
-        records: list[Record] = []
-        first = self._twins.get(twin)
-        is_repeat = first is not None and model == first[0] and data in ("", first[1])
-        if model and not is_repeat:
-            records += self._graph.twin(position, twin, model, _object(data, position))
-            self._twins.setdefault(twin, (model, data))
         if source:
-            records += self._graph.relationship(position, source, name, twin)
-        return records
+            yield from self._graph.relationship(position, source, name, twin)
+
+    def _twin(self, position: Position, twin: str, model: str, cell: object) -> Iterator[Record]:
+        try:
+            values = _object(data := _text(cell), position)
+        except _RowError:
+            yield RefusedTwin(TwinEntry(position, twin, model))
+            raise
+        first = self._twins.get(twin)
+        if first is not None and model == first[0] and data in ("", first[1]):
+            yield from dropped(Item.TWINS, Fate.MERGED, position)
+        else:
+            yield from self._graph.twin(position, twin, model, values)
+            self._twins.setdefault(twin, (model, data))
+
+
+def _check_ends(source: str, name: str, twin: str) -> None:
+    if bool(source) != bool(name):
+        cause = "a row has only one of a relationship's source and name, so it adds no relationship"
+        raise _RowError(cause, excerpt(twin))
 
 
 class _RowError(Exception):

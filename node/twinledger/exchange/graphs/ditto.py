@@ -10,7 +10,16 @@ from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from twinledger.exchange.graphs.properties import Properties, is_label, loss_records
-from twinledger.exchange.records import Position, Record, Refusal, TwinEntry
+from twinledger.exchange.records import (
+    Fate,
+    Item,
+    Position,
+    Record,
+    Refusal,
+    Tally,
+    TwinEntry,
+    counted_row,
+)
 from twinledger.ledger.untrusted import excerpt
 
 _POLICIES: Final = "Ditto policies (access rules are not carried over: the ledger's defaults apply)"
@@ -31,15 +40,19 @@ def read_things(items: Iterable[tuple[Position, Any]]) -> Iterator[Record]:
     """Yields a twin for each thing."""
     losses = Counter[str]()
     for position, thing in items:
-        if not (isinstance(thing, dict) and isinstance(thing.get("thingId"), str)):
-            yield Refusal(position, "a thing has no text as thingId", excerpt(json.dumps(thing)))
-            continue
-        try:
-            yield from _twin(position, thing, losses)
-        except _NotAnObjectError as error:
-            detail = f"{excerpt(error.args[0])} of {excerpt(thing['thingId'])}"
-            yield Refusal(position, "a part of a thing is not a JSON object", detail)
+        yield Tally(Item.ENTRIES, Fate.READ)
+        yield from counted_row(_thing(position, thing, losses), Item.ENTRIES)
     yield from loss_records(losses)
+
+
+def _thing(position: Position, thing: Any, losses: Counter[str]) -> list[Record]:
+    if not (isinstance(thing, dict) and isinstance(thing.get("thingId"), str)):
+        return [Refusal(position, "a thing has no text as thingId", excerpt(json.dumps(thing)))]
+    try:
+        return _twin(position, thing, losses)
+    except _NotAnObjectError as error:
+        detail = f"{excerpt(error.args[0])} of {excerpt(thing['thingId'])}"
+        return [Refusal(position, "a part of a thing is not a JSON object", detail)]
 
 
 def _twin(position: Position, thing: dict[str, Any], losses: Counter[str]) -> list[Record]:
@@ -65,7 +78,7 @@ def _twin(position: Position, thing: dict[str, Any], losses: Counter[str]) -> li
     losses[_UNKNOWN] += len(thing.keys() - _OF_THINGS - _BOOKKEEPING)
     is_deleted = thing.get("__lifecycle") == "DELETED"
     entry = TwinEntry(position, twin, model, reported.values, desired.values, retired=is_deleted)
-    return [entry, *reported.refusals, *desired.refusals]
+    return [entry, *reported.records, *desired.records]
 
 
 def _object(keys: dict[str, Any], key: str) -> dict[str, Any]:

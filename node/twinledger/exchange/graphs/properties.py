@@ -7,11 +7,11 @@ from decimal import Decimal
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
-from twinledger.exchange.records import Loss, Position, Refusal, Units
+from twinledger.exchange.records import Loss, Position, Refusal, ShortName, Units
 from twinledger.ledger import names
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.errors import LedgerError
-from twinledger.ledger.escapes import escape_segment
+from twinledger.ledger.escapes import escape_segment, short_segment_name
 from twinledger.ledger.limits import WIDEST_LIMITS, Limits
 from twinledger.ledger.untrusted import excerpt
 
@@ -35,17 +35,17 @@ class Properties:
     Attributes:
         values: By their paths, which are escaped already.
         units: Their units, likewise.
-        refusals: One for each property that was left out.
+        records: A refusal for each property that was left out, and the names that were shortened.
     """
 
-    __slots__ = ("_limits", "_losses", "_position", "_twin", "refusals", "units", "values")
+    __slots__ = ("_limits", "_losses", "_position", "_twin", "records", "units", "values")
 
     def __init__(
         self, position: Position, twin: str, losses: Counter[str], limits: Limits = WIDEST_LIMITS
     ) -> None:
         self.values: dict[str, Any] = {}
         self.units: dict[str, Units] = {}
-        self.refusals: list[Refusal] = []
+        self.records: list[Refusal | ShortName] = []
         self._position, self._twin, self._losses, self._limits = position, twin, losses, limits
 
     def put(self, keys: tuple[str, ...], value: Any, units: Units = "") -> None:
@@ -61,7 +61,7 @@ class Properties:
         except _UnfitError as error:
             cause, *more = error.args
             where = f"{'/'.join(map(excerpt, keys))} of {excerpt(self._twin)}"
-            self.refusals.append(Refusal(self._position, cause, ": ".join([where, *more])))
+            self.records.append(Refusal(self._position, cause, ": ".join([where, *more])))
 
     def put_entry(self, key: str, value: Any) -> None:
         """Adds a property of a relationship. Its key is no path, and so is not escaped."""
@@ -69,10 +69,11 @@ class Properties:
             self.values |= self._storable({key: value}, self._limits.max_value_depth)
         except _UnfitError as error:
             where = f"{excerpt(key)} of a relationship of {excerpt(self._twin)}"
-            self.refusals.append(Refusal(self._position, error.args[0], where))
+            self.records.append(Refusal(self._position, error.args[0], where))
 
     def _free_path(self, keys: tuple[str, ...]) -> str:
-        path = _path(keys)
+        path, shortened = _path(keys)
+        self.records += shortened
         if path in self.values:
             raise _UnfitError("two properties have the same path")
         if len(self.values) >= self._limits.max_properties:
@@ -111,9 +112,20 @@ class Properties:
 
 
 @lru_cache(maxsize=4096)
-def _path(keys: Sequence[str]) -> str:
+def _path(keys: Sequence[str]) -> tuple[str, list[ShortName]]:
+    segments, shortened = [], []
+    for key in keys:
+        try:
+            segments.append(escape_segment(key))
+        except LedgerError:
+            shortened.append(ShortName(key, _short_name(key)))
+            segments.append(escape_segment(shortened[-1].short))
+    return "/".join(segments), shortened
+
+
+def _short_name(key: str) -> str:
     try:
-        return "/".join(map(escape_segment, keys))
+        return short_segment_name(key)
     except LedgerError as error:
         raise _UnfitError("a property's name cannot be part of a path", error.detail) from None
 

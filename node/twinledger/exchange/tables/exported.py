@@ -4,7 +4,7 @@ import json
 import re
 import zipfile
 from collections.abc import Iterator, Sequence
-from functools import lru_cache
+from functools import lru_cache, partial
 from itertools import chain
 from pathlib import Path
 from typing import Any, Final
@@ -12,13 +12,16 @@ from typing import Any, Final
 from twinledger.exchange.packages import open_zip
 from twinledger.exchange.questions import Doubts
 from twinledger.exchange.records import (
+    Fate,
     Gaps,
+    Item,
     Loss,
     Note,
     Position,
     Record,
     RelationshipEntry,
     SampleRun,
+    Tally,
     TwinEntry,
 )
 from twinledger.exchange.tables.cells import LEFT_OUT, Kind, kind_of, name_in, sheet_value
@@ -26,6 +29,7 @@ from twinledger.exchange.tables.delimited import open_delimited
 from twinledger.exchange.tables.header import EXPORTED_COLUMNS, is_exported_register
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.registers import INCOMPLETE, NO_ID
+from twinledger.exchange.tables.row_counts import row_by_row, rows_read
 from twinledger.exchange.tables.samples import NO_NAME
 from twinledger.exchange.tables.sheets import Workbook
 from twinledger.exchange.tables.table import (
@@ -148,32 +152,34 @@ def _records(table: Table) -> Iterator[Record]:
 
 def exported_twins(table: Table) -> Iterator[Record]:
     """Yields the twins of a table that an export wrote."""
-    paths = table.header[len(EXPORTED_COLUMNS) :]
     for block in table.blocks():
-        yield from table.misfits(block)
         yield from unused_cells(table, block, [EXPORTED_COLUMNS.index("owner")])
-        for row in map(block.row, range(len(block.lines))):
-            twin, model, _, retired, successor = map(name_in, row[1][: len(EXPORTED_COLUMNS)])
-            if not twin:
-                yield table.refusal(row, NO_ID)
-                continue
-            sections: dict[str, dict[str, Any]] = {"reported": {}, "desired": {}}
-            try:
-                for path, cell in zip(paths, row[1][len(EXPORTED_COLUMNS) :], strict=True):
-                    section, _, rest = path.partition("/")
-                    key = (section, rest) if rest and section in sections else ("reported", path)
-                    if _is_left_out(cell):
-                        yield _TOO_LONG
-                    elif cell != "":
-                        sections[key[0]][key[1]] = _value(cell, table)
-            except LedgerError as error:
-                yield table.refusal(row, BAD_JSON, error.detail)
-                continue
-            position = Position(table.name, row[0])
-            is_retired = BOOLEANS.get(retired.lower(), False)
-            reported, desired = sections.values()
-            yield TwinEntry(position, twin, model, reported, desired, is_retired, successor)
+        yield from row_by_row(table, block, partial(_twin, table, block))
     yield Note(f"{table.name}: an export's table of twins")
+
+
+def _twin(table: Table, block: Block, index: int) -> Iterator[Record]:
+    row, paths = block.row(index), table.header[len(EXPORTED_COLUMNS) :]
+    twin, model, _, retired, successor = map(name_in, row[1][: len(EXPORTED_COLUMNS)])
+    if not twin:
+        yield table.refusal(row, NO_ID)
+        return
+    sections: dict[str, dict[str, Any]] = {"reported": {}, "desired": {}}
+    try:
+        for path, cell in zip(paths, row[1][len(EXPORTED_COLUMNS) :], strict=True):
+            section, _, rest = path.partition("/")
+            key = (section, rest) if rest and section in sections else ("reported", path)
+            if _is_left_out(cell):
+                yield _TOO_LONG
+            elif cell != "":
+                sections[key[0]][key[1]] = _value(cell, table)
+    except LedgerError as error:
+        yield table.refusal(row, BAD_JSON, error.detail)
+        return
+    position = Position(table.name, row[0])
+    is_retired = BOOLEANS.get(retired.lower(), False)
+    reported, desired = sections.values()
+    yield TwinEntry(position, twin, model, reported, desired, is_retired, successor)
 
 
 def _is_left_out(cell: object) -> bool:
@@ -191,21 +197,24 @@ def _value(cell: Any, table: Table) -> Any:
 def exported_relationships(table: Table) -> Iterator[Record]:
     """Yields the relationships of a table that an export wrote."""
     for block in table.blocks():
-        yield from table.misfits(block)
-        for row in map(block.row, range(len(block.lines))):
-            (source, name, target), cell = map(name_in, row[1][:3]), (*row[1], "")[3]
-            try:
-                properties = {} if cell == "" else _value(cell, table)
-            except LedgerError as error:
-                yield table.refusal(row, BAD_JSON, error.detail)
-                continue
-            if not (source and name and target):
-                yield table.refusal(row, INCOMPLETE)
-            elif not isinstance(properties, dict):
-                yield table.refusal(row, _NO_OBJECT)
-            else:
-                position = Position(table.name, row[0])
-                yield RelationshipEntry(position, source, name, target, properties)
+        yield from row_by_row(table, block, partial(_relationship, table, block))
+
+
+def _relationship(table: Table, block: Block, index: int) -> Iterator[Record]:
+    row = block.row(index)
+    (source, name, target), cell = map(name_in, row[1][:3]), (*row[1], "")[3]
+    try:
+        properties = {} if cell == "" else _value(cell, table)
+    except LedgerError as error:
+        yield table.refusal(row, BAD_JSON, error.detail)
+        return
+    if not (source and name and target):
+        yield table.refusal(row, INCOMPLETE)
+    elif not isinstance(properties, dict):
+        yield table.refusal(row, _NO_OBJECT)
+    else:
+        position = Position(table.name, row[0])
+        yield RelationshipEntry(position, source, name, target, properties)
 
 
 def _samples(table: Table) -> Iterator[Record]:
@@ -214,8 +223,15 @@ def _samples(table: Table) -> Iterator[Record]:
     for block in table.blocks():
         times = reader.read(block)
         doubts.stop_if_any()
-        yield from table.misfits(block)
-        yield from _runs(table, block, times)
+        yield from rows_read(table, block, len(block.lines))
+        for record in _runs(table, block, times):
+            yield record
+            if isinstance(record, SampleRun):
+                yield Tally(Item.ROWS, Fate.WITH_DATA, len(record.lines))
+            elif isinstance(record, Gaps):
+                yield from (Tally(Item.ROWS, Fate.WITH_DATA), Tally(Item.READINGS, Fate.READ))
+            else:
+                yield Tally(Item.ROWS, Fate.LEFT_OUT if record is _TOO_LONG else Fate.REFUSED)
 
 
 def _runs(table: Table, block: Block, times: Times) -> Iterator[Record]:

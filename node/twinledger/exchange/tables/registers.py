@@ -2,10 +2,20 @@
 
 import re
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from functools import partial
 from typing import Any, Final, TypeVar
 
-from twinledger.exchange.questions import Doubts
-from twinledger.exchange.records import Loss, Note, Position, Record, RelationshipEntry, TwinEntry
+from twinledger.exchange.questions import Answer, Doubts
+from twinledger.exchange.records import (
+    Loss,
+    Note,
+    Position,
+    Record,
+    RefusedTwin,
+    RelationshipEntry,
+    TwinEntry,
+)
 from twinledger.exchange.tables.cells import (
     GAPS,
     SHEET_ERROR,
@@ -17,6 +27,8 @@ from twinledger.exchange.tables.cells import (
 )
 from twinledger.exchange.tables.columns import Columns
 from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.quantities import Quantities, summed_columns
+from twinledger.exchange.tables.row_counts import row_by_row
 from twinledger.exchange.tables.table import (
     Block,
     Row,
@@ -46,6 +58,8 @@ NO_DATA: Final = (
 INCOMPLETE: Final = "relationships without a source, a name or a target"
 TAGS_MAX: Final = 1_000_000
 
+_ANSWERS_MAX: Final = 5
+_OF_NAMES: Final = re.compile(r"(?i)relation|predicate|beziehung|^(type|kind|link)$")
 _LIST_MARK: Final = re.compile(r"[;,|\n]")
 _NO_NAMES: Final = (GAPS - {"nat", "nan"}) | {"-", "--", "\u2013", "\u2014"}
 _SUM: Final = (
@@ -84,9 +98,14 @@ class _Names:
         if self._split and not is_whole:
             return list(dict.fromkeys(filter(None, map(self.one, name.split(self._split)))))
         if not is_whole and (mark := _LIST_MARK.search(name)):
-            option = f"--split {'newline' if mark[0] == chr(10) else argument(mark[0])}"
-            sentence = f"{quoted(name)} may name one twin or several: add {option} or --split none"
-            self._doubts.add(sentence, "split", topic="--split", line=line)
+            split = "newline" if mark[0] == "\n" else mark[0]
+            advice = f"add --split {argument(split)} or --split none"
+            answers = [
+                Answer("it names several twins", {"split": split}),
+                Answer("it is one name", {"split": "none"}),
+            ]
+            sentence = f"{quoted(name)} may name one twin or several: {advice}"
+            self._doubts.add(sentence, "split", topic="--split", line=line, answers=answers)
         return [name] if name else []
 
 
@@ -104,6 +123,7 @@ class RegisterReader:
         names = columns.take_rest(columns.take_chosen())
         columns.check_names(names)
         self._properties = _PropertyColumns(table, mapping, names, doubts, self._blocks_of_twins)
+        self._quantities = Quantities(table, mapping, names, doubts)
 
     def records(self) -> Iterator[Record]:
         """Yields the twins and their relationships, and then the notes on how they were read."""
@@ -112,12 +132,10 @@ class RegisterReader:
         for block in table.blocks():
             ids = map(self._names.one, block.columns[self._id])
             self._names.known.update(filter(_LIST_MARK.search, ids))
-        for block in table.blocks():
-            records = list(self._records_of(block))
-            self._doubts.stop_if_any()
-            examples += (each for each in records if isinstance(each, TwinEntry))
-            del examples[1:-1]
-            yield from records
+        for record in self._quantities.settled(self._rows):
+            if isinstance(record, TwinEntry):
+                examples[1:] = [replace(record)]  # the import escapes the names in its own
+            yield record
         self._doubts.stop_if_any()
         yield from table.summary(self._properties.reader.remarks)
         for example in examples:
@@ -146,17 +164,18 @@ class RegisterReader:
         is_data = is_data and not _TOTAL.fullmatch(name) and name != self._table.header[self._id]
         return None if is_data else NO_DATA
 
-    def _records_of(self, block: Block) -> Iterator[Record]:
-        table = self._table
-        yield from table.misfits(block)
-        yield from unused_cells(table, block, self._columns.free)
-        for index, values in enumerate(self._properties.read(block)):
-            row = block.row(index)
-            if cause := self._fault_of(block, index):
-                if any(map(written, row[1])):
-                    yield table.refusal(row, cause)
-            else:
-                yield from self._twin(row, values)
+    def _rows(self) -> Iterator[Record]:
+        for block in self._table.blocks():
+            yield from unused_cells(self._table, block, self._columns.free)
+            values = [*self._properties.read(block)]
+            yield from row_by_row(self._table, block, partial(self._row, block, values))
+
+    def _row(self, block: Block, values: list[dict[int, Any]], index: int) -> Iterator[Record]:
+        row = block.row(index)
+        if not (cause := self._fault_of(block, index)):
+            yield from self._twin(row, values[index])
+        elif any(map(written, row[1])):
+            yield self._table.refusal(row, cause)
 
     def _twin(self, row: Row, values: dict[int, Any]) -> Iterator[Record]:
         table, (line, cells) = self._table, row
@@ -165,15 +184,17 @@ class RegisterReader:
             text = "" if index is None else written(cells[index])
             if index is not None and SHEET_ERROR.fullmatch(text) and text not in self._mapping.gap:
                 faults[index] = ERROR_CELL
+        position, twin = Position(table.name, line), self._names.one(cells[self._id])
+        model = "" if self._model is None else self._names.one(cells[self._model])
+        model, units = model or self._mapping.model or "", self._properties.units
         for index, cause in faults.items():
             yield table.refusal(row, cause, f"{quoted(cells[index])} in {table.label(index)}")
+            if self._model not in faults:
+                yield RefusedTwin(TwinEntry(position, twin, model, is_from_table=True))
             return
         if markers := sum(it is GAP and bool(written(cells[i])) for i, it in values.items()):
             yield Loss("cells that mark a missing value, such as N/A", markers)
-        position, twin = Position(table.name, line), self._names.one(cells[self._id])
-        model = "" if self._model is None else self._names.one(cells[self._model])
         reported, texts = self._properties.named(values, cells)
-        model, units = model or self._mapping.model or "", self._properties.units
         yield TwinEntry(
             position, twin, model, reported, is_from_table=True, units=units, texts=texts
         )
@@ -266,51 +287,65 @@ def relationship_records(table: Table, mapping: TableMapping) -> Iterator[Record
     target = columns.take(mapping.target_column or "target", "--target-column")
     kind = columns.take_optional(mapping.name_column, "--name-column")
     if kind is None and not mapping.relationship:
-        kind = columns.take_usual("relationship", "name")
-        if kind is None:
-            doubts.add(
-                "the relationships have no name: add --name-column or --relationship",
-                "name_column relationship",
-            )
+        kind = _column_of_names(table, columns, doubts)
     names, example = _Names(table, mapping, doubts), None
     named = (it for text in mapping.column for it in (text, text.partition("=")[0]))
     is_meant = any(table.find(each) is not None for each in named)  # else for another file
-    columns.check_names(chosen := columns.take_chosen() if is_meant else {})
+    chosen = columns.take_chosen() if is_meant else {}
+    for index in filter(columns.free.__contains__, summed_columns(table, mapping)):
+        chosen[columns.take(table.reference(index), "--sum")] = table.header[index]
+    columns.check_names(chosen)
     described = _PropertyColumns(table, mapping, chosen, doubts, table.blocks)
-    for block in table.blocks():
-        yield from table.misfits(block)
-        yield from unused_cells(table, block, columns.free)
-        for index, by_column in enumerate(described.read(block)):
-            line, cells = block.row(index)
-            values, spelled = described.named(by_column, cells)
-            start, targets = names.one(cells[source]), names.targets(cells[target], line)
-            name = ("" if kind is None else names.one(cells[kind])) or mapping.relationship
-            doubts.stop_if_any()
-            if not (start and name and targets):
-                yield table.refusal((line, cells), INCOMPLETE)
-                continue
-            if faults := [key for key, value in values.items() if type(value) is Fault]:
-                yield table.refusal((line, cells), values[faults[0]].cause, quoted(faults[0]))
-                continue
-            if not example:
-                texts = [f"{key} = {value_label(value, 200)}" for key, value in values.items()]
-                example = "   ".join([f"line {line} is read as", start, name, targets[0], *texts])
-            entry = RelationshipEntry(
-                Position(table.name, line),
-                start,
-                name,
-                "",
-                values,
-                bool(values),
-                described.units,
-                spelled,
+
+    def row(block: Block, by_column: list[dict[int, Any]], index: int) -> Iterator[Record]:
+        line, cells = block.row(index)
+        values, spelled = described.named(by_column[index], cells)
+        start, targets = names.one(cells[source]), names.targets(cells[target], line)
+        name = ("" if kind is None else names.one(cells[kind])) or mapping.relationship
+        if not (start and name and targets):
+            yield table.refusal((line, cells), INCOMPLETE)
+        elif faults := [key for key, value in values.items() if type(value) is Fault]:
+            yield table.refusal((line, cells), values[faults[0]].cause, quoted(faults[0]))
+        else:
+            position, rest = Position(table.name, line), (bool(values), described.units, spelled)
+            yield from (
+                RelationshipEntry(position, start, name, it, values, *rest) for it in targets
             )
-            yield from (entry._replace(target=each) for each in targets)
+
+    def rows() -> Iterator[Record]:
+        for block in table.blocks():
+            yield from unused_cells(table, block, columns.free)
+            yield from row_by_row(table, block, partial(row, block, [*described.read(block)]))
+
+    for record in Quantities(table, mapping, chosen, doubts).settled(rows):
+        example = example or _example(record)
+        yield record
+    doubts.stop_if_any()
     yield from table.summary(described.reader.remarks)
-    if example:
-        yield Note(printable(example, 200))
-    for note in (*table.notes, *columns.notes, *described.reader.notes):
-        yield table.note(note)
+    yield from [example] if example else []
+    yield from map(table.note, (*table.notes, *columns.notes, *described.reader.notes))
+
+
+def _column_of_names(table: Table, columns: Columns, doubts: Doubts) -> int | None:
+    """Returns the column with the names of relationships, or adds a doubt."""
+    if (index := columns.take_usual("relationship", "name")) is not None:
+        return index
+    answers = [Answer("they all have one name", {"relationship": "NAME"}, blank="NAME")]
+    for each in columns.mostly(lambda it: kind_of(it) is Kind.WORD, columns.free)[:_ANSWERS_MAX]:
+        label = f"their names are in the column {table.label(each)}"
+        rank = 0 if _OF_NAMES.search(table.header[each]) else len(answers)
+        answers.insert(rank, Answer(label, {"name_column": table.reference(each)}))
+    sentence = "the relationships have no name: add --name-column or --relationship"
+    doubts.add(sentence, "name_column relationship", answers=answers)
+    return None
+
+
+def _example(record: Record) -> Note | None:
+    if not isinstance(record, RelationshipEntry):
+        return None
+    texts = [f"{key} = {value_label(value, 200)}" for key, value in record.properties.items()]
+    words = [f"line {record.position.line} is read as", *record[1:4], *texts]
+    return Note(printable("   ".join(words), 200))
 
 
 def read_tags(table: Table) -> dict[str, tuple[str, str]]:

@@ -79,13 +79,46 @@ def escape_path(name: str) -> str:
         raise LedgerError(Code.BAD_PATH, f"{excerpt(name)} {flaw}")
     segments = _TYPED_SEGMENT.findall(name)
     if name[0] == "/" or "" in segments:
-        raise LedgerError(Code.BAD_PATH, f"{excerpt(name)} has an empty part beside a slash")
+        raise _SEGMENT.misfit(name, "has an empty part beside a slash")
+    if any(each != each.strip() for each in segments):
+        raise _SEGMENT.misfit(name, "has a part that begins or ends with white space")
     return "/".join(_SEGMENT.escape(each.replace("\\/", "/")) for each in segments)
 
 
 def escape_relationship(name: str) -> str:
     """Returns the ledger's form of a relationship's name, or raises BAD_RELATIONSHIP."""
     return _RELATIONSHIP.escape(name)
+
+
+def short_twin_name(name: str) -> str:
+    """Returns what an import calls a twin whose name is too long, or raises BAD_TWIN_ID."""
+    return _TWIN.short_name(name)
+
+
+def short_relationship_name(name: str) -> str:
+    """Returns the same for a relationship, or raises BAD_RELATIONSHIP."""
+    return _RELATIONSHIP.short_name(name)
+
+
+def short_segment_name(name: str) -> str:
+    """Returns the same for one segment of a path, or raises BAD_PATH."""
+    return _SEGMENT.short_name(name)
+
+
+def short_path_name(name: str, depth_max: int) -> str:
+    """Returns the same for a path. It becomes one segment if its slashes do not make a path."""
+    whole = _SEGMENT.short_name(name)
+    segments = [each.replace("\\/", "/") for each in _TYPED_SEGMENT.findall(name)]
+    is_path = name[0] != "/" and all(each and each == each.strip() for each in segments)
+    if not is_path or len(segments) > depth_max:
+        return whole
+    escaped = []
+    for each in segments:
+        try:
+            escaped.append(_SEGMENT.escape(each))
+        except LedgerError:
+            escaped.append(_SEGMENT.escape(_SEGMENT.short_name(each)))
+    return path_name("/".join(escaped))
 
 
 def escape_key(key: str) -> str:

@@ -4,6 +4,7 @@ Unicode's tables decide only what is refused. Composition (NFC) never changes fo
 character, and unassigned ones are refused, so every version gives the same result or none.
 """
 
+import hashlib
 import re
 import unicodedata
 from collections.abc import Callable
@@ -26,6 +27,7 @@ _INVISIBLE: Final = lazy_pattern(
 """Fillers and variation selectors, which count as printable although they show nothing."""
 _TYPED_LENGTH_MAX: Final = 4096
 """More than the longest path has. It bounds the work on a text that cannot be a name."""
+_DIGEST_DIGITS: Final = 10
 
 
 class Grammar:
@@ -55,15 +57,41 @@ class Grammar:
         composed = unicodedata.normalize("NFC", name)
         if self.is_legal(composed):
             return composed
-        text = self._forbidden.sub(self._encode, composed)
-        if self._has_lead and text.startswith(self._marker):
-            text = _LEAD + text
+        text = self._escaped(composed)
         if is_prefix and composed[-1] > "\xff":
             text = text[:-1]  # the run may go on
         if len(text) > self._length_max:
             size = f"{len(text)} characters{'' if text == name else ' once it is escaped'}"
-            raise LedgerError(self._code, f"{excerpt(name)} has {size}, at most {self._length_max}")
+            problem = f"has {size}, at most {self._length_max}"
+            raise self.misfit(name, problem)
         return text
+
+    def _escaped(self, name: str) -> str:
+        text = self._forbidden.sub(self._encode, name)
+        return _LEAD + text if self._has_lead and text.startswith(self._marker) else text
+
+    def misfit(self, name: str, problem: str) -> LedgerError:
+        """Returns the error for a name that only an import takes, which says what that calls it."""
+        detail = f"{excerpt(name)} {problem}; an import shortens it to '{self.short_name(name)}'"
+        return LedgerError(self._code, detail)
+
+    def short_name(self, name: str) -> str:
+        """Returns a name that fits: the words of this one, or its two ends, and a digest of it.
+
+        The result must never change, or a file that is imported again would begin new series.
+        """
+        if flaw := flaw_of(name, is_prefix=False):
+            raise LedgerError(self._code, f"{excerpt(name)} {flaw}")
+        name = unicodedata.normalize("NFC", name)
+        digest = hashlib.sha256(name.encode()).hexdigest()[:_DIGEST_DIGITS]
+        kept = (it if unicodedata.category(it)[0] in "LMN" or it in "°%" else " " for it in name)
+        words = "_".join("".join(kept).split())
+        short, length = f"{words}_{digest}", min(len(words), self._length_max)
+        while len(self._escaped(short)) > self._length_max:
+            length -= 1
+            start, end = words[: length - length // 3], words[len(words) - length // 3 :]
+            short = f"{start.rstrip('_')}-{end.lstrip('_')}_{digest}"
+        return short
 
     def name(self, text: str) -> str:
         """Returns the name whose escape is exactly this text, or else the text."""

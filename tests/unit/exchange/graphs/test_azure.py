@@ -106,7 +106,10 @@ def test_each_faulty_row_of_a_spreadsheet_is_refused_with_its_cause(tmp_path: Pa
         book.active.append(row)
     book.save(tmp_path / "g.xlsx")
     graph = Graph(tmp_path / "g.xlsx")
-    assert [(each.id, each.reported) for each in graph.entries] == [("120", {"seats": 4})]
+    assert [(each.id, each.reported) for each in graph.entries] == [
+        ("120", {"seats": 4}),
+        ("b", {}),
+    ]
     assert graph.relationships == [("floor", "contains", "120"), ("wing", "contains", "120")]
     assert list(graph.losses.values()) == [1]
     causes = {5: "Init Data", 6: "only one of", 7: "without a ModelID", 8: "as text", 9: "no ID"}

@@ -1,0 +1,125 @@
+"""Adds up a quantity over the rows that name the same twin or relationship, or asks whether to.
+
+Such rows become one. In a parts list, twice four bolts must not quietly become four.
+"""
+
+import re
+from collections.abc import Callable, Iterator, Mapping
+from decimal import Decimal
+from typing import Any, Final, TypeAlias
+
+from twinledger.exchange.questions import Answer, Doubts
+from twinledger.exchange.records import ENTRIES_MAX, Record, RelationshipEntry, TwinEntry
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.table import Table, folded, quoted
+from twinledger.ledger.errors import Code, LedgerError
+
+_QUANTITY: Final = re.compile(
+    r"\b(qn?ty|quantit(y|ies|é|à)|pcs|pieces|qté|cantidad|quantidade|ilość|množství)\b"
+    r"|^(count|amount|menge|anzahl|stück(zahl)?|stk|aantal|antal|počet|adet|数量)\.?( ?[\[(].*)?$"
+)
+_Key: TypeAlias = tuple[tuple[str, ...], str]
+"""A twin's name or a relationship's three, and the name of a property."""
+
+
+def summed_columns(table: Table, mapping: TableMapping) -> list[int]:
+    """Returns the columns that --sum names."""
+    return [table.index(each, "--sum") for each in mapping.sum if each != "none"]
+
+
+class Quantities:
+    """The quantities among the properties of one table."""
+
+    def __init__(
+        self, table: Table, mapping: TableMapping, names: Mapping[int, str], doubts: Doubts
+    ) -> None:
+        """`names` has the property of each column."""
+        self._table, self._doubts = table, doubts
+        columns = summed_columns(table, mapping)
+        self._adds = bool(columns)
+        if not mapping.sum:
+            columns = [it for it in names if _QUANTITY.search(folded(table.header[it]))]
+        if others := [each for each in columns if each not in names]:
+            detail = f"{table.name}: --sum names {table.labels(others)}, which is not imported"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        self._columns = {names[each]: each for each in columns}
+
+    def settled(self, read: Callable[[], Iterator[Record]]) -> Iterator[Record]:
+        """Returns the records that `read` yields. With --sum, each has the total of its rows."""
+        if not self._columns:
+            return read()
+        return self._with_totals(read) if self._adds else self._watched(read())
+
+    def _watched(self, records: Iterator[Record]) -> Iterator[Record]:
+        """Asks about equal quantities. Different ones are a conflict, so they cannot vanish."""
+        lines: dict[tuple[_Key, float], int] = {}
+        for record in records:
+            for key, value, line in self._in(record, len(lines)):
+                is_number = type(value) in (int, float) and value
+                if is_number and (first := lines.setdefault((key, value), line)) != line:
+                    self._ask(key, first, line)
+            yield record
+
+    def _ask(self, key: _Key, first: int, line: int) -> None:
+        table, columns = self._table, self._columns.values()
+        options = " ".join(f"--sum {table.label(each)}" for each in columns)
+        self._doubts.add(
+            f"{quoted(' '.join(key[0]))} repeats line {first}, and its {quoted(key[1])} may count"
+            f" twice or once: add {options} or --sum none",
+            "sum",
+            topic="--sum",
+            line=line,
+            answers=[
+                Answer("repeated rows add up", {"sum": [*map(table.reference, columns)]}),
+                Answer("a repeated row counts once", {"sum": ["none"]}),
+            ],
+        )
+
+    def _with_totals(self, read: Callable[[], Iterator[Record]]) -> Iterator[Record]:
+        totals: dict[_Key, Any] = {}
+        repeated = set[_Key]()
+        for record in read():
+            for key, value, line in self._in(record, len(totals)):
+                if key in totals:
+                    repeated.add(key)
+                totals[key] = self._sum(totals[key], value, line) if key in totals else value
+        for record in read():
+            sums = {key[1]: totals[key] for key, _, _ in self._in(record, 0) if key in repeated}
+            yield _with_values(record, sums) if sums else record
+        note = f"{self._table.labels(self._columns.values())} is added up over repeated rows"
+        if repeated:
+            first = min(repeated)
+            yield self._table.note(f"{note}, so {quoted(' '.join(first[0]))} has {totals[first]}")
+
+    def _sum(self, total: Any, value: Any, line: int) -> float:
+        if not {type(total), type(value)} <= {int, float}:
+            self._doubts.stop_if_any()
+            detail = f"--sum cannot add {quoted(total)} and {quoted(value)}"
+            raise LedgerError(Code.BAD_REQUEST, f"{self._table.name}, line {line}: {detail}")
+        exact = Decimal(repr(total)) + Decimal(repr(value))
+        return int(exact) if type(total) is type(value) is int else float(exact)
+
+    def _in(self, record: Record, held: int) -> list[tuple[_Key, Any, int]]:
+        """Returns a record's quantities with their line. The caller has `held` in memory."""
+        if held > ENTRIES_MAX * len(self._columns):
+            detail = f"{self._table.name} has more than {ENTRIES_MAX:,} twins or relationships"
+            raise LedgerError(Code.FILE_TOO_LARGE, detail)
+        names: tuple[str, ...]
+        if isinstance(record, TwinEntry):
+            names, values = (record.id,), record.reported
+        elif isinstance(record, RelationshipEntry):
+            names, values = record[1:4], record.properties
+        else:
+            return []
+        line = record.position.line
+        return [((names, it), values[it], line) for it in self._columns if it in values]
+
+
+def _with_values(record: Record, sums: dict[str, Any]) -> Record:
+    texts = {name: str(value) for name, value in sums.items()}
+    if isinstance(record, RelationshipEntry):
+        properties = {**record.properties, **sums}
+        return record._replace(properties=properties, texts={**record.texts, **texts})
+    if isinstance(record, TwinEntry):
+        record.reported, record.texts = {**record.reported, **sums}, {**record.texts, **texts}
+    return record
