@@ -205,10 +205,10 @@ def test_a_wrong_option_is_refused_before_anything_is_read(ledger):
             ledger.imports.plan("absent.csv", **options)
 
 
-def test_a_header_that_is_too_long_for_a_name_says_how_to_rename_it(file, ledger):
+def test_a_header_that_is_too_long_for_a_name_is_shortened_or_renamed(file, ledger):
     name = file(*table([1, 2], series="Temp °F" + " S N 2041" * 6))
-    (refusal,) = ledger.imports.plan(name, twin="hobo").refusals
-    assert (refusal.count, "--column COL=NAME" in refusal.cause) == (2, True)
+    plan = ledger.imports.plan(name, twin="hobo")
+    assert (plan.new.samples, "is shortened to Temp_°F_S_N_2041" in str(plan)) == (2, True)
     assert ledger.imports.load(name, twin="hobo", column="2=Temp").recorded.samples == 2
 
 

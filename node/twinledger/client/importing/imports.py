@@ -132,6 +132,7 @@ class Imports:
         plan.check()
         losses = (f"Not imported: {what} ({count:,})." for what, count in plan.losses.items())
         warn(findings("NOT_IMPORTED", losses))
+        warn(findings("NOT_IMPORTED", (f"Left out: {each}." for each in plan.left_out)))
         warn(findings(Code.IMPORT_REFUSED, (f"Refused: {each}" for each in plan.refusals)))
         warn(findings(Code.IMPORT_CONFLICT, (f"Conflict: {each}" for each in plan.conflicts)))
         warn(plan.warnings)

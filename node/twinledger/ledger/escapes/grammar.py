@@ -7,6 +7,7 @@ character, and unassigned ones are refused, so every version gives the same resu
 import hashlib
 import re
 import unicodedata
+from bisect import bisect
 from collections.abc import Callable
 from typing import Final
 
@@ -86,12 +87,15 @@ class Grammar:
         digest = hashlib.sha256(name.encode()).hexdigest()[:_DIGEST_DIGITS]
         kept = (it if unicodedata.category(it)[0] in "LMN" or it in "°%" else " " for it in name)
         words = "_".join("".join(kept).split())
-        short, length = f"{words}_{digest}", min(len(words), self._length_max)
-        while len(self._escaped(short)) > self._length_max:
-            length -= 1
+
+        def cut(length: int) -> str:
             start, end = words[: length - length // 3], words[len(words) - length // 3 :]
-            short = f"{start.rstrip('_')}-{end.lstrip('_')}_{digest}"
-        return short
+            return f"{start.rstrip('_')}-{end.lstrip('_')}_{digest}"
+
+        if len(self._escaped(whole := f"{words}_{digest}")) <= self._length_max:
+            return whole
+        lengths = range(min(len(words), self._length_max))
+        return cut(bisect(lengths, self._length_max, key=lambda n: len(self._escaped(cut(n)))) - 1)
 
     def name(self, text: str) -> str:
         """Returns the name whose escape is exactly this text, or else the text."""

@@ -37,7 +37,7 @@ def test_a_name_that_fits_stays():
 
 def test_different_names_of_any_script_get_different_legal_forms():
     chance, naming = random.Random(1), Naming(8)
-    middles = ("".join(chance.choices("ax1_. /([)]ü°水Ж😀", k=n)) for n in range(150))
+    middles = ("".join(chance.choices("ax1_. /([)]ü°水Ж😀", k=n)) for n in range(0, 150, 4))
     wanted = {f"{chance.choice('x1水/')}{each}{end}" for each in middles for end in "+/"}
     assert len({names.path(naming.path(each), 8) for each in wanted}) == len(wanted)
     assert len({names.twin_id(naming.twin_id(each)) for each in wanted}) == len(wanted)

@@ -178,6 +178,12 @@ def nested(depth: int) -> Json:
     return element("SubmodelElementCollection", "c", value=[nested(depth - 1)])
 
 
+def test_a_long_name_is_shortened(tmp_path: Path):
+    graph = Graph(saved(tmp_path, submodel(prop("n" * 65))))
+    (path,) = graph.twins["urn:s"][1]
+    assert ("n" * 65, path.removeprefix("S/")) in graph.records
+
+
 def test_collections_below_the_deepest_path_become_one_value(tmp_path: Path):
     graph = Graph(saved(tmp_path, submodel(nested(8))))
     assert graph.twins["urn:s"][1] == {"S" + "/c" * 7: {"c": {"n": 1}}}
@@ -187,7 +193,6 @@ def test_collections_below_the_deepest_path_become_one_value(tmp_path: Path):
     ("elements", "cause"),
     [
         ([nested(15)], "nested over 8 levels"),
-        ([prop("n" * 65)], "cannot be part of a path"),
         ([prop("x", "0.12345678901234567890", "decimal")], "more digits than a double"),
         ([prop("x", "INF", "double")], "NaN or infinite"),
         ([prop(f"n{n}") for n in range(4096)], "over 4,096 properties"),
