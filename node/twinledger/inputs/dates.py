@@ -161,7 +161,7 @@ def parse_date(text: str, order: str | None) -> int:
         raise UnknownOrderError
     numbers = {key: MONTHS.get(it) or int(it) for key, it in zip(order, parts, strict=True)}
     if len(parts[order.index("y")]) <= len("yy"):
-        numbers["y"] = _FIRST_YEAR + (numbers["y"] - _FIRST_YEAR) % 100
+        numbers["y"] = full_year(numbers["y"])
     return (date(numbers["y"], numbers["m"], numbers["d"]) - WALL_EPOCH.date()).days * DAY_US
 
 
@@ -181,6 +181,11 @@ def parse_clock(text: str) -> Time | None:
     if clock_us > DAY_US or (offset and offset_us is None):  # meters end a day with 24:00
         return None
     return Time(clock_us, offset_us if isinstance(offset_us, int) else None)
+
+
+def full_year(year: int) -> int:
+    """Returns the year that two digits stand for."""
+    return _FIRST_YEAR + (year - _FIRST_YEAR) % 100
 
 
 def iso_times(texts: list[str]) -> tuple[dict[str, int], bool] | None:

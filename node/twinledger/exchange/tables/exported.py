@@ -36,6 +36,7 @@ from twinledger.exchange.tables.table import (
     Block,
     Table,
     argument,
+    first_block,
     listed,
     quoted,
     unused_cells,
@@ -219,7 +220,9 @@ def _relationship(table: Table, block: Block, index: int) -> Iterator[Record]:
 
 def _samples(table: Table) -> Iterator[Record]:
     doubts = Doubts(table.name)
-    reader = TimeReader(table, [0], TableMapping(), doubts, lambda block: block.lines)
+    reader = TimeReader(
+        table, first_block(table), [0], TableMapping(), doubts, lambda block: block.lines
+    )
     for block in table.blocks():
         times = reader.read(block)
         doubts.stop_if_any()

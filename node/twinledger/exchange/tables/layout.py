@@ -9,9 +9,9 @@ from twinledger.exchange.questions import Doubts
 from twinledger.exchange.tables.cells import Kind, kind_of
 from twinledger.exchange.tables.columns import Columns, is_from_mirror
 from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.midnights import midnight_option
 from twinledger.exchange.tables.table import Block, Table, folded, listed, quoted
 from twinledger.exchange.tables.time_columns import take_times
+from twinledger.exchange.tables.time_parts import time_option
 from twinledger.inputs.dates import looks_like_time
 from twinledger.inputs.unit_names import read_unit
 
@@ -67,7 +67,7 @@ def find_layout(
     """
     columns = Columns(table, first, mapping, doubts)
     layout = Layout(
-        times=[columns.take(midnight_option(table, each)[0], "--time") for each in mapping.time],
+        times=[columns.take(time_option(table, each)[0], "--time") for each in mapping.time],
         twin=columns.take_optional(mapping.twin_column, "--twin-column"),
         series=columns.take_optional(mapping.series_column, "--series-column"),
         quality=columns.take_optional(mapping.quality, "--quality"),

@@ -2,11 +2,11 @@
 
 import re
 from collections.abc import Hashable, Iterable, Sequence
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
-from twinledger.exchange.questions import Doubts
-from twinledger.exchange.tables.cells import written
-from twinledger.exchange.tables.table import Block, Table, argument, quoted
+from twinledger.exchange.questions import Answer, Doubts
+from twinledger.exchange.tables.table import Block, argument, quoted
+from twinledger.exchange.tables.time_parts import TimeParts
 
 _MIDNIGHT: Final = re.compile(r"(?i)0+([:., ]0+)*(?![\d:.,]| \d)|12(:00)+ ?a")
 
@@ -15,31 +15,22 @@ class _Row(NamedTuple):
     """A row's time. `day` is its cell with the date."""
 
     line: int
-    day: Any
+    day: str
     time_us: int
     is_midnight: bool
-
-
-def midnight_option(table: Table, option: str) -> tuple[str, str]:
-    """Splits a value of --time into its column and "start", "end" or nothing."""
-    column, _, meaning = option.rpartition("=")
-    has_meaning = column and meaning in ("start", "end") and table.find(option) is None
-    return (column, meaning) if has_meaning else (option, "")
 
 
 class Midnights:
     """Adds a doubt if the order of a series' rows puts a 00:00 at the end of its date."""
 
-    def __init__(self, table: Table, columns: Sequence[int], doubts: Doubts) -> None:
-        """Takes the column of dates, followed by those of the time of day."""
-        self._table, self._columns, self._doubts = table, columns, doubts
+    def __init__(self, parts: TimeParts, doubts: Doubts) -> None:
+        self._parts, self._doubts = parts, doubts
         self._previous: dict[Hashable, tuple[_Row | None, _Row | None]] = {}
 
     def check(self, block: Block, keys: Iterable[Hashable], times_us: Sequence[int]) -> None:
         """Takes the next rows. `keys` name their series, and a time of 0 stands for none."""
-        days, *parts = (block.columns[each] for each in self._columns)
-        clocks = list(zip(*parts, strict=True))
-        midnights = {it for it in set(clocks) if _MIDNIGHT.match(" ".join(map(written, it)))}
+        days, clocks = self._parts.dates_and_clocks(block)
+        midnights = set(filter(_MIDNIGHT.match, set(clocks)))
         rows = map(_Row, block.lines, days, times_us, map(midnights.__contains__, clocks))
         for key, third in zip(keys, rows, strict=True):
             first, second = self._previous.get(key, (None, None))
@@ -54,15 +45,18 @@ class Midnights:
     def _check(self, midnight: _Row, neighbour: _Row, beyond: _Row | None) -> None:
         """Checks whether the times of one date rise towards its 00:00."""
         if neighbour.day == midnight.day and (not beyond or beyond.time_us < neighbour.time_us):
-            *others, last = self._columns
-            label = self._table.label
-            given = "".join(f"--time {label(each)} " for each in others)
-            clock = self._table.header[last] or str(last + 1)
+            clock = self._parts.clock_columns[0]
+            end, start = (self._parts.option(clock, it) for it in ("end", "start"))
+            (other,) = set(start).difference(end)
             self._doubts.add(
-                f"00:00 on {quoted(midnight.day)} stands where that day ends: add {given}--time"
-                f" {argument(f'{clock}=end')} if each 00:00 ends its date, or else"
-                f" {argument(f'{clock}=start')}",
+                f"00:00 on {quoted(midnight.day)} stands where that day ends: add"
+                f" {' '.join(f'--time {argument(it)}' for it in end)} if each 00:00 ends its date,"
+                f" or else {argument(other)}",
                 "time",
                 topic="00:00",
                 line=midnight.line,
+                answers=[
+                    Answer("each 00:00 ends its date", {"time": end}),
+                    Answer("each 00:00 starts its date", {"time": start}),
+                ],
             )

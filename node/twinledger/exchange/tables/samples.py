@@ -96,7 +96,14 @@ class SampleReader:
         if not layout.times:
             raise doubts.error()
         self.times = TimeReader(
-            table, layout.times, mapping, doubts, self._row_keys, is_one_series=self._is_one_series
+            table,
+            first,
+            layout.times,
+            mapping,
+            doubts,
+            self._row_keys,
+            values=layout.values,
+            is_one_series=self._is_one_series,
         )
         is_own = list(table.header) in _OWN_HEADERS and table.separator == ","
         is_own = is_own and all(OWN_TIME.fullmatch(written(it)) for it in first.columns[0][:100])
@@ -166,8 +173,8 @@ class SampleReader:
                 self._bad_qualities[quality if is_named else "others"] += count
                 yield Gaps(count * len(self.layout.values))
         dropped = {
-            index: Fate.REFUSED if any(map(written, block.row(index)[1])) else Fate.GAPS
-            for index in times.faults
+            index: Fate.GAPS if self.times.is_padding(block, index, cause) else Fate.REFUSED
+            for index, (cause, _) in times.faults.items()
             if keep is None or keep[index]
         }
         yield from self._rows.count(block, len(self.layout.values), dropped)
@@ -355,8 +362,7 @@ class SampleReader:
         if self._bad_qualities:
             counts = listed(f"{quoted(it)} ({n:,})" for it, n in self._bad_qualities.most_common())
             notes.append(f"rows of these qualities are left out as gaps: {counts}")
-        if self.times.has_nanoseconds:
-            notes.append("times are cut to whole microseconds")
+        notes += self.times.notes()
         if self._values.has_nulls:
             note = "null is read as a value; --gap null leaves it out"
             notes.append(advising(note, "gap", weight=Weight.NOTE))

@@ -2,42 +2,47 @@
 
 import re
 from collections.abc import Callable, Hashable, Iterable, Sequence
-from contextlib import suppress
 from decimal import Decimal
 from itertools import repeat
 from operator import sub
 from typing import Final, NamedTuple
 
-from twinledger.exchange.questions import Doubts
+from twinledger.exchange.questions import Answer, Doubts
 from twinledger.exchange.records import advising
-from twinledger.exchange.tables.cells import written
+from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS, written
+from twinledger.exchange.tables.date_order import FIRST, find_order
+from twinledger.exchange.tables.local_clocks import LocalClocks
 from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.midnights import Midnights, midnight_option
-from twinledger.exchange.tables.table import Block, Table, quoted
-from twinledger.exchange.tables.zones import RepeatedHours, Zone, zone_in
+from twinledger.exchange.tables.midnights import Midnights
+from twinledger.exchange.tables.stated_zones import NAME_AFTER_TIME
+from twinledger.exchange.tables.table import Block, Table, argument, quoted
+from twinledger.exchange.tables.time_headers import order_in
+from twinledger.exchange.tables.time_numbers import likely_formats
+from twinledger.exchange.tables.time_parts import ODD_DAY, TimeParts, heading_of
+from twinledger.exchange.tables.zones import RepeatedHours, offset_name
 from twinledger.inputs.dates import (
     CALENDAR_US,
     ORDERS,
     UnknownOrderError,
     check_pattern,
-    date_in,
     iso_times,
-    parse_date,
     parse_date_and_clock,
     patterned_time,
     spreadsheet_time,
 )
 from twinledger.inputs.times import UNITS_NS, Time, counted_ns
-from twinledger.ledger.limits import DAY_US
+from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
 
 NO_TIME: Final = advising(
     "times that cannot be read; --time-format takes their pattern", "time_format"
 )
 SKIPPED_TIME: Final = advising("times that the clocks skipped in spring; check --zone", "zone")
-REPEATED_TIME: Final = (
+REPEATED_TIME: Final = advising(
     "times in the hour that autumn repeats, where the order of the rows does not tell which of the"
-    " two is meant; add the offset to them"
+    " two is meant; add the offset to them, or give --zone an offset if the clock never changes",
+    "zone",
 )
+BEYOND_DAY: Final = advising("intervals after the end of their day; check --zone", "zone")
 EARLY_TIME: Final = advising(
     "numbers that give a time before 1973; check --time-format", "time_format"
 )
@@ -45,9 +50,9 @@ EARLY_TIME: Final = advising(
 _NUMBER: Final = re.compile(r"-?\d{1,20}([.,]\d{1,20})?([eE]\+?\d\d?)?", re.ASCII)
 _MICROSECONDS: Final = re.compile(r"[1-9]\d{14,15}", re.ASCII)
 """From 1973 to 2286. No other unit and no compact date gives a likely time with these digits."""
+_CHARACTERS_MAX: Final = 200
 _EARLIEST_US: Final = 10**14
 _NANOSECONDS: Final = re.compile(r":\d\d[.,]\d{6}0*[1-9]")
-_MIDNIGHT: Final = re.compile(r"[T ]00?:00(:00(\.0+)?)?$")
 
 
 class Times(NamedTuple):
@@ -73,55 +78,65 @@ class TimeReader:
     def __init__(
         self,
         table: Table,
+        first: Block,
         columns: Sequence[int],
         mapping: TableMapping,
         doubts: Doubts,
         keys_of: Callable[[Block], Iterable[Hashable]],
         *,
+        values: Iterable[int] = (),
         is_one_series: bool = False,
     ) -> None:
         """Takes the columns of times, and `keys_of`, which names the series of a block's rows.
 
+        `first` is the table's first block, and `values` are its columns of values.
         With `is_one_series`, times without a zone are UTC and long numbers are microseconds.
         """
         self._table, self._columns, self._doubts, self._keys_of = table, columns, doubts, keys_of
-        self._format = mapping.time_format
-        if self._format not in (None, "excel", *ORDERS, *UNITS_NS):
-            check_pattern(self._format or "")
+        if mapping.time_format not in (None, "excel", *ORDERS, *UNITS_NS):
+            check_pattern(mapping.time_format or "")
+        self._parts = parts = TimeParts(table, first, columns, mapping, doubts)
+        self._format, self._values = parts.format, list(values)
         self._order = self._format if self._format in ORDERS else None
+        self._order_reason = ""
         self._is_one_series = is_one_series
-        above = [
-            row[i] for row in (table.header, *table.units[:1]) for i in columns if i < len(row)
-        ]
-        self._stated = next(filter(None, map(zone_in, above)), None)
-        self._is_zone_given = bool(mapping.zone)
-        self._zone = Zone(mapping.zone or self._stated or "UTC")
+        self._clocks = LocalClocks(table, first, columns, mapping.zone, doubts)
+        self._zone = self._clocks.zone
         self._passes: dict[int, int] | None = None
-        meanings = {midnight_option(table, each)[1] for each in mapping.time} - {""}
-        self._midnight_ends_day = "end" in meanings
-        is_open = len(columns) > 1 and not meanings
-        self._midnights = Midnights(table, columns, doubts) if is_open else None
+        self._midnight_ends_day = parts.is_marked("end")
+        is_open = parts.clock_columns and not (parts.is_marked("start") or parts.is_marked("end"))
+        self._midnights = Midnights(parts, doubts) if is_open else None
         self.has_local_times = self.has_nanoseconds = self._has_exact_times = False
 
     @property
     def is_utc_assumed(self) -> bool:
         """Whether a time was read as UTC although nothing says so."""
-        return self.has_local_times and not (self._is_zone_given or self._stated)
+        return self.has_local_times and not self._clocks.is_known
 
     def remarks(self) -> list[str]:
         """Returns how the times were read so far, as parts of a sentence."""
-        remarks = {"dmy": ["day first"], "mdy": ["month first"]}.get(self._order or "", [])
+        order = [FIRST.get(self._order or "", ""), self._order_reason]
+        remarks = [*self._parts.remarks, *filter(None, order), *self._clocks.abbreviations]
         if self._midnight_ends_day:
             remarks.append("00:00 ends its day")
         if self.has_local_times and not self.is_utc_assumed:
-            remarks.append(f"times in {self._zone.name}")
-            if self._stated and not self._is_zone_given:
-                remarks.append("as the header says")
-            elif self._stated and self._stated != self._zone.name:
-                remarks.append(f"although the header says {self._stated}")
-        elif self._is_zone_given and self._has_exact_times:
+            remarks += self._clocks.remarks()
+        elif self._clocks.is_given and self._has_exact_times:
             remarks.append("times have their own offset, so --zone is not used for them")
         return remarks
+
+    def notes(self) -> list[str]:
+        """Returns what else the user should know, as sentences."""
+        cut = ["times are cut to whole microseconds"] if self.has_nanoseconds else []
+        return cut + self._clocks.warnings
+
+    def is_padding(self, block: Block, index: int, cause: str) -> bool:
+        """Returns whether a row without a time is empty, or only fills up its day."""
+        if cause not in (SKIPPED_TIME, REPEATED_TIME, BEYOND_DAY):
+            return not any(map(written, block.row(index)[1]))
+        cells = (written(block.columns[each][index]).lower() for each in self._values)
+        zeros = "0.," if cause is BEYOND_DAY else ""
+        return all(each.strip(zeros) in GAPS_AMONG_NUMBERS for each in cells)
 
     def read(self, block: Block) -> Times:
         """Returns the times of a block's rows."""
@@ -131,7 +146,7 @@ class TimeReader:
         return times
 
     def _times_of(self, block: Block) -> Times:
-        texts = self._texts(block)
+        texts = self._parts.texts(block)
         exact, local, causes = self._parsed(texts, block.lines)
         self._has_exact_times |= bool(exact)
         if local:
@@ -153,16 +168,37 @@ class TimeReader:
                     times.faults[index] = REPEATED_TIME, text
                 else:
                     times.times_us[index] = changing[text] - offsets[which]
+        if changing and not self._parts.is_marked("local"):
+            self._check_spring(block, [local.get(each) for each in texts], times)
         return times
 
-    def _texts(self, block: Block) -> Sequence[str]:
-        columns = [block.columns[each] for each in self._columns]
-        if len(columns) == 1:
-            return columns[0] if self._table.separator else list(map(written, columns[0]))
-        dates = {each: _MIDNIGHT.sub("", written(each)) for each in set(columns[0])}
-        rest = map(" ".join, zip(*(map(written, each) for each in columns[1:]), strict=True))
-        # A date whose time of day is missing must not pass for midnight.
-        return [f"{dates[day]} {it or '?'}" for day, it in zip(columns[0], rest, strict=True)]
+    def _check_spring(self, block: Block, clocks_us: Sequence[int | None], times: Times) -> None:
+        """Adds a doubt if readings run through a skipped hour: all summer would be an hour off."""
+        skipped = {
+            clocks_us[index] or 0: index
+            for index, (cause, _) in times.faults.items()
+            if cause is SKIPPED_TIME and not self.is_padding(block, index, cause)
+        }
+        if not skipped:
+            return
+        first_us = min(skipped)
+        near = {it for it in clocks_us if it and abs(it - first_us) <= HOUR_US}
+        if len(near & skipped.keys()) > 1 or min(near) < first_us < max(near):
+            offsets = list(map(offset_name, self._zone.offsets(first_us)))
+            local = self._parts.option(self._columns[0], "local")
+            self._doubts.add(
+                f"the readings go on through the hour that {self._zone.name} skips, so this clock"
+                f" does not change in spring: use --zone {offsets[0]} if it keeps standard time, or"
+                f" add {' '.join(f'--time {argument(it)}' for it in local)} if it does change",
+                "zone time",
+                topic="--zone",
+                line=block.lines[skipped[first_us]],
+                answers=[
+                    Answer("the clock keeps standard time all year", {"zone": offsets[0]}),
+                    Answer("the clock keeps summer time all year", {"zone": offsets[1]}),
+                    Answer("the clock changes, and these rows are wrong", {"time": local}),
+                ],
+            )
 
     def _parsed(
         self, texts: Sequence[str], lines: Sequence[int]
@@ -177,14 +213,19 @@ class TimeReader:
         local: dict[str, int] = {}
         causes: dict[str, str] = {}
         self.has_nanoseconds |= bool(_NANOSECONDS.search("\n".join(distinct)))
+        has_asked = False
         for text in distinct:
             try:
                 time = self._time(text.strip())
             except _BareNumberError:
                 causes[text] = NO_TIME
-                self._ask_for_unit(text, lines[texts.index(text)] if len(causes) == 1 else 0)
+                if not has_asked:
+                    self._ask_for_unit(text, lines[texts.index(text)])
+                has_asked = True
             except (ValueError, ArithmeticError) as error:
-                causes[text] = EARLY_TIME if error.args == (EARLY_TIME,) else NO_TIME
+                causes[text] = next(
+                    (it for it in (EARLY_TIME, BEYOND_DAY) if it in error.args), NO_TIME
+                )
             else:
                 if self._midnight_ends_day and not time.clock_us % DAY_US and "24:00" not in text:
                     time = Time(time.clock_us + DAY_US, time.offset_us)
@@ -201,11 +242,7 @@ class TimeReader:
         if form and "%" in form:
             return patterned_time(text, form)
         if not _NUMBER.fullmatch(text):
-            try:
-                return parse_date_and_clock(text, self._order)
-            except UnknownOrderError:
-                self._order = self._order_in_file()
-                return parse_date_and_clock(text, self._order)
+            return self._spelled_time(text)
         if form == "excel":
             time = spreadsheet_time(Decimal(text.replace(",", ".")))
             if time.clock_us < _EARLIEST_US:
@@ -222,66 +259,53 @@ class TimeReader:
             return Time(int(text), 0)
         raise _BareNumberError
 
+    def _spelled_time(self, text: str) -> Time:
+        if not text[-1:].isdigit() and len(text) < _CHARACTERS_MAX:
+            if odd := ODD_DAY.fullmatch(text):
+                return self._time_on_odd_day(odd[1], odd[2], int(odd[3]), int(odd[4]))
+            if named := NAME_AFTER_TIME.search(text):
+                return self._clocks.named(self._spelled_time(text[: named.start()]), named[1])
+        try:
+            return parse_date_and_clock(text, self._order)
+        except UnknownOrderError:
+            table = self._table
+            headings = " ".join(heading_of(table, each) for each in self._columns)
+            stated = order_in(headings) or order_in(" ".join(table.titles))
+            blocks = ((each.lines, self._parts.texts(each)) for each in table.blocks())
+            self._order, self._order_reason = find_order(blocks, stated, self._doubts)
+            return parse_date_and_clock(text, self._order)
+
+    def _time_on_odd_day(self, day: str, clock: str, minute: int, hours: int) -> Time:
+        start_us = self._spelled_time(day).clock_us
+        before_us, after_us = (self._zone.offsets(it)[0] for it in (start_us, start_us + DAY_US))
+        if DAY_US + before_us - after_us == hours * HOUR_US:
+            self.has_local_times = True
+            return Time(start_us + minute * 60 * SECOND_US, before_us)
+        if clock.endswith("?"):
+            raise ValueError(BEYOND_DAY)
+        return self._spelled_time(f"{day} {clock}")
+
     def _ask_for_unit(self, text: str, line: int) -> None:
         text = text.strip()
-        whole = re.split("[.,]", text)[0]
-        by_length = {5: "excel", 8: "%Y%m%d", 10: "s", 13: "ms", 14: "%Y%m%d%H%M%S", 16: "us"}
-        likely = (by_length | {19: "ns"}).get(len(whole))
+        likely = likely_formats(text)
         self._doubts.add(
             f"the time {quoted(text)} is a bare number, which may be a date, or count days or"
             " milliseconds instead of seconds: add --time-format with s, ms, us, ns, excel or a"
-            " pattern" + (f", probably --time-format {likely}" if likely else ""),
+            " pattern" + "".join(f", probably --time-format {it}" for it in list(likely)[:1]),
             "time_format",
             topic="--time-format",
             line=line,
+            answers=[Answer(f"it is {time}", {"time_format": it}) for it, time in likely.items()],
         )
-
-    def _order_in_file(self) -> str:
-        """Returns the only order of day and month that fits all dates, or adds a doubt."""
-        fitting = {"dmy": 0, "mdy": 0}
-        example = (0, "")
-        for block in self._table.blocks():
-            texts = self._texts(block)
-            for day in dict.fromkeys(date_in(each.strip()) for each in dict.fromkeys(texts)):
-                readings = _readings(day)
-                is_short = bool(readings) and not re.search(r"\d{4}", day)
-                if len(readings) == 1 and not is_short:
-                    fitting[next(iter(readings))] += 1
-                if is_short or (len(set(readings.values())) > 1 and not example[0]):
-                    example = next(
-                        it for it in zip(block.lines, texts, strict=True) if day in it[1]
-                    )
-                if is_short:
-                    return self._ask_for_order(
-                        example, "has a year of two digits", "dmy, mdy or ymd"
-                    )
-        if all(fitting.values()):
-            problem = "is among dates with the day first and others with the month first"
-            return self._ask_for_order(example, problem, "dmy or mdy")
-        if example[0] and not any(fitting.values()):
-            problem = "may have the day or the month first"
-            return self._ask_for_order(example, problem, "dmy or --time-format mdy")
-        return "mdy" if fitting["mdy"] else "dmy"
-
-    def _ask_for_order(self, example: tuple[int, str], problem: str, orders: str) -> str:
-        subject = quoted(example[1]) if example[0] else "each time"
-        self._doubts.add(
-            f"{subject} {problem}: add --time-format {orders}", "time_format", line=example[0]
-        )
-        return "dmy"  # to find the other doubts
 
     def _need_zone(self, text: str, texts: Sequence[str], lines: Sequence[int]) -> None:
         self.has_local_times = True
         if self.is_utc_assumed and not self._is_one_series:
-            advice = "add --zone, such as --zone Europe/Berlin or --zone UTC"
-            line = lines[texts.index(text)]
-            self._doubts.add(
-                f"{quoted(text)} has no zone: {advice}", "zone", topic="--zone", line=line
-            )
+            self._clocks.ask_for_zone(text, lines[texts.index(text)])
 
     def _place(self, local: dict[str, int], exact: dict[str, int]) -> dict[str, int]:
         """Adds local times to `exact`, and returns those that the clocks skip or repeat."""
-        days = self._zone.steady_offsets(local.values())
+        days = self._clocks.steady_offsets(local.values())
         changing = {}
         for text, clock_us in local.items():
             if (offset_us := days[clock_us // DAY_US]) is None:
@@ -296,7 +320,7 @@ class TimeReader:
         if self._passes is None:
             hours = RepeatedHours(self._table.name)
             for block in self._table.blocks():
-                texts = self._texts(block)
+                texts = self._parts.texts(block)
                 _, local, _ = self._parsed(texts, block.lines)
                 rows = block.only(keep) if not all(keep := [it in local for it in texts]) else block
                 changing = self._place(local, {}).values()
@@ -309,18 +333,3 @@ class TimeReader:
 
 class _BareNumberError(Exception):
     """A time is a number of an unknown unit."""
-
-
-def _readings(day: str) -> dict[str, int]:
-    """Returns the valid readings of a date whose order is open."""
-    readings: dict[str, int] = {}
-    try:
-        if day:
-            parse_date(day, None)
-    except UnknownOrderError:
-        for order in ("dmy", "mdy") if re.search(r"\d{4}", day) else ORDERS:
-            with suppress(ValueError):
-                readings[order] = parse_date(day, order)
-    except ValueError:
-        pass
-    return readings

@@ -1,21 +1,19 @@
 """Local times: a zone's offsets, and which of the two autumn hours a row belongs to."""
 
-import re
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass, field
+from datetime import timezone
 from functools import lru_cache
 from itertools import pairwise
 from typing import Final
 
 from twinledger.exchange.tables.table import quoted
+from twinledger.inputs.dates import CALENDAR_US
 from twinledger.inputs.times import MICROSECOND, WALL_EPOCH
-from twinledger.inputs.zones import TABLE, instants, parse_offset, read_zone
+from twinledger.inputs.zones import TABLE, instants, read_zone
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.limits import DAY_US, HOUR_US
 
-_IN_HEADER: Final = re.compile(
-    r"(?i)(?:(?<![a-z/])((?:utc|gmt)(?: ?[+-]\d\d?(?::?\d\d)?)?)|[(\[]([+-]\d\d:?\d\d))[)\]]?$"
-)
 _REPEATED_ROWS_MAX: Final = 1_000_000
 
 
@@ -43,16 +41,23 @@ class Zone:
         """Returns the offset on each day of these times; None if the clocks change on it."""
         return {day: self._steady_offset(day) for day in {each // DAY_US for each in clocks_us}}
 
+    def seasons(self, clock_us: int) -> list[int]:
+        """Returns the offsets of standard time and, if there is one, of summer time in a year."""
+        clocks_us = (clock_us + it * 90 * DAY_US for it in range(-2, 2))
+        return sorted({self.offsets(it)[0] for it in clocks_us if it in CALENDAR_US})
+
+    def abbreviation(self, clock_us: int) -> str:
+        """Returns what the zone is called at a wall time, such as CEST."""
+        return self._zone.tzname(WALL_EPOCH + clock_us * MICROSECOND) or ""
+
     def _offset_of_day(self, day: int) -> int | None:
         offsets = {*self.offsets(day * DAY_US), *self.offsets((day + 1) * DAY_US - 1)}
         return offsets.pop() if len(offsets) == 1 else None
 
 
-def zone_in(header: str) -> str | None:
-    """Returns the offset at the end of a header such as "Time (UTC+1)"."""
-    match = _IN_HEADER.search(header)
-    name = match and (match[1] or match[2]).upper()
-    return name if name and parse_offset(name) is not None else None
+def offset_name(offset_us: int) -> str:
+    """Returns an offset as --zone takes it."""
+    return str(timezone(offset_us * MICROSECOND))
 
 
 @dataclass(slots=True)

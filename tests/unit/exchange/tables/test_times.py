@@ -51,12 +51,12 @@ def test_a_date_and_a_time_of_day_may_have_a_column_each(tmp_path):
         (table("1/2/2026", "2/2/2026"), "line 2: '1/2/2026' may have the day or the month first"),
         (table("13/2/2026", "2/13/2026"), "others with the month first"),
         (table("13.02.26"), "a year of two digits"),
-        (table("20260301"), "--time-format %Y%m%d"),
-        (table("1773521400"), "--time-format s"),
+        (table("01032026"), "--time-format %d%m%Y"),
+        (table("1773521400", header="count"), "--time-format s"),
         (table("week 1", "week 2"), "not a time in a known form"),
         (table("1", header="row"), "no time column"),
-        (table("2026-03-01;2026-03-02", header="from;to"), "add --time COL"),
-        (table("2026-03-01;0850", header="date;time"), "add --time COL"),
+        (table("2026-03-01;2026-03-09", header="made;sold"), "add --time COL"),
+        (table("2026-03-01;5", header="date;time"), "--time time=hour, or else =hhmm"),
     ],
 )
 def test_a_doubtful_time_stops_and_names_the_option(tmp_path, text, words):
