@@ -4,7 +4,7 @@ A reader turns a file into the records of ``records``, and ``client/importing`` 
 the ledger. No reader guesses: where a file has two meanings, it raises FILE_AMBIGUOUS and names the
 option that decides. Libraries beyond Python's own are imported only for the files that need them.
 
-Read in this order: ``records``, ``sources`` (recognizes a file and picks its reader), ``packages``
-(opens zip and tar files within limits), ``tables/`` (CSV, xlsx and Parquet), ``graphs/`` (Azure
-Digital Twins, Ditto and AAS) and ``archive/`` (twinledger's own archive).
+Read in this order: ``records``, ``sources`` (recognizes a file and picks its reader), ``formats``
+(the signatures), ``packages`` (opens zip, tar and gz within limits), ``tables/`` (CSV, spreadsheets
+and Parquet), ``graphs/`` (Azure Digital Twins, Ditto and AAS) and ``archive/`` (twinledger's own).
 """

@@ -2,33 +2,30 @@
 
 import os
 import shutil
-import tarfile
 import tempfile
-import zipfile
 from collections.abc import Generator, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
-from typing import Any, BinaryIO, Final
+from typing import Any, BinaryIO
 
 from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, looks_like_dtdl
 from twinledger.exchange.archive.reading import is_archive, read_archive
+from twinledger.exchange.formats import Format, format_of
 from twinledger.exchange.graphs.recognition import read_graph
-from twinledger.exchange.packages import files_in, open_zip
+from twinledger.exchange.packages import Scratch, files_in, is_tar
 from twinledger.exchange.records import Loss, ModelDocument, Note, Record
 from twinledger.exchange.tables.exported import read_exported
 from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.members import Members
 from twinledger.exchange.tables.reading import read_arrow, read_table
 from twinledger.files.extras import needing_extra
-from twinledger.files.user_files import errors_naming, is_model_file, read_model_files
-from twinledger.ledger.errors import Code, LedgerError
-
-_ZIP_START: Final = b"PK\x03\x04"
-_COMPRESSED_STARTS: Final = (b"\x1f\x8b", b"BZh91AY", b"\xfd7zXZ\0")
-_TAR_MARK: Final = slice(257, 262)
-_WORKBOOK_MEMBERS: Final = frozenset({"[Content_Types].xml", "content.xml"})
-_ONLY_MODELS: Final = (
-    "a folder or package is searched for DTDL models only; unpack it and name its other files"
+from twinledger.files.user_files import (
+    errors_naming,
+    hidden_model_files,
+    is_model_file,
+    read_model_files,
 )
+from twinledger.ledger.errors import Code, LedgerError
 
 
 def read_source(source: Any, mapping: TableMapping) -> Generator[Record, None, None]:
@@ -41,7 +38,7 @@ def read_source(source: Any, mapping: TableMapping) -> Generator[Record, None, N
     if isinstance(source, str | os.PathLike):
         path = Path(source)
         if os.path.isdir(path):  # noqa: PTH112 - `Path.is_dir` raises for a name that is too long
-            yield from _read_folder(path)
+            yield from _read_folder(path, mapping)
         elif os.path.isfile(path):  # noqa: PTH113
             yield from _read_file(path, str(path), mapping)
         else:  # a pipe, or nothing
@@ -70,25 +67,20 @@ def _copied(stream: BinaryIO) -> Iterator[Path]:
 
 
 def _read_file(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]:
-    with errors_naming(Path(name), Code.FILE_UNREADABLE), path.open("rb") as file:
-        start = file.read(tarfile.BLOCKSIZE)
     if is_archive(path):
         return read_archive(path, name)
-    if start.startswith(_COMPRESSED_STARTS) or start[_TAR_MARK] == b"ustar":
-        return _read_package(path, name)
-    if start.startswith(_ZIP_START) and (exported := read_exported(path, name, mapping.sheet)):
+    form = format_of(path, name)
+    if form is Format.COMPRESSED:
+        return _read_members(path, name, mapping)
+    if form is Format.XLSX and (exported := read_exported(path, name, mapping.sheet)):
         return exported
-    if (records := read_graph(path, name, mapping.sheet)) is not None:
+    is_tar_file = form is Format.PACKAGE and is_tar(path, name)  # it begins with any file's name
+    if not is_tar_file and (records := read_graph(path, name, mapping.sheet)) is not None:
         return records
-    if start.startswith(_ZIP_START) and zipfile.is_zipfile(path):
-        with open_zip(path, name) as package:
-            is_workbook = not _WORKBOOK_MEMBERS.isdisjoint(package.namelist())
-        if not is_workbook:
-            return _read_package(path, name)
-    return read_table(path, name, mapping)
+    return (_read_package if form is Format.PACKAGE else read_table)(path, name, mapping)
 
 
-def _read_folder(path: Path) -> Iterator[Record]:
+def _read_folder(path: Path, mapping: TableMapping) -> Iterator[Record]:
     if is_archive(path):
         return read_archive(path, str(path))
     if exported := read_exported(path, str(path)):
@@ -96,16 +88,23 @@ def _read_folder(path: Path) -> Iterator[Record]:
     try:
         documents, others = read_model_files([path], DOCUMENT_BYTES_MAX, looks_like_dtdl)
     except LedgerError as error:
-        raise LedgerError(Code.FILE_UNREADABLE, f"{error.detail}; {_ONLY_MODELS}") from None
+        if next(hidden_model_files([path], looks_like_dtdl), None) and not mapping.given():
+            raise LedgerError(Code.FILE_UNREADABLE, error.detail) from None
+        return _read_members(path, str(path), mapping)  # it reports an unreadable file too
     return _ontology(str(path), documents.items(), len(others))
 
 
-def _read_package(path: Path, name: str) -> Iterator[Record]:
+def _read_package(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]:
     files = files_in(path, name, is_model_file, DOCUMENT_BYTES_MAX)
     documents = [(f"{name}:{member}", it) for member, it in files if looks_like_dtdl(it)]
     if not documents:
-        raise LedgerError(Code.FILE_UNREADABLE, f"{name} has no DTDL files; {_ONLY_MODELS}")
+        return _read_members(path, name, mapping)
     return _ontology(name, documents, len(files) - len(documents))
+
+
+def _read_members(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]:
+    with closing(Scratch(path, name)) as scratch:
+        yield from Members(path, name, mapping, scratch).records(_read_file)
 
 
 def _ontology(name: str, documents: Iterable[tuple[str, bytes]], others: int) -> Iterator[Record]:

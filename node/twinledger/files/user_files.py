@@ -35,10 +35,11 @@ def is_model_file(relative_name: str) -> bool:
     """
     *folders, name = PureWindowsPath(relative_name).parts or [""]  # it knows both kinds of slash
     is_json = name.lower().endswith((".json", ".jsonld"))
-    return is_json and not any(map(_is_of_a_tool, [*folders, name]))
+    return is_json and not any(map(is_of_a_tool, [*folders, name]))
 
 
-def _is_of_a_tool(name: str) -> bool:
+def is_of_a_tool(name: str) -> bool:
+    """Returns whether a file or folder is hidden, or one that a tool keeps for itself."""
     return (name.startswith(".") and name != "..") or name in _TOOL_FOLDERS
 
 
@@ -110,7 +111,7 @@ def _upper_entries(top: Path) -> Iterator[Path]:
 def _model_files(top: Path) -> list[Path]:
     files = []
     for folder, below, names in os.walk(top):
-        below[:] = [name for name in below if not _is_of_a_tool(name)]
+        below[:] = [name for name in below if not is_of_a_tool(name)]
         files += [Path(folder, name) for name in names if is_model_file(name)]
     return sorted(each for each in files if each.is_file())
 

@@ -34,6 +34,7 @@ from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.reading import open_table
 from twinledger.exchange.tables.samples import SampleReader
 from twinledger.exchange.tables.table import WRONG_WIDTH, Table, quoted
+from twinledger.exchange.tables.wrappers import unwrapped
 from twinledger.files.text import as_utf8
 from twinledger.files.user_files import errors_naming, read_file
 from twinledger.inputs.headers import beyond_name, unit_in
@@ -213,7 +214,7 @@ def _plain_samples(name: str, raw: bytes, series: str, *, as_text: bool) -> Samp
             unit = beyond_name(series, unit_in(row[-1].strip()))
             continue
         time_text, text = map(str.strip, row)
-        if _FOREIGN_SEPARATOR.search(time_text):
+        if _FOREIGN_SEPARATOR.search(time_text) or unwrapped(text).strip("\0\x1a") != text:
             return None
         time_us, zoneless = parse_time(time_text)
         try:

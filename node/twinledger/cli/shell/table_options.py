@@ -13,6 +13,8 @@ from twinledger.exchange.tables.mapping import TableMapping
 
 _HELP: Final = {
     "sheet": ("NAME", "The sheet of a spreadsheet."),
+    "table": ("NAME", "Read only this file of a zip, tar or folder; * is any text. Repeatable."),
+    "combine": ("HOW", "Series of one name in several tables of a package: apart or join."),
     "encoding": ("NAME", "The encoding of a CSV file, such as cp1250."),
     "separator": ("CHAR", "What separates the cells, such as ';' or tab."),
     "decimal": ("CHAR", "The decimal mark: point or comma."),
@@ -51,7 +53,7 @@ _HELP: Final = {
 _TYPES: Final[dict[str, Any]] = {"header_row": click.IntRange(min=0), "tags": FILE}
 _OF_ONE_SERIES: Final = (
     *("column", "time", "time_format", "zone", "sheet", "encoding", "separator", "decimal"),
-    *("header_row", "unit", "strip_units", "gap", "quality", "good"),
+    *("header_row", "unit", "strip_units", "gap", "quality", "good", "table"),
 )
 
 

@@ -30,6 +30,13 @@ _CURSOR_KEYS: Final = ("cursor", "nextPageOffset", "continuationToken", "nextLin
 _OF_AAS: Final = frozenset(
     {"assetAdministrationShells", "submodels", "conceptDescriptions", "modelType"}
 )
+_UNREAD: Final = {
+    "resourceType": "FHIR in JSON",
+    "geometry": "GeoJSON",
+    "@graph": "RDF in JSON-LD",
+    "bn": "SenML in JSON",
+}
+"""Other formats, by a key that they have."""
 _KNOWN: Final = (
     "DTDL, Azure Digital Twins (Explorer's export or an import job), Ditto things and AAS"
 )
@@ -128,7 +135,12 @@ def _unknown(name: str, item: Any) -> str:
         return f"{name} is JSON without any entries"
     if isinstance(item, dict) and "operation" in item:
         return f"{name} holds operations of twinledger; send them with {Step.SUBMIT_OPERATIONS}"
-    return f"{name} is JSON of no known format. The known ones are {_KNOWN}"
+    keys = item if isinstance(item, dict) else {}
+    keys = {"geometry": None} if keys.get("type") == "FeatureCollection" else keys
+    if what := next((it for key, it in _UNREAD.items() if key in keys), None):
+        return f"{name} is {what}, which is not read; convert its data to CSV"
+    advice = "Convert other JSON to CSV, with a row for each time or twin"
+    return f"{name} is JSON of no known format. The known ones are {_KNOWN}. {advice}"
 
 
 def _models(values: _Values, start: Position) -> Iterator[Record]:

@@ -6,11 +6,11 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from twinledger.exchange.tables.code_pages import WESTERN, code_page_of
 from twinledger.exchange.tables.table import quoted
 from twinledger.ledger.errors import Code, LedgerError
 
-ASSUMED: Final = "cp1252"
-"""What Windows writes in western Europe and the Americas."""
+ASSUMED: Final = WESTERN
 LINE_CHARACTERS_MAX: Final = 2**21
 _PIECE_BYTES: Final = 2**20
 _MARKS: Final = {
@@ -20,8 +20,7 @@ _MARKS: Final = {
     codecs.BOM_UTF16_BE: "utf-16",
     codecs.BOM_UTF8: "utf-8-sig",
 }
-_OTHER_SCRIPT: Final = re.compile(rb"[\x80-\xff]{4}|(?:[\x81-\x9f][\x40-\xfc]){3}")
-"""Western words have no such runs of letters beyond ASCII."""
+_START_BYTES: Final = 4096
 
 
 def encoding_of(path: Path, name: str, given: str | None) -> str:
@@ -32,27 +31,46 @@ def encoding_of(path: Path, name: str, given: str | None) -> str:
             unknown encoding.
     """
     with path.open("rb") as file:
-        start = file.read(64)
+        start = file.read(_START_BYTES)
     stated = _marked(start) or (given and _known(given))
     encoding = stated or _unmarked(start)
     if (fault := _first_fault(path, name, encoding)) is None:
         return encoding
-    if stated or encoding != "utf-8":
-        detail = f"{name}, line {fault[0]}: not {encoding.removesuffix('-sig').upper()}"
-        raise LedgerError(
-            Code.FILE_UNREADABLE,
-            f"{detail}; it is damaged, or needs --encoding",
-            fields={"options": "encoding"},
-        )
-    line, piece = fault
-    has_utf8 = not piece.decode(errors="ignore").isascii()
-    if has_utf8 or _OTHER_SCRIPT.search(piece) or _first_fault(path, name, ASSUMED):
-        detail = f"{name}, line {line}: not UTF-8, and the file does not look like CP1252 either"
-        advice = f"add --encoding, such as --encoding {_likely(piece)}"
-        raise LedgerError(
-            Code.FILE_AMBIGUOUS, f"{detail}: {advice}", fields={"options": "encoding"}
-        )
-    return ASSUMED
+    if not stated and encoding == "utf-8":
+        with path.open("rb") as file:
+            pieces = iter(lambda: file.read(_PIECE_BYTES) + file.readline(_PIECE_BYTES), b"")
+            encoding = code_page_of(pieces, name, fault)
+        if (fault := _first_fault(path, name, encoding)) is None:
+            return encoding
+    raise _damaged(f"{name}, line {fault}", encoding)
+
+
+def unicode_form(path: Path) -> str:
+    """Returns the encoding of a file if it is Unicode, judged by its start."""
+    with path.open("rb") as file:
+        start = file.read(_START_BYTES)
+    return _marked(start) or _unmarked(start)
+
+
+def text_of(raw: bytes, name: str, given: str | None, declared: str) -> str:
+    """Decodes a page that may declare its encoding, or raises as `encoding_of` does."""
+    if not (encoding := _marked(raw) or (given and _known(given))):
+        # Templates declare a western encoding whatever they hold.
+        is_western = re.search(r"(?i)1252|8859-1$|latin-?1|utf", declared)
+        for each in (_unmarked(raw[:_START_BYTES]), "ascii" if is_western else declared):
+            with suppress(ValueError, LookupError):
+                return raw.decode(each or "ascii")
+        encoding = code_page_of([raw], name)
+    try:
+        return raw.decode(encoding)
+    except UnicodeError:
+        raise _damaged(name, encoding) from None
+
+
+def _damaged(where: str, encoding: str) -> LedgerError:
+    detail = f"{where}: not {encoding.removesuffix('-sig').upper()}"
+    detail += "; it is damaged, or needs --encoding"
+    return LedgerError(Code.FILE_UNREADABLE, detail, fields={"options": "encoding"})
 
 
 def _marked(start: bytes) -> str | None:
@@ -60,9 +78,11 @@ def _marked(start: bytes) -> str | None:
 
 
 def _unmarked(start: bytes) -> str:
-    for encoding, high_bytes in (("utf-16-le", start[1::2]), ("utf-16-be", start[::2])):
-        if 2 * high_bytes.count(0) > len(high_bytes) and 3 * start.count(0) < 2 * len(start):
-            return encoding
+    """In UTF-16, digits and separators have one zero byte, always on the same side."""
+    pairs = [(bool(a), bool(b)) for a, b in zip(start[::2], start[1::2], strict=False) if a or b]
+    little, big = pairs.count((True, False)), pairs.count((False, True))
+    if 3 * abs(little - big) > len(pairs):
+        return "utf-16-le" if little > big else "utf-16-be"
     return "utf-8"
 
 
@@ -75,8 +95,8 @@ def _known(given: str) -> str:
     return codecs.lookup(given).name
 
 
-def _first_fault(path: Path, name: str, encoding: str) -> tuple[int, bytes] | None:
-    """Returns the first line that is not in this encoding, and the bytes around it."""
+def _first_fault(path: Path, name: str, encoding: str) -> int | None:
+    """Returns the first line that is not in this encoding."""
     decoder, line, open_length = codecs.getincrementaldecoder(encoding)(), 1, 0
     with path.open("rb") as file:
         while True:
@@ -86,7 +106,7 @@ def _first_fault(path: Path, name: str, encoding: str) -> tuple[int, bytes] | No
             except UnicodeError as error:
                 if "16" not in encoding and "32" not in encoding and b"\0" in piece:
                     raise _binary(name, line + piece.count(b"\n", 0, piece.index(0))) from None
-                return line + piece.count(b"\n", 0, getattr(error, "start", 0)), piece
+                return line + piece.count(b"\n", 0, getattr(error, "start", 0))
             if (nul := text.find("\0")) >= 0:
                 raise _binary(name, line + text.count("\n", 0, nul))
             if not piece:
@@ -101,16 +121,8 @@ def _first_fault(path: Path, name: str, encoding: str) -> tuple[int, bytes] | No
 
 
 def _binary(name: str, line: int) -> LedgerError:
-    detail = f"{name} is damaged, or not CSV, xlsx or Parquet: line {line} has a NUL byte"
-    return LedgerError(Code.FILE_UNREADABLE, detail)
-
-
-def _likely(piece: bytes) -> str:
-    """Returns an example for a message. The guess is too weak to be used without the user."""
-    with suppress(ModuleNotFoundError):
-        from charset_normalizer import from_bytes  # noqa: PLC0415
-
-        lines = [each for each in piece.splitlines() if not each.isascii()]
-        if best := from_bytes(b"\n".join(lines)[:65_536]).best():
-            return best.encoding
-    return "cp1250"
+    detail = (
+        f"{name} is damaged, or in a binary format that is not read: line {line} has a NUL byte"
+    )
+    advice = "mend that line, or export the data as CSV"
+    return LedgerError(Code.FILE_UNREADABLE, f"{detail}; {advice}", fields={"options": "encoding"})

@@ -64,6 +64,8 @@ class TableMapping:
     relationship: str | None = None
     unit: tuple[str, ...] = ()
     rename: tuple[str, ...] = ()
+    table: tuple[str, ...] = ()
+    combine: str | None = None
     label: tuple[str, ...] = ()
     sum: tuple[str, ...] = ()
 

@@ -150,7 +150,9 @@ def _cells(column: Any) -> list[Any]:
             pc.replace_substring_regex(column, " 00:00:00$", ""), " ", "T"
         )
     elif pa.types.is_duration(kind):
-        column = pa.array([each and str(each) for each in column.to_pylist()], pa.string())
+        column = pa.array(
+            [None if each is None else str(each) for each in column.to_pylist()], pa.string()
+        )
     elif pa.types.is_temporal(kind):
         column = column.cast(pa.string())
     elif pa.types.is_decimal(kind) and kind.scale <= 0:

@@ -1,11 +1,13 @@
 """Recognizes a table's format by its content, and turns the table into records."""
 
 from collections.abc import Iterator
+from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from twinledger.exchange.formats import Format, Unread, format_of
+from twinledger.exchange.packages import Scratch
 from twinledger.exchange.records import Record
-from twinledger.exchange.tables.delimited import open_delimited
 from twinledger.exchange.tables.exported import (
     DESCRIBED_COLUMNS,
     exported_relationships,
@@ -13,6 +15,7 @@ from twinledger.exchange.tables.exported import (
 )
 from twinledger.exchange.tables.header import is_exported_register, names_relationships
 from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.members import Members
 from twinledger.exchange.tables.registers import (
     RegisterReader,
     read_tags,
@@ -20,6 +23,7 @@ from twinledger.exchange.tables.registers import (
 )
 from twinledger.exchange.tables.samples import SampleReader
 from twinledger.exchange.tables.sheets import open_sheet
+from twinledger.exchange.tables.stray_bytes import open_text
 from twinledger.exchange.tables.table import Table
 from twinledger.files.extras import needing_extra
 from twinledger.files.user_files import errors_naming
@@ -28,12 +32,6 @@ from twinledger.ledger.errors import Code, LedgerError
 if TYPE_CHECKING:
     import pyarrow as pa
 
-_OTHER_FORMATS: Final = {
-    b"\xd0\xcf\x11\xe0": "an old xls spreadsheet, or has a password; save it as plain xlsx or CSV",
-    b"\x1f\x8b": "compressed with gzip; unpack it first",
-    b"\xfd7zXZ": "compressed with xz; unpack it first",
-    b"\x28\xb5\x2f\xfd": "compressed with zstd; unpack it first",
-}
 _OF_SAMPLES: Final = (
     *("time", "twin", "twin_column", "series", "series_column", "value_column"),
     *("tags", "quality", "good"),
@@ -43,7 +41,7 @@ _OF_RELATIONSHIPS: Final = ("source_column", "name_column", "target_column", "re
 
 
 def read_table(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]:
-    """Yields the records of a CSV, xlsx or Parquet file. `name` is what messages call it.
+    """Yields the records of a file with one table. `name` is what messages call it.
 
     The notes come last. An error may come after some records, so use none before the end.
 
@@ -64,19 +62,29 @@ def read_arrow(table: "pa.Table", name: str, mapping: TableMapping) -> Iterator[
 def open_table(path: Path, name: str, mapping: TableMapping) -> Table:
     """Opens a file in the format that its first bytes show, or raises as `read_table` does."""
     with errors_naming(Path(name), Code.FILE_UNREADABLE):
-        with path.open("rb") as file:
-            start = file.read(8)
-        for signature, words in _OTHER_FORMATS.items():
-            if start.startswith(signature):
-                raise LedgerError(Code.FILE_UNREADABLE, f"{name} is {words}")
-        if start.startswith(b"PK\x03\x04"):
-            return open_sheet(path, name, mapping)
-        if start.startswith(b"PAR1") and not start[4:].decode("latin-1").isprintable():
+        form = format_of(path, name)
+        if isinstance(form, Unread):
+            raise form.error(name)
+        if form in (Format.COMPRESSED, Format.PACKAGE):
+            return _open_packed(path, name, mapping)
+        if form is Format.PARQUET:
             with needing_extra("exchange"):
                 from twinledger.exchange.tables.parquet import open_parquet  # noqa: PLC0415
 
             return open_parquet(path, name)
-        return open_delimited(path, name, mapping)
+        return (open_text if form is Format.TEXT else open_sheet)(path, name, mapping)
+
+
+def _open_packed(path: Path, name: str, mapping: TableMapping) -> Table:
+    with ExitStack() as on_error:
+        scratch = on_error.enter_context(closing(Scratch(path, name)))
+        members = Members(path, name, mapping, scratch)
+        member = members.only_table()
+        table = open_table(member.path, members.name_of(member.name), members.mapping)
+        on_error.pop_all()
+    table.notes += (f"left out: {each.what}" for each in members.losses())
+    table.blocks = scratch.kept_for(table.blocks)
+    return table
 
 
 def _records(table: Table, mapping: TableMapping) -> Iterator[Record]:

@@ -1,26 +1,28 @@
-"""Opens xlsx spreadsheets.
+"""Opens spreadsheets, and chooses the sheet with the data.
 
-calamine reads the cells. It allocates a sheet's whole rectangle, copies a shared text into every
-cell that uses it, returns errors as empty cells, and hides number formats. So a scan of the XML
-comes first.
+calamine reads the cells of xlsx. It allocates a sheet's whole rectangle, copies a shared text into
+every cell that uses it, returns errors as empty cells, and hides number formats. So a scan of the
+XML comes first. The other formats are read by ``workbooks``.
 """
 
 import re
 import zipfile
-from collections.abc import Iterator
-from contextlib import contextmanager
-from dataclasses import dataclass, field
-from datetime import date, time, timedelta
-from functools import lru_cache, partial
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from datetime import date, datetime, time, timedelta
+from functools import cached_property, lru_cache
 from itertools import chain, dropwhile, islice
 from pathlib import Path, PurePosixPath
 from typing import Any, Final
 from xml.parsers import expat
 
+from twinledger.exchange.formats import Format, format_of
 from twinledger.exchange.packages import UNPACKED_BYTES_ALLOWED, open_zip, refuse_xml_entities
+from twinledger.exchange.questions import Answer, Doubts
 from twinledger.exchange.tables import number_formats
 from twinledger.exchange.tables.header import HEAD_ROWS, find_heading
 from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.relevance import holds_data, is_side_sheet
 from twinledger.exchange.tables.table import (
     BLOCK_CELLS,
     CELL_CHARACTERS_MAX,
@@ -32,33 +34,17 @@ from twinledger.exchange.tables.table import (
     listed,
     quoted,
 )
+from twinledger.exchange.tables.workbooks.grid import CELLS_MAX, UNCALCULATED, Grid
+from twinledger.exchange.tables.wrappers import is_own_header, unwrapped
 from twinledger.files.extras import needing_extra
 from twinledger.ledger.errors import Code, LedgerError
 
-CELLS_MAX: Final = 12_000_000
-"""Of the rectangle from A1 to the last cell with a value."""
 _SPARSE_CELLS_MAX: Final = 2_000_000
 _SPARSENESS_MAX: Final = 100
 _STYLES_MAX: Final = 65_536
-_UNCALCULATED: Final = "#UNCALCULATED!"
+_ANSWERS_MAX: Final = 20
 _REFERENCE: Final = re.compile(r"([A-Za-z]{1,7})(\d{1,9})", re.ASCII)
 _EXACT_MAX: Final = 2**53
-
-
-@dataclass(slots=True)
-class _Part:
-    """What the scan of one XML file in the package shows."""
-
-    rows: int = 0
-    columns: int = 0
-    cells: int = 0
-    characters: int = 0
-    merged: dict[int, dict[int, int]] = field(default_factory=dict)
-    """The last row of each cell that spans several, by its first row from 1 and column from 0."""
-    texts: dict[int, dict[int, str]] = field(default_factory=dict)
-    """What errors and padded codes show, by row and column likewise."""
-    percentages: set[int] = field(default_factory=set)
-    """The columns that have some."""
 
 
 class _Scan:
@@ -67,20 +53,22 @@ class _Scan:
     def __init__(self, name: str) -> None:
         self._name = name
         self._lengths: list[int] = []
-        self._part = _Part()
+        self._part = Grid()
         self._row = self._column = 0
         self._type = self._text = ""
         self._has_formula = False
-        self._formats = dict(number_formats.PERCENTAGES)
+        self._formats = dict(number_formats.BUILT_IN)
         self._styles = 0
         self._style = ""
         self._code_styles: dict[str, str] = {}
         self._percent_styles: set[str] = set()
+        self._clock_styles: set[str] = set()
+        self._has_cell_styles = False
         self.sheet_ids: dict[str, str] = {}
         self.targets: dict[str, str] = {}
 
-    def of(self, package: zipfile.ZipFile, member: zipfile.ZipInfo) -> _Part:
-        self._part, self._row = _Part(), 0
+    def of(self, package: zipfile.ZipFile, member: zipfile.ZipInfo) -> Grid:
+        self._part, self._row = Grid(), 0
         parser = expat.ParserCreate()
         parser.buffer_text = True
         parser.StartElementHandler, parser.EndElementHandler = self._start, self._end
@@ -143,15 +131,19 @@ class _Scan:
         format_id = attributes.get("numFmtId", "")
         if element == "numFmt":
             text = attributes.get("formatCode", "")[: number_formats.FORMAT_CHARACTERS_MAX]
-            self._formats.setdefault(format_id, text)
+            if not self._has_cell_styles:  # later ones belong to conditional formats
+                self._formats[format_id] = text
         elif element == "cellXfs":  # the styles before it are not those of cells
             self._styles, self._code_styles, self._percent_styles = 0, {}, set()
+            self._clock_styles, self._has_cell_styles = set(), True
         elif self._styles < _STYLES_MAX:
             text = self._formats.get(format_id, "")
             if number_formats.is_code(text):
                 self._code_styles[str(self._styles)] = text
             elif number_formats.is_percentage(text):
                 self._percent_styles.add(str(self._styles))
+            elif number_formats.is_clock(text):
+                self._clock_styles.add(str(self._styles))
             self._styles += 1
 
     def _locate(self, reference: str) -> None:
@@ -171,7 +163,7 @@ class _Scan:
             case "v" | "is":
                 self._add_cell()
             case "c" if self._has_formula:  # a program wrote it, and no spreadsheet saved it since
-                self._type, self._text = "e", _UNCALCULATED
+                self._type, self._text = "e", UNCALCULATED
                 self._add_cell()
             case "si":
                 self._lengths.append(len(self._text))
@@ -198,6 +190,8 @@ class _Scan:
             code = number_formats.code_text(text, self._code_styles[self._style])
             part.texts.setdefault(self._row, {})[self._column - 1] = code
             part.characters += len(code)
+        elif self._style in self._clock_styles and self._type in ("", "n"):
+            self._add_duration(text)
         if max(part.cells, part.rows * part.columns) > CELLS_MAX:
             raise self._too_large(
                 f"has a sheet of {part.rows:,} rows and {part.columns:,} columns; the limit is"
@@ -205,6 +199,13 @@ class _Scan:
             )
         if part.characters > UNPACKED_BYTES_ALLOWED:
             raise self._too_large(f"has more than {UNPACKED_BYTES_ALLOWED >> 20} MiB of text")
+
+    def _add_duration(self, number: str) -> None:
+        """Of 30 hours in the format h:mm, calamine would make a date in 1900."""
+        with suppress(ValueError):
+            if duration := number_formats.duration_of(float(number)):
+                cells = self._part.texts.setdefault(self._row, {})
+                cells[self._column - 1] = number_formats.time_text(duration)
 
     def _too_large(self, words: str) -> LedgerError:
         return LedgerError(Code.FILE_TOO_LARGE, f"{self._name} {words}")
@@ -219,7 +220,7 @@ def _base_name(member: str) -> str:
     return PurePosixPath(member.replace("\\", "/")).name.lower()
 
 
-def _scanned_sheets(path: Path, name: str) -> dict[str, _Part]:
+def _scanned_sheets(path: Path, name: str) -> dict[str, Grid]:
     """Returns what the scan shows of each sheet, by its name."""
     scan = _Scan(name)
     with open_zip(path, name) as package:
@@ -234,16 +235,16 @@ def _scanned_sheets(path: Path, name: str) -> dict[str, _Part]:
                 scan.of(package, member)
         targets = set(scan.targets.values())
         sheets = [each for each in zip(names, members, strict=True) if each[0] in targets]
-        parts: dict[str, _Part] = {}
+        parts: dict[str, Grid] = {}
         for base_name, member in sheets:
             part = scan.of(package, member)
             _check_size(name, part)
             # A chart sheet may have the file name of a worksheet, in another folder.
             parts[base_name] = max(part, parts.get(base_name, part), key=lambda it: it.cells)
-    return {it: parts.get(scan.targets.get(key, ""), _Part()) for it, key in scan.sheet_ids.items()}
+    return {it: parts.get(scan.targets.get(key, ""), Grid()) for it, key in scan.sheet_ids.items()}
 
 
-def _check_size(name: str, part: _Part) -> None:
+def _check_size(name: str, part: Grid) -> None:
     check_width(name, part.columns)
     if part.rows * part.columns > max(_SPARSE_CELLS_MAX, _SPARSENESS_MAX * part.cells):
         detail = (
@@ -253,35 +254,103 @@ def _check_size(name: str, part: _Part) -> None:
         raise LedgerError(Code.FILE_TOO_LARGE, detail)
 
 
-class _Sheet:
-    """One sheet, in memory."""
+def _sheets_of(path: Path, name: str, encoding: str | None) -> dict[str, Grid]:
+    form = format_of(path, name)
+    if form is Format.XLSX:
+        return _scanned_sheets(path, name)
+    from twinledger.exchange.tables.workbooks import html_tables, xls, xml_sheets  # noqa: PLC0415
 
-    def __init__(self, path: Path, name: str, parts: dict[str, _Part], wanted: str | None) -> None:
+    if form in (Format.XLS, Format.HTML):
+        return (xls.read_xls if form is Format.XLS else html_tables.read_html)(path, name, encoding)
+    if form is Format.ODS:
+        with open_zip(path, name) as package, package.open("content.xml") as stream:
+            return xml_sheets.OpenDocument(name).read(stream)
+    reader = (
+        xml_sheets.ExcelXml(name) if form is Format.EXCEL_XML else xml_sheets.OpenDocument(name)
+    )
+    with path.open("rb") as file:
+        return reader.read(file)
+
+
+class Workbook:
+    """A spreadsheet. It raises as `sheet_rows` does.
+
+    Attributes:
+        sheets: What is known of each sheet, by its name.
+        filled: The names of those that have cells.
+    """
+
+    def __init__(self, path: Path, name: str, encoding: str | None = None) -> None:
+        self._path, self._name = path, name
+        self.sheets = _sheets_of(path, name, encoding)
+        self.filled = [each for each, part in self.sheets.items() if part.cells]
+        self._loaded: dict[str, Any] = {}
+
+    def table(self, sheet: str) -> Table:
+        """Opens a sheet whose first row is its header."""
+        name = f"{self._name}, sheet {argument(sheet)}"
+        return _table(self, sheet, name, TableMapping(header_row=1))
+
+    def chosen(self, wanted: str | None, candidates: list[str]) -> str:
+        """Returns the sheet that its user names, or else the only candidate."""
+        if wanted is not None:
+            matches = [it for it in self.sheets if it == wanted or folded(it) == folded(wanted)]
+            if not matches:
+                sheets = listed(map(argument, self.sheets))
+                detail = f"{self._name} has no sheet {quoted(wanted)}; it has {sheets}"
+                raise LedgerError(Code.BAD_REQUEST, detail)
+            return wanted if wanted in matches else matches[0]
+        if not candidates:
+            raise LedgerError(Code.FILE_UNREADABLE, f"{self._name} is empty")
+        if len(candidates) == 1:
+            return candidates[0]
+        likely = sorted(candidates, key=lambda it: -self.sheets[it].cells)[:_ANSWERS_MAX]
+        doubts = Doubts(self._name)
+        doubts.add(
+            f"it has the sheets {listed(map(argument, self.filled))}: add --sheet NAME",
+            "sheet",
+            answers=[
+                Answer(f"only {quoted(it)}, with {self.sheets[it].rows:,} rows", {"sheet": it})
+                for it in likely
+            ],
+        )
+        raise doubts.error()
+
+    def with_data(self, mapping: TableMapping) -> list[str]:
+        """Returns the sheets that hold data, and do not merely describe it."""
+        sheets = [it for it in self.filled if holds_data((r for _, r in self.rows(it)), mapping)]
+        most = max((self.sheets[it].rows for it in sheets if not is_side_sheet(it)), default=0)
+        return [it for it in sheets if not is_side_sheet(it) or self.sheets[it].rows >= most]
+
+    def rows(self, sheet: str) -> Iterator[tuple[int, list[object]]]:
+        """Yields what `sheet_rows` does."""
+        part = self.sheets[sheet]
+        rows = sorted(part.values.items()) if part.values or not part.cells else self._xlsx(sheet)
+        for number, cells in rows:
+            row = ([_plain(each) for each in cells] + [""] * part.columns)[: part.columns]
+            for column, text in part.texts.get(number, {}).items():
+                row[column] = text
+            if any(each.strip() if isinstance(each, str) else True for each in row):
+                yield number, row
+
+    @cached_property
+    def _calamine(self) -> Any:
         with needing_extra("exchange"):
             from python_calamine import CalamineWorkbook  # noqa: PLC0415
 
-        self._file_name = name
-        filled = [each for each, part in parts.items() if part.cells]
-        self.name = _chosen(name, list(parts), filled, wanted)
-        self.others = [each for each in filled if each != self.name]
-        self.part = parts[self.name]
-        with self._damage_reported(), path.open("rb") as file:
-            book = CalamineWorkbook.from_filelike(file)
-            self._cells = book.get_sheet_by_name(self.name) if self.part.cells else None
+        with self._damage_reported(), self._path.open("rb") as file:
+            return CalamineWorkbook.from_filelike(file)
 
-    def rows(self) -> Iterator[tuple[int, list[object]]]:
-        if self._cells is None or self._cells.start is None:
-            return
-        margin: list[object] = [""] * self._cells.start[1]
+    def _xlsx(self, sheet: str) -> Iterator[tuple[int, list[object]]]:
+        book = self._calamine
         with self._damage_reported():
-            rows = chain(self._cells.iter_rows(), iter(list, None))
-            for number, cells in zip(range(1, self.part.rows + 1), rows, strict=False):
-                row = margin + [_plain(each) for each in cells]
-                row = (row + [""] * self.part.columns)[: self.part.columns]
-                for column, text in self.part.texts.get(number, {}).items():
-                    row[column] = text
-                if any(each.strip() if isinstance(each, str) else True for each in row):
-                    yield number, row
+            if sheet not in self._loaded:
+                self._loaded.clear()  # one sheet at a time is in memory
+                self._loaded[sheet] = book.get_sheet_by_name(sheet)
+            if (cells := self._loaded[sheet]).start is not None:
+                margin: list[object] = [""] * cells.start[1]
+                rows = (margin + each for each in chain(cells.iter_rows(), iter(list, None)))
+                yield from enumerate(islice(rows, self.sheets[sheet].rows), 1)
 
     @contextmanager
     def _damage_reported(self) -> Iterator[None]:
@@ -293,7 +362,7 @@ class _Sheet:
             is_panic = type(error).__name__ == "PanicException"  # Rust's; it cannot be imported
             if not is_panic and not isinstance(error, CalamineError | ValueError | OverflowError):
                 raise
-            detail = f"{self._file_name} is damaged: {quoted(str(error))}"
+            detail = f"{self._name} is damaged: {quoted(str(error))}"
             raise LedgerError(Code.FILE_UNREADABLE, detail) from None
 
 
@@ -301,21 +370,6 @@ def _plain(cell: object) -> object:
     # A spreadsheet has only doubles, and shows the whole ones as ints.
     is_whole = type(cell) is float and cell.is_integer() and abs(cell) <= _EXACT_MAX
     return int(cell) if is_whole and isinstance(cell, float) else cell
-
-
-def _chosen(name: str, sheets: list[str], filled: list[str], wanted: str | None) -> str:
-    if wanted is not None:
-        matches = [it for it in sheets if it == wanted or folded(it) == folded(wanted)]
-        if not matches:
-            detail = f"{name} has no sheet {quoted(wanted)}; it has {listed(map(argument, sheets))}"
-            raise LedgerError(Code.BAD_REQUEST, detail)
-        return wanted if wanted in matches else matches[0]
-    if len(filled) > 1:
-        detail = f"{name} has the sheets {listed(map(argument, filled))}: add --sheet NAME"
-        raise LedgerError(Code.FILE_AMBIGUOUS, detail, fields={"options": "sheet"})
-    if not filled:
-        raise LedgerError(Code.FILE_UNREADABLE, f"{name} is empty")
-    return filled[0]
 
 
 def sheet_rows(path: Path, name: str, sheet: str | None) -> Iterator[tuple[int, list[object]]]:
@@ -327,65 +381,59 @@ def sheet_rows(path: Path, name: str, sheet: str | None) -> Iterator[tuple[int, 
         LedgerError: FILE_UNREADABLE, FILE_TOO_LARGE, FILE_AMBIGUOUS if several sheets have data and
             none is named, or BAD_REQUEST if the named one is missing.
     """
-    yield from _Sheet(path, name, _scanned_sheets(path, name), sheet).rows()
+    book = Workbook(path, name)
+    yield from book.rows(book.chosen(sheet, book.filled))
 
 
 def open_sheet(path: Path, name: str, mapping: TableMapping) -> Table:
     """Finds the sheet and its header, or raises as `sheet_rows` does."""
-    return _table(_Sheet(path, name, _scanned_sheets(path, name), mapping.sheet), name, mapping)
+    book = Workbook(path, name, mapping.encoding)
+    is_open = mapping.sheet is None and len(book.filled) > 1
+    candidates = book.with_data(mapping) if is_open else []
+    if not book.filled and format_of(path, name) is Format.HTML:
+        detail = f"{name} is not CSV but an HTML page without a table; download the data again"
+        raise LedgerError(Code.FILE_UNREADABLE, detail)
+    return _table(book, book.chosen(mapping.sheet, candidates or book.filled), name, mapping)
 
 
-class Workbook:
-    """A file of which several sheets are read. It raises as `sheet_rows` does.
-
-    Attributes:
-        sheets: Their names.
-    """
-
-    def __init__(self, path: Path, name: str) -> None:
-        parts = _scanned_sheets(path, name)
-        self._name, self._sheet = name, partial(_Sheet, path, name, parts)
-        self.sheets = list(parts)
-
-    def rows(self, sheet: str) -> Iterator[tuple[int, list[object]]]:
-        """Returns what `sheet_rows` does."""
-        return self._sheet(sheet).rows()
-
-    def table(self, sheet: str) -> Table:
-        """Opens a sheet whose first row is its header."""
-        name = f"{self._name}, sheet {argument(sheet)}"
-        return _table(self._sheet(sheet), name, TableMapping(header_row=1))
+def has_sheet_of_data(path: Path, name: str, mapping: TableMapping) -> bool:
+    """Returns whether a spreadsheet holds data, or raises as `sheet_rows` does."""
+    return bool(Workbook(path, name, mapping.encoding).with_data(mapping))
 
 
-def _table(sheet: _Sheet, name: str, mapping: TableMapping) -> Table:
+def _table(book: Workbook, sheet: str, name: str, mapping: TableMapping) -> Table:
+    part = book.sheets[sheet]
+    _, top = next(book.rows(sheet), (0, []))
+    as_text: dict[type, Callable[[Any], str]] = (
+        {} if is_own_header(",".join(map(str, top))) else {str: unwrapped}
+    )
+    as_text |= dict.fromkeys((date, datetime, time, timedelta), number_formats.time_text)
+
     def rows(first_line: int) -> Iterator[tuple[int, list[Any]]]:
-        for line, cells in dropwhile(lambda row: row[0] < first_line, sheet.rows()):
-            yield (
-                line,
-                [_as_text(it) if isinstance(it, date | time | timedelta) else it for it in cells],
-            )
+        for line, cells in dropwhile(lambda row: row[0] < first_line, book.rows(sheet)):
+            yield line, [as_text[type(it)](it) if type(it) in as_text else it for it in cells]
 
     heading = find_heading(name, list(islice(rows(mapping.header_row or 0), HEAD_ROWS)), mapping)
     width = len(heading.header)
 
     def blocks() -> Iterator[Block]:
         rest = rows(heading.first_line)
-        rest = _unmerged(rest, sheet.part, name) if sheet.part.merged else rest
+        rest = _unmerged(rest, part, name) if part.merged else rest
         while some := list(islice(rest, BLOCK_CELLS // width)):
             yield Block.of(some, width)
 
-    table = heading.table(name, blocks, [f"sheet {argument(sheet.name)}"])
-    if sheet.others:
-        table.notes.append(f"sheets left out: {listed(map(argument, sheet.others))}")
-    if any(row >= heading.first_line for row in sheet.part.merged):
+    table = heading.table(name, blocks, [f"sheet {argument(sheet)}"])
+    if others := [each for each in book.filled if each != sheet]:
+        table.notes.append(f"sheets left out: {listed(map(argument, others))}")
+    if any(row >= heading.first_line for row in part.merged):
         table.notes.append("a cell that is merged over several rows counts for each of them")
-    if columns := sorted(each for each in sheet.part.percentages if each < width):
+    if columns := sorted(each for each in part.percentages if each < width):
         table.notes.append(f"percentages are fractions, 85 % is 0.85: {table.labels(columns)}")
     return table
 
 
 def _unmerged(
-    rows: Iterator[tuple[int, list[Any]]], part: _Part, name: str
+    rows: Iterator[tuple[int, list[Any]]], part: Grid, name: str
 ) -> Iterator[tuple[int, list[Any]]]:
     """Copies each merged cell into the further rows that it spans."""
     spans: dict[int, tuple[int, Any]] = {}
@@ -402,10 +450,3 @@ def _unmerged(
             if column < len(cells):
                 spans[column] = last, cells[column]
         yield line, cells
-
-
-def _as_text(cell: date | time | timedelta) -> str:
-    if isinstance(cell, timedelta):
-        minutes, seconds = divmod(round(abs(cell).total_seconds()), 60)
-        return f"{'-' * (cell.days < 0)}{minutes // 60:02}:{minutes % 60:02}:{seconds:02}"
-    return cell.isoformat()

@@ -66,7 +66,7 @@ def test_lines_keep_their_numbers_across_blocks(tmp_path, monkeypatch):
             Code.FILE_UNREADABLE,
             "line 3: the file ends in the middle",
         ),
-        (b"\x89PNG\r\n\x1a\n\0\0\0", Code.FILE_UNREADABLE, "NUL byte"),
+        (b"\x89PNG\r\n\x1a\n\0\0\0", Code.FILE_UNREADABLE, "a PNG image"),
         (b"\xd0\xcf\x11\xe0\xa1\xb1", Code.FILE_UNREADABLE, "old xls"),
         (b"PK\x03\x04 cut", Code.FILE_UNREADABLE, "truncated"),
         (b"PAR1\x15\x04 cut", Code.FILE_UNREADABLE, "truncated"),

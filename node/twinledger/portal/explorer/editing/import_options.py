@@ -59,6 +59,10 @@ OPTIONS: Final = {
     "target_column": _Option("Column of targets"),
     "relationship": _Option("Name of all relationships"),
     "sheet": _Option("Sheet"),
+    "table": _Option("Only these files of a package", "north-*.csv"),
+    "combine": _Option(
+        "Series of one name in several files", "", {"": "Ask", "apart": "apart", "join": "join"}
+    ),
     "encoding": _Option("Encoding", "cp1250"),
     "separator": _Option("Separator of cells", "; or tab"),
     "header_row": _Option("Line of the header", "3, or 0 if there is none"),

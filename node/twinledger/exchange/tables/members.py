@@ -1,0 +1,247 @@
+"""Finds the tables among the files of a package or a folder, and keeps their sensors apart."""
+
+import os
+import re
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing
+from dataclasses import replace
+from fnmatch import fnmatchcase
+from itertools import pairwise
+from pathlib import Path, PurePosixPath
+from typing import Final, NamedTuple
+
+from twinledger.exchange.formats import Format, Unread, format_of
+from twinledger.exchange.packages import MEMBERS_MAX, Scratch, open_zip
+from twinledger.exchange.questions import Answer, Doubts
+from twinledger.exchange.records import Loss, Note, Record, SampleRun
+from twinledger.exchange.tables.encodings import unicode_form
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.relevance import holds_data, is_description
+from twinledger.exchange.tables.sheets import has_sheet_of_data
+from twinledger.exchange.tables.table import argument, listed, quoted
+from twinledger.files.user_files import errors_naming, is_of_a_tool
+from twinledger.ledger.errors import Code, LedgerError
+
+_DEPTH_MAX: Final = 3
+_START_CHARACTERS: Final = 2**18
+_ANSWERS_MAX: Final = 8
+_YEAR_US: Final = 31_556_952 * 10**6
+_OF_TOOLS: Final = "are hidden or a tool's"
+_NO_TABLES: Final = (".md", ".rst", ".py", ".r", ".toml", ".yaml", ".yml", ".ini", ".refused.csv")
+_DATE: Final = (
+    r"(?<!\d)(?:YEAR(?:([-_./]?)[01]\d(?:\1[0-3]\d)?)?|[0-3]\d([-_.])[0-3]\d\2YEAR)(?!\d)"
+    r"|(?<![a-z])(jan(uary)?|feb(ruary)?|mar(ch)?|apr(il)?|may|june?|july?|aug(ust)?"
+    r"|sep(tember)?|oct(ober)?|nov(ember)?|dec(ember)?)(?![a-z])"
+)
+
+
+class Member(NamedTuple):
+    """A file in a package: its path there, where it is unpacked, and its format."""
+
+    name: str
+    path: Path
+    format: Format | Unread
+
+
+class Members:
+    """The files of a folder, a package or a compressed file, also those of packages inside it.
+
+    Attributes:
+        tables: The files to read; at least one. That of a compressed file has no name.
+        mapping: The options for each of them.
+    """
+
+    def __init__(self, path: Path, name: str, mapping: TableMapping, scratch: Scratch) -> None:
+        """Raises FILE_UNREADABLE, FILE_TOO_LARGE, or BAD_REQUEST for an option."""
+        if mapping.combine not in (None, "apart", "join"):
+            detail = f"--combine takes apart or join, not {quoted(mapping.combine)}"
+            raise LedgerError(Code.BAD_REQUEST, detail)
+        self._name, self._scratch, self._combine = name, scratch, mapping.combine
+        self.mapping = replace(mapping, table=(), combine=None)
+        self._left_out: dict[str, list[str]] = {}
+        self._patterns = mapping.table
+        with errors_naming(Path(name), Code.FILE_UNREADABLE):
+            files = self._in_folder(path) if path.is_dir() else self._unpacked(path, "", 0)
+            self.tables = sorted(files, key=lambda each: each.name)
+            self._choose()
+
+    def name_of(self, member: str) -> str:
+        """Returns what messages call a member."""
+        return f"{self._name}:{member}" if member else self._name
+
+    def losses(self) -> Iterator[Loss]:
+        """Yields the files that are not read, by cause."""
+        for cause, names in self._left_out.items():
+            yield Loss(f"files in {self._name} that {cause}: {listed(names)}", len(names))
+
+    def only_table(self) -> Member:
+        """Returns the table for a reader that takes one, or raises FILE_AMBIGUOUS."""
+        if len(self.tables) == 1:
+            return self.tables[0]
+        names, doubts = [each.name for each in self.tables], Doubts(self._name)
+        doubts.add(
+            f"it has the tables {listed(map(argument, names))}: add --table NAME",
+            "table",
+            answers=[Answer(f"only {it}", {"table": [it]}) for it in names[:_ANSWERS_MAX]],
+        )
+        raise doubts.error()
+
+    def records(
+        self, read: Callable[[Path, str, TableMapping], Iterator[Record]]
+    ) -> Iterator[Record]:
+        """Yields the records of all tables. Raises FILE_AMBIGUOUS if sensors might be mixed."""
+        if len(self.tables) > 1:
+            names = listed(argument(each.name) for each in self.tables)
+            yield Note(f"{self._name}: {len(self.tables):,} tables: {names}")
+        stems = Counter(_stem(each.name) for each in self.tables)
+        spans: dict[str, dict[str, tuple[int, int]]] = {}
+        for member, path, _ in self.tables:
+            prefix = _stem(member) if stems[_stem(member)] == 1 else member
+            for record in read(path, self.name_of(member), self.mapping):
+                if isinstance(record, SampleRun) and record.times_us and member:
+                    if self._combine == "apart":
+                        record.series = f"{prefix} {record.series}"
+                    elif self._combine is None and self.mapping.twin:
+                        by_member = spans.setdefault(record.series, {})
+                        times_us = [*record.times_us, *by_member.get(member, ())]
+                        by_member[member] = min(times_us), max(times_us)
+                yield record
+        for series, by_member in spans.items():
+            self._check_one_sensor(series, sorted((*it, key) for key, it in by_member.items()))
+        yield from self.losses()
+
+    def _check_one_sensor(self, series: str, spans: Sequence[tuple[int, int, str]]) -> None:
+        """Tables continue each other if their times do, and their names differ only in dates."""
+        for earlier, later in pairwise(spans):
+            is_later = later[0] >= earlier[1] and later[0] > earlier[0]
+            if not is_later or _undated(*earlier) != _undated(*later):
+                doubts = Doubts(self._name)
+                doubts.add(
+                    f"{argument(earlier[2])} and {argument(later[2])} both have {quoted(series)},"
+                    " perhaps of different sensors: add --combine apart to name each series after"
+                    " its table, --combine join if they are of one sensor, or --table NAME",
+                    "combine table",
+                    answers=[
+                        Answer("each table has its own series", {"combine": "apart"}, is_safe=True),
+                        Answer("the tables are of the same sensors", {"combine": "join"}),
+                    ],
+                )
+                raise doubts.error()
+
+    def _in_folder(self, top: Path) -> Iterator[Member]:
+        def refuse(error: OSError) -> None:
+            raise error
+
+        count = 0
+        for folder, below, names in os.walk(top, onerror=refuse):
+            if (count := count + len(below) + len(names)) > MEMBERS_MAX:
+                detail = f"{self._name} holds more than {MEMBERS_MAX:,} files"
+                raise LedgerError(Code.FILE_TOO_LARGE, detail)
+            skipped = {it for it in below if is_of_a_tool(it) or Path(folder, it).is_symlink()}
+            below[:] = sorted(set(below) - skipped)
+            for path in (Path(folder, each) for each in sorted([*names, *skipped])):
+                member = path.relative_to(top).as_posix()
+                if path.is_file():
+                    self._scratch.packed_bytes += path.stat().st_size
+                    yield from self._unpacked(path, member, 0)
+                else:
+                    self._leave_out(member, _OF_TOOLS if is_of_a_tool(path.name) else "are links")
+
+    def _unpacked(self, path: Path | None, member: str, depth: int) -> Iterator[Member]:
+        name = self.name_of(member)
+        parts = PurePosixPath(member).parts  # Excel's lock of an open file begins with ~$
+        if path is None or any(is_of_a_tool(it) or it.startswith("~$") for it in parts):
+            self._leave_out(member, _OF_TOOLS if path else "are links")
+            return
+        if depth > _DEPTH_MAX:
+            detail = f"{name} is packed more than the limit of {_DEPTH_MAX} times; unpack it first"
+            raise LedgerError(Code.FILE_TOO_LARGE, detail)
+        form = format_of(path, name)
+        if form is Format.COMPRESSED:
+            yield from self._unpacked(self._scratch.decompress(path, name), member, depth + 1)
+        elif form is Format.PACKAGE:
+            with closing(self._scratch.unpack(path, name)) as files:
+                copies = [(str(PurePosixPath(member, it)), copy) for it, copy in files]
+            for inner, copy in copies:
+                yield from self._unpacked(copy, inner, depth + 1)
+        else:
+            if form in (Format.XLSX, Format.ODS):
+                with open_zip(path, name) as package:
+                    self._scratch.count(sum(each.file_size for each in package.infolist()))
+            yield Member(member, path, form)
+
+    def _choose(self) -> None:
+        names = Counter(each.name for each in self.tables)
+        if not names:
+            raise LedgerError(Code.FILE_UNREADABLE, f"{self._name} has no tables and no DTDL files")
+        if twice := [name for name, count in names.items() if count > 1]:
+            detail = f"{self._name} holds several files called {argument(twice[0])}"
+            raise LedgerError(Code.FILE_UNREADABLE, detail)
+        if self._patterns and "" not in names:
+            self._choose_named(list(names))
+            return
+        if len(names) > 1 and all(isinstance(each.format, Unread) for each in self.tables):
+            detail = f"{self._name} has no tables and no DTDL files, only"
+            files = listed(map(_label, self.tables))
+            raise LedgerError(Code.FILE_UNREADABLE, f"{detail} {files}; name a file to import it")
+        self._keep(lambda it: not isinstance(it.format, Unread), "are no tables")
+        self._keep(lambda it: not _describes(it.name), "only describe the data")
+        key = self.mapping.id or self.mapping.source_column
+        self._keep(self._holds_data, f"have no column {quoted(key)}" if key else "have no samples")
+
+    def _choose_named(self, names: list[str]) -> None:
+        chosen: set[str] = set()
+        for pattern in self._patterns:
+            matches = [it for it in names if it == pattern] or [
+                it for it in names if fnmatchcase(it, pattern) or fnmatchcase(it, f"*/{pattern}")
+            ]
+            if not matches:
+                detail = f"{self._name} has no file {quoted(pattern)} for --table; it has"
+                raise LedgerError(Code.BAD_REQUEST, f"{detail} {listed(map(argument, names))}")
+            chosen.update(matches)
+        self._keep(lambda it: it.name in chosen, "are not chosen")
+
+    def _keep(self, is_wanted: Callable[[Member], bool], cause: str) -> None:
+        """Leaves out the other files. If none would be left, their reader says what is wrong."""
+        if len(self.tables) > 1 and (kept := dict.fromkeys(filter(is_wanted, self.tables))):
+            if others := [_label(each) for each in self.tables if each not in kept]:
+                self._left_out[cause] = others
+            self.tables = list(kept)
+
+    def _leave_out(self, member: str, cause: str) -> None:
+        self._left_out.setdefault(cause, []).append(argument(member))
+
+    def _holds_data(self, member: Member) -> bool:
+        if member.format is Format.PARQUET:
+            return True
+        if member.format is not Format.TEXT:
+            return has_sheet_of_data(member.path, self.name_of(member.name), self.mapping)
+        with member.path.open(encoding=unicode_form(member.path), errors="replace") as file:
+            text = re.sub("[\0\"'=]", "", file.read(_START_CHARACTERS))
+        key, given = self.mapping.id or self.mapping.source_column, self.mapping.separator or ""
+        if key and (given or not re.fullmatch(r"[\w .#/-]+", key, re.ASCII)):
+            return True  # only the reader can find such a column
+        separator = re.escape(given) if len(given) == 1 else "[,;|\t]"
+        rows = (re.split(separator, each) for each in text.splitlines())
+        return holds_data((it if key or it[1:] else it[0].split() for it in rows), self.mapping)
+
+
+def _label(member: Member) -> str:
+    what = f" ({member.format.what})" if isinstance(member.format, Unread) else ""
+    return argument(member.name) + what
+
+
+def _describes(member: str) -> bool:
+    return member.lower().endswith(_NO_TABLES) or is_description(PurePosixPath(member).name)
+
+
+def _stem(member: str) -> str:
+    return re.sub(r"(?i)(\.[a-z]{2,7})?(\.gz|\.bz2|\.xz)?$", "", member)
+
+
+def _undated(first_us: int, last_us: int, member: str) -> str:
+    """Returns a name without dates near these times. Other numbers may be those of sensors."""
+    years = {1970 + each // _YEAR_US + step for each in (first_us, last_us) for step in (-1, 0, 1)}
+    pattern = _DATE.replace("YEAR", f"(?:{'|'.join(map(str, sorted(years)))})")
+    return re.sub(pattern, "", _stem(member).lower())

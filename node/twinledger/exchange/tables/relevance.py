@@ -1,0 +1,59 @@
+"""Tells the sheets or files that hold data from those that describe it, by their first rows."""
+
+import re
+from collections.abc import Iterable, Sequence
+from itertools import groupby, islice
+from typing import Final
+
+from twinledger.exchange.tables.header import is_exported_register, names_relationships
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.table import folded
+from twinledger.inputs.dates import looks_like_time
+
+_ROWS_EXAMINED: Final = 1000
+_COLUMNS_EXAMINED: Final = 100
+_RUN_OF_DATA: Final = 5
+_TIME: Final = re.compile(r"\d{1,4}[-./]\w{1,3}[-./]\d\d|\d\d?:\d\d|(1\d|20)\d{6}|(19|20)\d\d\b")
+_NUMBER: Final = re.compile(r"[-+]?\.?\d")
+_DESCRIPTION: Final = re.compile(
+    r"(?<![a-z])(read ?me|lies ?mich|lisez.?moi|licen[cs]e|copying|change ?log|citation"
+    r"|meta ?dat(a|en)|disclaimer)(?![a-z])"
+)
+_BESIDE_DATA: Final = re.compile(
+    r"(\w+ )?(info(rmation)?(s|en)?|about|notes?|details|events|summary|statistics|settings"
+    r"|legende?|cover|contents|description|instructions|help|meta"
+    r"|hinweise|deckblatt|zusammenfassung)"
+)
+
+
+def is_description(name: str) -> bool:
+    """Returns whether a file is called like one that describes others."""
+    return bool(_DESCRIPTION.search(folded(name)))
+
+
+def is_side_sheet(name: str) -> bool:
+    """Returns whether a sheet is called like those that programs put beside their data."""
+    return is_description(name) or bool(_BESIDE_DATA.fullmatch(folded(name)))
+
+
+def holds_data(rows: Iterable[Sequence[object]], mapping: TableMapping) -> bool:
+    """Returns whether rows may be the kind of table that the options ask for."""
+    key = folded(mapping.id or mapping.source_column or "")
+    are_timed = []
+    for row in islice(rows, _ROWS_EXAMINED):
+        cells = [text for each in row[:_COLUMNS_EXAMINED] if (text := str(each).strip())]
+        if key:
+            if key.isdecimal() or key in map(folded, cells):
+                return True
+        elif len(cells) > 1:
+            if _is_time(cells[0]) or is_exported_register(cells) or names_relationships(cells):
+                return True
+            numbers = [bool(_NUMBER.match(each)) for each in cells]
+            has_time = any(map(_is_time, cells)) and (numbers[0] or bool(cells[2:]))
+            are_timed.append(has_time or (numbers[0] and any(numbers[1:])))
+    longest = max((len(list(run)) for is_timed, run in groupby(are_timed) if is_timed), default=0)
+    return longest >= _RUN_OF_DATA or 2 * longest >= len(are_timed) > 0
+
+
+def _is_time(cell: str) -> bool:
+    return bool(_TIME.match(cell)) or looks_like_time(cell)
