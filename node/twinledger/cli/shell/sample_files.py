@@ -44,6 +44,7 @@ from twinledger.inputs.times import parse_time
 from twinledger.inputs.values import read_sample
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.escapes import short_path_name, short_twin_name
 from twinledger.ledger.untrusted import shortened
 
 _FOREIGN_SEPARATOR: Final = re.compile(r"[;|\t]")
@@ -294,12 +295,23 @@ def _samples_in(table: Table, mapping: TableMapping, series: str, twin: str) -> 
 def _of_one_series(runs: list[SampleRun], name: str, wanted: tuple[str, str]) -> list[SampleRun]:
     """Returns the runs of a wanted twin and series if there are such, or else of the only one."""
     names = {(each.twin, each.series) for each in runs}
+    if wanted[0] and wanted not in names:
+        wanted = next((each for each in names if _is_shortened_to(each, wanted)), wanted)
     if wanted[0] and wanted in names:
         return [each for each in runs if (each.twin, each.series) == wanted]
     if len(names) > 1:
         detail = f"{name} has {len(names):,} series; only an import takes more than one"
         raise LedgerError(Code.BAD_REQUEST, detail)
     return runs
+
+
+def _is_shortened_to(names: tuple[str, str], wanted: tuple[str, str]) -> bool:
+    """Returns whether an import gives a twin and a series the wanted names."""
+    (twin, series), depth = names, wanted[1].count("/") + 1
+    with suppress(LedgerError):
+        is_twin = wanted[0] == twin or wanted[0] == short_twin_name(twin)
+        return is_twin and wanted[1] in (series, short_path_name(series, depth))
+    return False
 
 
 def _add(samples: SampleFile, run: SampleRun) -> None:

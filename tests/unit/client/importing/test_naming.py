@@ -5,6 +5,7 @@ import random
 import pytest
 
 from tests.support.ledger.refusals import refused
+from twinledger.cli.shell.sample_files import SampleSource
 from twinledger.client.importing.naming import Naming
 from twinledger.ledger import escapes, names
 from twinledger.ledger.errors import Code
@@ -26,6 +27,11 @@ def test_a_short_name_is_fixed_and_whoever_types_the_full_one_is_told_it(name):
     assert escapes.path_name(Naming(8).path(name)) == SHORT[name]
     with refused(Code.BAD_PATH, f"an import shortens it to '{SHORT[name].rpartition('/')[2]}'"):
         escapes.escape_path(name)
+
+
+def test_a_shortened_series_is_found_in_the_table_that_it_came_from():
+    raw = b"time,twin,series,value\n2026-03-01T08:00Z,p,/a//b,1\n2026-03-01T08:00Z,p,c,2\n"
+    assert SampleSource("a.csv", raw, series=SHORT["/a//b"], twin="p").usual().values == [1]
 
 
 def test_a_name_that_fits_stays():
