@@ -53,7 +53,8 @@ _WEST: Final = (
         "|(?<!oc|qu)ê(?![nmsx])|(?<!C)ê[^n]",
     ),
     _Language(  # Italian
-        "a-zàèéìòù", "[àèìòù].|(?<!cio)(?<=V)è|(?<!ed|rd|os|rl)(?<!^[sld])ì|[aeoy]ò|(?<![ig]|rt)ù"
+        "a-zàèéìòù",
+        "[àèìòù].|(?<!cio)(?<=V)è|(?<!ed|rd|os|rl)(?<!^[sld])ì|[aeoy]ò|(?<![ig])(?<!rt)ù",
     ),
     _Language(  # Catalan
         "a-zàçèéíïòóúü", "[aeouyàéíóú][èò]|[àèò]V|[èò]$|i[èò](?!nc|[dlr])|ç(?![aoó]|$)|Cï|k"
