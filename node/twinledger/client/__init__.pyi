@@ -103,6 +103,7 @@ from twinledger.credentials.identity import Identity as Identity
 from twinledger.credentials.profile import Profile as Profile
 from twinledger.credentials.profile import TrustedNode as TrustedNode
 from twinledger.exchange.archive.manifest import LeftOut as LeftOut
+from twinledger.exchange.questions import FileAmbiguous as FileAmbiguous
 from twinledger.inputs.findings import Finding as Finding
 from twinledger.inputs.findings import Weight as Weight
 from twinledger.ledger.canonical import Timestamp as Timestamp

@@ -1,11 +1,21 @@
 """The questions that only a file's user can decide, with their possible answers."""
 
-from collections.abc import Mapping, Sequence
-from typing import Final, NamedTuple
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any, Final, NamedTuple
 
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.untrusted import printable
 
+QUESTIONS_MAX: Final = 50
+"""Of one table at one time. A wide table could have thousands."""
 _NAMED_MAX: Final = 8
+_ALIKE_MAX: Final = 3
+_ADDED_UP: Final = frozenset(
+    {"ignore", "text", "number", "gap", "good", "relate", "unit", "rename", "label", "sum"}
+)
+"""An answer adds to the values of these options, and replaces those of the others."""
 
 
 class Answer(NamedTuple):
@@ -13,7 +23,7 @@ class Answer(NamedTuple):
 
     Attributes:
         label: Its meaning in the user's words, such as "the day comes first".
-        options: The options to add, as `TableMapping.of` takes them. None removes one.
+        options: The options to add, as `imports.plan` takes them. None removes one.
         blank: A word such as NAME that ends a value of `options`, and that the user replaces.
         is_safe: Whether it can be advised unseen: it loses, mixes and misreads nothing.
     """
@@ -23,15 +33,183 @@ class Answer(NamedTuple):
     blank: str = ""
     is_safe: bool = False
 
+    @property
+    def is_mere_blank(self) -> bool:
+        """Whether all it says is which option the user must give."""
+        return [*self.options.values()] == [self.blank]
+
+    def filled(self, text: str) -> "Answer":
+        """Returns this answer with a text in place of its blank."""
+
+        def fill(value: object) -> object:
+            if isinstance(value, list | tuple | Mapping):
+                return tuple(map(fill, _values(value)))
+            if self.blank and isinstance(value, str) and f"={value}".endswith(f"={self.blank}"):
+                return value.removesuffix(self.blank) + text
+            return value
+
+        return self._replace(options={key: fill(it) for key, it in self.options.items()}, blank="")
+
+    def added_to(self, options: Mapping[str, Any]) -> dict[str, Any]:
+        """Returns the options of an import with this answer."""
+        result = {**options, **self.options}
+        for key in _ADDED_UP.intersection(self.options):
+            if result[key] is not None:
+                values = *_values(options.get(key) or ()), *_values(result[key])
+                result[key] = tuple(dict.fromkeys(values))
+        return {key: value for key, value in result.items() if value is not None}
+
+    def to_json(self) -> Any:
+        """Returns its JSON form."""
+        return self._asdict()
+
+
+def _values(value: object) -> Sequence[object]:
+    if isinstance(value, Mapping):
+        return [f"{left}={right}" for left, right in value.items()]
+    return value if isinstance(value, list | tuple) else [value]
+
+
+class Question(NamedTuple):
+    """Something about a file that its user must decide.
+
+    Attributes:
+        file: What messages call the file; empty if `text` names it.
+        text: The problem, and after a colon the advice.
+        options: The names of all options that can decide it.
+        answers: The answers, the likeliest first. There are none if the file itself must change,
+            or only its user knows which.
+    """
+
+    file: str
+    text: str
+    options: tuple[str, ...] = ()
+    answers: tuple[Answer, ...] = ()
+
+    @property
+    def problem(self) -> str:
+        """The text without its advice."""
+        match = re.match(r"((?:line \d+: )?+.+?): (?:(?!: ).)*--[a-z]", self.text)
+        return match[1] if match else self.text
+
+    def depends_on(self, answers: Iterable[Answer]) -> bool:
+        """Returns whether the answers to other questions may have decided or changed this one."""
+        return any((each.options.keys() - _ADDED_UP) & {*self.options} for each in answers)
+
+    def to_json(self) -> Any:
+        """Returns its JSON form."""
+        return self._asdict()
+
+    def __str__(self) -> str:
+        mark = "," if self.text.startswith("line ") else ":"
+        return f"{self.file}{mark} {self.text}" if self.file else self.text
+
+
+class FirstRows(NamedTuple):
+    """The beginning of a table as it was read, in short printable texts.
+
+    Attributes:
+        file: What messages call it.
+        header: The names of its first columns; none if its lines are not yet split into cells.
+        rows: The line and the first cells of each row.
+        width: The number of all its columns.
+    """
+
+    file: str
+    header: Sequence[str]
+    rows: Sequence[tuple[int, Sequence[str]]]
+    width: int = 0
+
+
+class Inquiry(NamedTuple):
+    """All that is open about one source of an import.
+
+    Attributes:
+        questions: The questions. Later ones suppose the first answers to earlier ones.
+        first_rows: The table that they are about.
+        solutions: If there are few, all sets of answers with which the source can be read.
+        is_table: False if it is known that the options for tables do not change its reading.
+    """
+
+    questions: Sequence[Question] = ()
+    first_rows: FirstRows | None = None
+    solutions: Sequence[Sequence[Answer]] = ()
+    is_table: bool = True
+
+    @property
+    def form(self) -> str:
+        """A text that is the same for sources that have the same answers to choose from."""
+        return repr([[it.options for it in each.answers] or each.text for each in self.questions])
+
+
+class FileAmbiguous(LedgerError):  # noqa: N818 - named like its code
+    """The error FILE_AMBIGUOUS, with its questions as data.
+
+    Attributes:
+        questions: The questions about all files, each with `file`, `text`, `options` and `answers`.
+    """
+
+    questions: Sequence[Question] = ()
+    first_rows: FirstRows | None = None
+    inquiries: Sequence[Inquiry] = ()
+
+
+def ambiguity(questions: Sequence[Question]) -> FileAmbiguous:
+    """Returns the error that states some questions."""
+    named = questions[: 1 + _NAMED_MAX]
+    lines = [
+        each.text if index and each.file == named[index - 1].file else str(each)
+        for index, each in enumerate(named)
+    ]
+    if more := len(questions) - len(named):
+        lines[-1] += f". There are {more:,} more like these"
+    options = sorted({option for each in questions for option in each.options})
+    fields = {"problem": "\n".join(lines), "options": " ".join(options)}
+    error = FileAmbiguous(Code.FILE_AMBIGUOUS, ". Also, ".join(lines), fields=fields)
+    error.questions = tuple(questions)
+    return error
+
+
+def questions_of(error: LedgerError) -> list[Question]:
+    """Returns the questions of a reader's error. Any other error is one without answers."""
+    if isinstance(error, FileAmbiguous):
+        return [*_joined(error.questions)][:QUESTIONS_MAX]
+    return [Question("", printable(error.detail), tuple(error.fields.get("options", "").split()))]
+
+
+def _joined(questions: Sequence[Question]) -> Iterator[Question]:
+    """Makes one question of many that ask the same about different columns."""
+    kinds = defaultdict[object, list[Question]](list)
+    for index, each in enumerate(questions):
+        form = [
+            (it.is_safe, [key if key in _ADDED_UP else (key, v) for key, v in it.options.items()])
+            for it in each.answers
+        ]
+        can_join = form and not any(it.blank for it in each.answers)
+        kinds[(each.file, repr(form)) if can_join else index].append(each)
+    for first, *others in kinds.values():
+        if len(others) < _ALIKE_MAX:
+            yield from (first, *others)
+            continue
+        answers = []
+        for alike in zip(*(each.answers for each in (first, *others)), strict=True):
+            options = dict(alike[0].options)
+            for key in _ADDED_UP.intersection(options):
+                options[key] = options[key] and [
+                    value for each in alike for value in _values(each.options[key])
+                ]
+            answers.append(alike[0]._replace(label=f"{alike[0].label} (for all)", options=options))
+        advice = first.text.removeprefix(first.problem)
+        text = f"{first.problem} (there are {len(others):,} more like these){advice}"
+        yield first._replace(text=text, answers=tuple(answers))
+
 
 class Doubts:
     """Collects what only the user can decide, so that one message names all the options."""
 
     def __init__(self, name: str) -> None:
         self._name = name
-        self._sentences: dict[object, str] = {}
-        self._answers: dict[object, Sequence[Answer]] = {}
-        self._options: set[str] = set()
+        self._questions: dict[object, Question] = {}
 
     def add(
         self,
@@ -46,22 +224,15 @@ class Doubts:
 
         The first of `answers` is the likeliest.
         """
-        self._answers.setdefault(topic or sentence, answers)
-        self._options.update(() if topic in self._sentences else options.split())
         text = f"line {line}: {sentence}" if line else sentence
-        self._sentences.setdefault(topic or sentence, text)
+        question = Question(self._name, text, tuple(options.split()), tuple(answers))
+        self._questions.setdefault(topic or sentence, question)
 
     def stop_if_any(self) -> None:
         """Raises FILE_AMBIGUOUS if there is a doubt."""
-        if self._sentences:
+        if self._questions:
             raise self.error()
 
     def error(self) -> LedgerError:
         """Returns the error that states the doubts."""
-        first, *others = self._sentences.values()
-        detail = f"{self._name}{',' if first.startswith('line ') else ':'} {first}"
-        questions = [detail, *others[:_NAMED_MAX]]
-        if more := len(others[_NAMED_MAX:]):
-            questions[-1] += f". There are {more:,} more like these"
-        fields = {"problem": "\n".join(questions), "options": " ".join(sorted(self._options))}
-        return LedgerError(Code.FILE_AMBIGUOUS, ". Also, ".join(questions), fields=fields)
+        return ambiguity([*self._questions.values()])

@@ -3,10 +3,10 @@
 import os
 import shutil
 import tempfile
-from collections.abc import Generator, Iterable, Iterator
-from contextlib import closing, contextmanager
+from collections.abc import Callable, Generator, Iterable, Iterator
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
-from typing import Any, BinaryIO
+from typing import Any, BinaryIO, TypeAlias
 
 from twinledger.dtdl.parser import DOCUMENT_BYTES_MAX, looks_like_dtdl
 from twinledger.exchange.archive.reading import is_archive, read_archive
@@ -27,6 +27,8 @@ from twinledger.files.user_files import (
 )
 from twinledger.ledger.errors import Code, LedgerError
 
+OpenSource: TypeAlias = Callable[[TableMapping], Generator[Record, None, None]]
+
 
 def read_source(source: Any, mapping: TableMapping) -> Generator[Record, None, None]:
     """Yields the records of a path, a binary stream, or a table of pandas or Arrow.
@@ -35,23 +37,36 @@ def read_source(source: Any, mapping: TableMapping) -> Generator[Record, None, N
         LedgerError: FILE_UNREADABLE, FILE_AMBIGUOUS or FILE_TOO_LARGE; BAD_REQUEST for a source of
             another type.
     """
-    if isinstance(source, str | os.PathLike):
-        path = Path(source)
-        if os.path.isdir(path):  # noqa: PTH112 - `Path.is_dir` raises for a name that is too long
-            yield from _read_folder(path, mapping)
-        elif os.path.isfile(path):  # noqa: PTH113
-            yield from _read_file(path, str(path), mapping)
-        else:  # a pipe, or nothing
-            with errors_naming(path, Code.FILE_UNREADABLE):
-                stream = path.open("rb")
-            with stream, _copied(stream) as copy:
-                yield from _read_file(copy, str(path), mapping)
-    elif hasattr(source, "readinto"):
-        name = getattr(source, "name", None)
-        with _copied(source) as copy:
-            yield from _read_file(copy, name if isinstance(name, str) else "the stream", mapping)
-    else:
-        yield from read_arrow(_arrow_table(source), f"the {type(source).__name__}", mapping)
+    with opened_source(source) as read:
+        yield from read(mapping)
+
+
+@contextmanager
+def opened_source(source: Any) -> Iterator[OpenSource]:
+    """Yields a function that reads a source as `read_source` does, any number of times."""
+    with ExitStack() as stack:
+        path, name = None, getattr(source, "name", None)
+        if isinstance(source, str | os.PathLike):
+            name = str(path := Path(source))
+            # `Path.is_dir` raises for a name that is too long.
+            if not (os.path.isdir(path) or os.path.isfile(path)):  # noqa: PTH112, PTH113
+                with errors_naming(path, Code.FILE_UNREADABLE):
+                    pipe = stack.enter_context(path.open("rb"))
+                path = stack.enter_context(_copied(pipe))
+        elif hasattr(source, "readinto"):
+            path = stack.enter_context(_copied(source))
+
+        def read(mapping: TableMapping) -> Generator[Record, None, None]:
+            if path is None:
+                yield from read_arrow(_arrow_table(source), f"the {type(source).__name__}", mapping)
+            elif path.is_dir():
+                yield from _read_folder(path, mapping)
+            else:
+                yield from _read_file(
+                    path, name if isinstance(name, str) else "the stream", mapping
+                )
+
+        yield read
 
 
 @contextmanager

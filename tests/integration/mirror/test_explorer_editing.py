@@ -1,6 +1,7 @@
 """The forms that change twins and import files, in a real browser."""
 
 import base64
+import gzip
 import os
 import subprocess
 from collections.abc import Iterator
@@ -488,6 +489,31 @@ def test_an_old_reading_commands_a_machine_only_once_the_person_allows_it(ana, t
 
 
 @full
+def test_one_form_beside_the_first_rows_settles_a_packed_table(ana, tmp_path):
+    table = (
+        f"Time;{MARKUP};Flow [l/s]\n1/2/2026 08:50;7;4\n1/2/2026 08:55;ERR;5\n1/2/2026 09:00;8;6\n"
+    )
+    ana.open("/import")
+    ana.upload("File", tmp_path / "logger.dat.gz", gzip.compress(table.encode()))
+    ana.press("Show the plan")
+    expect(ana.page.get_by_role("region", name="The first rows")).to_contain_text("1/2/2026 08:55")
+    ana.check("import-choices")
+    ana.field("Twin").fill("packed")
+    ana.page.get_by_role("radio", name="month comes first").check()
+    ana.page.get_by_role("radio", name="ERR").check()
+    ana.press("Show the plan")
+    expect(ana.page.locator(".plan")).to_contain_text("2026-01-02T07:50:00Z")
+    expect(ana.field("Time format")).to_have_value("mdy")
+    ana.check("import-answered")
+    ana.upload("Saved options", tmp_path / "saved.toml", b'encoding = "latin-99"')
+    ana.press("Show the plan")
+    expect(ana.page.get_by_role("alert")).to_contain_text("latin-99")
+    ana.field("Encoding").fill("")
+    ana.press("Show the plan")
+    expect(ana.page.get_by_role("button", name="5 samples")).to_be_visible()
+
+
+@full
 def test_an_import_asks_what_is_ambiguous_and_records_its_plan(ana, tmp_path):
     pump = ana.twin(model="")
     table = f"Zeit;{MARKUP}\n13.03.2026 08:50;73,9\n13.03.2026 08:55;74\n13.03.2026 09:00;1\nx;2\n"
@@ -496,7 +522,7 @@ def test_an_import_asks_what_is_ambiguous_and_records_its_plan(ana, tmp_path):
     settle(ana.page)
     ana.upload("File", file := tmp_path / f"{MARKUP}.csv", table.encode())
     ana.press("Show the plan")
-    expect(ana.page.get_by_role("alert")).to_contain_text("“Twin”")
+    expect(ana.page.get_by_role("group", name="whose samples")).to_contain_text("Twin")
     ana.check("import-questions")
     ana.field("Twin").fill(pump)
     ana.field("Time zone").fill("Europe/Berlin")

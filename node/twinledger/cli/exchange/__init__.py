@@ -1,1 +1,5 @@
-"""`twinledger import` and `twinledger export`: data enters and leaves the ledger as files."""
+"""The commands `import` and `export`.
+
+Read in this order: ``exporting``, ``importing``, ``next_commands`` (the user's import with other
+options), ``stops`` (what an import prints when it cannot go on) and ``interview`` (what it asks).
+"""

@@ -1,8 +1,9 @@
 """`twinledger import`: shows what files would add to the ledger, asks, and records it."""
 
 import sys
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
@@ -13,11 +14,24 @@ from twinledger.cli.shell.examples import exampled_command
 from twinledger.cli.shell.options import FILE, FilesArgument
 from twinledger.cli.shell.output import print_json, progress_bar, wants_json, warnings_json
 from twinledger.cli.shell.table_options import table_options
-from twinledger.client import ImportPlan, ImportResult, LedgerError
+from twinledger.client import Code, ImportPlan, ImportResult, LedgerError
 from twinledger.client.internal.writing import OnConflict
-from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.questions import FileAmbiguous
+from twinledger.exchange.tables.mapping import (
+    TABLE_OPTIONS,
+    Options,
+    SourceWithOptions,
+    TableMapping,
+)
+from twinledger.ledger.deferred import deferred
 from twinledger.ledger.untrusted import printable
 from twinledger.proofs.wording.phrases import plural
+
+if TYPE_CHECKING:
+    from twinledger.cli.exchange import interview, stops
+else:
+    interview = deferred("twinledger.cli.exchange.interview")
+    stops = deferred("twinledger.cli.exchange.stops")
 
 _RESUME: Final = "The same command records what is missing."
 
@@ -72,9 +86,9 @@ def import_files(
 ) -> None:
     """Brings samples, twins, relationships and models from files into the ledger.
 
-    It reads tables (CSV, xlsx, Parquet), DTDL files and folders, files of Azure Digital Twins,
-    Ditto and AAS, and the archives that an export writes. A file is recognized by its content; - is
-    standard input.
+    It reads tables (CSV, xlsx, xls, ods, Parquet; also in gz or zip), DTDL files and folders, files
+    of Azure Digital Twins, Ditto and AAS, and the archives that an export writes. A file is
+    recognized by its content; - is standard input.
 
     It reads everything first, shows a plan, and asks. What the ledger already has is skipped, so
     the same command completes an import that was interrupted.
@@ -84,12 +98,7 @@ def import_files(
         raise click.UsageError("it cannot ask with --json or with -; add --yes or --dry-run")
     if choices["correct"] != bool(choices["reason"]):
         raise click.UsageError("--correct and --reason TEXT need each other")
-    sources = [sys.stdin.buffer if each == "-" else each for each in files]
-    with progress_bar() as progress:
-        options = choices | mapping.given()
-        plan = connection.run(lambda it: it.imports.plan(*sources, progress=progress, **options))
-    if save_mapping is not None:
-        mapping.save(save_mapping)
+    plan, parts = _plan(files, choices | mapping.given(), connection, save_mapping, yes=yes)
     if refused is None and not dry_run:
         refused = Path(
             f"{'import' if files[0] == '-' else Path(files[0]).resolve().name}.refused.csv"
@@ -98,9 +107,11 @@ def import_files(
     try:
         plan.check()
         result = None if dry_run or not plan.new.total else _run(plan, connection, yes=yes)
-    except LedgerError:
+    except LedgerError as error:
         if wants_json():
             print_json({"plan": plan, "result": None})
+        if error.code in (Code.IMPORT_REFUSED, Code.IMPORT_CONFLICT):
+            stops.stop_at_plan(error, plan, parts)
         raise
     if result is not None and result.rejections and refused:
         _list_rows(plan, refused)
@@ -110,6 +121,38 @@ def import_files(
         _print_result(result)
     else:
         click.echo("Nothing was recorded." if plan.new.total else "There is nothing to record.")
+
+
+def _plan(
+    files: Sequence[str], options: Options, connection: Connection, save: Path | None, *, yes: bool
+) -> tuple[ImportPlan, list[tuple[Sequence[str], Options]]]:
+    """Returns the plan, and the options with which the files were read. A terminal is asked."""
+
+    def plan_of(sources: Sequence[object], options: Options) -> ImportPlan:
+        with progress_bar() as bar:
+            return connection.run(lambda it: it.imports.plan(*sources, progress=bar, **options))
+
+    try:
+        plan = plan_of([sys.stdin.buffer if each == "-" else each for each in files], options)
+    except FileAmbiguous as error:
+        is_attended = sys.stdin.isatty() and sys.stdout.isatty() and not (yes or wants_json())
+        if not (is_attended and stops.can_read_again(files) and interview.can_ask(error)):
+            stops.stop_at_questions(error, files, options)
+        inquiries = error.inquiries
+    else:
+        if save is not None:
+            TableMapping.among(options).save(save)
+        return plan, [(files, options)]
+    settled = interview.interview(files, inquiries, options)
+    parts = interview.parts_of(files, inquiries, settled)
+    interview.keep_answers(parts, save)
+    choices = {
+        key: value
+        for each in settled
+        for key, value in each.items()
+        if key not in TABLE_OPTIONS and value != options[key]
+    }
+    return plan_of([*map(SourceWithOptions, files, settled)], {**options, **choices}), parts
 
 
 def _show(plan: ImportPlan, refused: Path | None) -> None:

@@ -13,13 +13,14 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Final
 
+from twinledger.cli.shell.series_questions import all_questions
 from twinledger.client import PropertyValue, Samples
 from twinledger.client.internal.writing import sample_of
-from twinledger.exchange.records import Gaps, Loss, Note, Refusal, SampleRun, Tally, code_of
+from twinledger.exchange.records import Gaps, Loss, Note, Record, Refusal, SampleRun, Tally, code_of
 from twinledger.exchange.tables import times, values
 from twinledger.exchange.tables.cells import (
     GAPS_AMONG_NUMBERS,
@@ -176,8 +177,14 @@ class SampleSource:
                     open_table(path, self.name, mapping), mapping, self.series, self.twin
                 )
             except LedgerError as error:
+                if error.code is Code.FILE_AMBIGUOUS and self.plain is None:
+                    error.detail = all_questions(partial(self._records, path), mapping, error)
                 code = Code.BAD_REQUEST if error.code in _FILE_CODES else error.code
                 return LedgerError(code, error.detail)
+
+    def _records(self, path: Path, mapping: TableMapping) -> Iterator[Record]:
+        table = open_table(path, self.name, mapping)
+        return SampleReader(table, mapping, None, self.series or "value").records()
 
     def _refusal(self, error: LedgerError) -> LedgerError:
         """Returns an error of the reader of tables with the code that a plain file has for it."""

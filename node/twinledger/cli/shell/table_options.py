@@ -1,6 +1,7 @@
 """The options that say how a table is read. They need no extra, because `verify` has some."""
 
 import functools
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import fields
 from pathlib import Path
@@ -51,10 +52,28 @@ _HELP: Final = {
     "relationship": ("NAME", "The name of all relationships in a table."),
 }
 _TYPES: Final[dict[str, Any]] = {"header_row": click.IntRange(min=0), "tags": FILE}
-_OF_ONE_SERIES: Final = (
+OF_ONE_SERIES: Final = (
     *("column", "time", "time_format", "zone", "sheet", "encoding", "separator", "decimal"),
     *("header_row", "unit", "strip_units", "gap", "quality", "good", "table"),
 )
+_SAVED: Final = "twinledger.cli.mapping"
+
+
+def placeholder(words: str) -> str:
+    """Returns what stands in a printed command for something that its user must put there."""
+    return f"<fill in {words}>"
+
+
+def saved_mapping() -> TableMapping:
+    """Returns the options that the running command has from `--mapping`."""
+    return cast("TableMapping", click.get_current_context().meta[_SAVED])
+
+
+def _refuse_placeholders(ctx: click.Context) -> None:
+    for given in ctx.params.values():
+        for value in given if isinstance(given, tuple) else [given]:
+            if match := re.search(placeholder(r"[\w ]+"), str(value)):
+                ctx.fail(f"replace '{match[0]}' with your answer")
 
 
 def table_options(command: Command) -> Command:
@@ -68,7 +87,7 @@ def series_options(command: Command) -> Command:
         "column": ("COL", "The column of values, if there are several."),
         "zone": ("ZONE", "The zone of times that have none, such as Europe/Berlin. Default: UTC."),
     }
-    return _with_options(command, _OF_ONE_SERIES, own_help)
+    return _with_options(command, OF_ONE_SERIES, own_help)
 
 
 def _with_options(
@@ -76,8 +95,10 @@ def _with_options(
 ) -> Command:
     @functools.wraps(command)
     def with_mapping(*arguments: Any, mapping: Path | None, **options: Any) -> Any:
+        _refuse_placeholders(ctx := click.get_current_context())
         given = TableMapping.of({key: options.pop(key) for key in keys})
         saved = TableMapping() if mapping is None else TableMapping.load(mapping)
+        ctx.meta[_SAVED] = saved
         return command(*arguments, mapping=saved.merged(given), **options)
 
     defaults = {each.name: each.default for each in fields(TableMapping)}

@@ -10,4 +10,5 @@ has), ``comparison`` and its three parts for twins, relationships and samples (`
 then ``sample_writes`` and ``delivery`` with its ``journal``. ``findings`` and ``refused_file``
 report what is left out. ``routes``, ``routing`` and ``route_steps`` replay the migrations of
 exported twins. ``naming`` fits the files' names, and ``accounts`` counts what becomes of each row.
+``reading`` fills the staging or gathers the questions, and ``first_samples`` shows what it read.
 """

@@ -4,7 +4,6 @@ import asyncio
 import os
 import threading
 from collections.abc import Iterable, Mapping
-from contextlib import closing
 from dataclasses import dataclass, replace
 from itertools import chain
 from pathlib import Path
@@ -29,6 +28,7 @@ from twinledger.client.importing.plan import (
     ProgressCallback,
 )
 from twinledger.client.importing.planning import Planner, Request, Work, counter
+from twinledger.client.importing.reading import read_sources
 from twinledger.client.importing.sample_writes import SamplePacker
 from twinledger.client.importing.staging import Staging
 from twinledger.client.plans.rehearsing.history_guard import HistoryGuard
@@ -36,7 +36,6 @@ from twinledger.client.plans.writer import Writer
 from twinledger.client.reading.plain_reads import PlainReads
 from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.sending.consent import consenting
-from twinledger.exchange.sources import read_source
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
@@ -67,11 +66,8 @@ class Importer:
         """See `Imports.plan`."""
         saved = TableMapping.load(Path(mapping_file)) if mapping_file else TableMapping()
         mapping = saved.merged(TableMapping.of(options))
-        # Without a register, the model is that of the twins that samples name.
-        of_files = mapping if mapping.id else replace(mapping, model=None)
-        request = Request(
-            await self._read(sources, of_files), mapping.model or "", choices, mapping.label
-        )
+        staging = await self._read(sources, mapping.given() | choices._asdict())
+        request = Request(staging, mapping.model or "", choices, mapping.label)
         return await self._compare(request, Journal(self.session.chain_id).mark())
 
     async def run(self, plan: ImportPlan, *, exactly: bool) -> ImportResult:
@@ -119,20 +115,12 @@ class Importer:
     def _wait(self, reason: str) -> None:
         counter(self.progress, f"Waiting for {reason}", 0)
 
-    async def _read(self, sources: Iterable[object], mapping: TableMapping) -> Staging:
+    async def _read(self, sources: Iterable[object], options: Mapping[str, object]) -> Staging:
         """Reads all sources in a thread, which ends soon after this call is cancelled."""
         staging = Staging(self.session.limits, self.session.time.now_us, self.entries_max)
         is_cancelled = threading.Event()
-
-        def read() -> None:
-            for source in sources:
-                with closing(read_source(source, mapping)) as records:
-                    for record in records:
-                        if is_cancelled.is_set():
-                            return
-                        staging.add(record)
-
-        reading = asyncio.ensure_future(asyncio.to_thread(read))
+        work = asyncio.to_thread(read_sources, sources, options, staging, is_cancelled)
+        reading = asyncio.ensure_future(work)
         try:
             while not reading.done():
                 if self.progress is not None:

@@ -71,7 +71,7 @@ class Imports:
                 `zone="Europe/Berlin"`, `relate={"locatedIn": "Room"}`.
 
         Raises:
-            LedgerError: FILE_AMBIGUOUS, which names the option that decides; FILE_UNREADABLE or
+            LedgerError: FILE_AMBIGUOUS, as a `FileAmbiguous` with all questions; FILE_UNREADABLE or
                 FILE_TOO_LARGE; the errors of `Models.add` about DTDL documents.
         """
         # The importer takes long to load, and most programs never use it.

@@ -71,7 +71,7 @@ _PRIVATE: Final = advising(
 _TOO_MANY: Final = f"an import corrects at most {CORRECTIONS_MAX:,} samples; check zone and unit"
 _CAUSES: Final = {
     Clash.CORRECTS: _TOO_MANY,
-    Clash.DIFFERS: "the time already has another value in the ledger",
+    Clash.DIFFERS: advising("the time already has another value in the ledger", "correct"),
     Clash.UNCLEAR: "the time has several values, so it is not clear which to correct",
     Clash.UNDOES: _REPLACED,
     Clash.IN_FILE: TWO_READINGS,

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, fields, replace
 from datetime import tzinfo
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
 from twinledger.files.text import plain_text
 from twinledger.files.user_files import errors_naming, replace_file
@@ -22,6 +22,16 @@ else:
     unit_names = deferred("twinledger.inputs.unit_names")
 
 MAPPING_BYTES_MAX: Final = 2**20
+
+Options: TypeAlias = Mapping[str, Any]
+"""The options of an import: those for tables, and others such as `skip_refused`."""
+
+
+class SourceWithOptions(NamedTuple):
+    """A source that is read with options of its own, instead of those of its import."""
+
+    source: object
+    options: Options
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -88,6 +98,15 @@ class TableMapping:
         return cls(**given)
 
     @classmethod
+    def among(cls, options: Mapping[str, object]) -> "TableMapping":
+        """Returns the mapping of those of an import's options that are for tables."""
+        return cls.of({key: value for key, value in options.items() if key in _DEFAULTS})
+
+    def of_files(self) -> "TableMapping":
+        """Returns what a reader gets: without a register, the model is that of samples' twins."""
+        return self if self.id else replace(self, model=None)
+
+    @classmethod
     def load(cls, path: Path) -> "TableMapping":
         """Reads a saved mapping. A relative path of `tags` starts at the file's folder.
 
@@ -152,6 +171,7 @@ class TableMapping:
 
 
 _DEFAULTS: Final = {each.name: each.default for each in fields(TableMapping)}
+TABLE_OPTIONS: Final = frozenset(_DEFAULTS)
 
 
 def _converted(key: str, value: object) -> Any:

@@ -13,6 +13,7 @@ from twinledger.exchange.tables.exported import (
     exported_relationships,
     exported_twins,
 )
+from twinledger.exchange.tables.first_rows import showing_lines, showing_rows
 from twinledger.exchange.tables.header import is_exported_register, names_relationships
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.members import Members
@@ -48,7 +49,10 @@ def read_table(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]
     Raises:
         LedgerError: FILE_AMBIGUOUS, FILE_UNREADABLE, FILE_TOO_LARGE, or BAD_REQUEST for an option.
     """
-    yield from _records(open_table(path, name, mapping), mapping)
+    with showing_lines(path, name):
+        table = open_table(path, name, mapping)
+    with showing_rows(table):
+        yield from _records(table, mapping)
 
 
 def read_arrow(table: "pa.Table", name: str, mapping: TableMapping) -> Iterator[Record]:

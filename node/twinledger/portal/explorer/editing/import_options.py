@@ -1,16 +1,12 @@
 """The options of an import as fields, and its messages with their labels in place of options."""
 
 import re
-import tempfile
 from collections.abc import Collection, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import fields
-from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from twinledger.client.internal.writing import Choices, OnConflict
-from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.reading import open_table
+from twinledger.exchange.tables.mapping import Options, TableMapping
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.portal.explorer import elements
 from twinledger.portal.explorer.acting import forms
@@ -40,6 +36,7 @@ OPTIONS: Final = {
     "series_column": _Option("Column of series"),
     "value_column": _Option("Column of values"),
     "column": _Option("Only these columns", "Temp, or Temp=temperature to rename it"),
+    "rename": _Option("New names of columns or series", "Temp=temperature"),
     "ignore": _Option("Columns to leave out"),
     "text": _Option("Columns of texts"),
     "number": _Option("Columns of numbers"),
@@ -77,7 +74,6 @@ TAGS: Final = "Table of tags"
 _LABELS: Final = {key: each.label for key, each in OPTIONS.items()} | {"tags": TAGS}
 _OF_TABLES: Final = {each.name: each.default for each in fields(TableMapping)}
 _OF_ONE_COLUMN: Final = {"id", "quality", *(key for key in OPTIONS if key.endswith("_column"))}
-_COLUMNS_MAX: Final = 200
 _MENTION: Final = re.compile(
     r"(\badd )?(?<![\w-])--([a-z-]+)(?: (?:COL|NAME|FILE|TEXT|VALUE)\b(?!=))?"
 )
@@ -112,30 +108,41 @@ def add_fields(keys: Collection[str], texts: forms.Fields, columns: Sequence[str
             if columns and key in _OF_ONE_COLUMN:
                 choices = {"": "(none)"} | {each: each for each in (*columns, text) if each}
             if choices:
-                forms.select(label, key, choices, text)
+                forms.select(label, key, {**choices, text: choices.get(text, text)}, text)
             elif _OF_TABLES.get(key) == ():
                 forms.text_area(f"{label}, one a line", key, text, rows=2, placeholder=example)
             else:
                 elements.field(label, key, text, placeholder=example, autocomplete="off")
 
 
-def columns_of(content: bytes, mapping: TableMapping) -> list[str]:
-    """Returns the headers of a table; none if it is no table or is very wide. It blocks."""
-    with tempfile.NamedTemporaryFile(prefix="twinledger-table-") as file, suppress(LedgerError):
-        file.write(content)
-        file.flush()
-        header = open_table(Path(file.name), "the table", mapping).header
-        return [*filter(None, header)] if len(header) <= _COLUMNS_MAX else []
-    return []
+def texts_of(options: Options) -> dict[str, str]:
+    """Returns what the fields of some options hold."""
+    return {
+        key: "yes" if it is True else "\n".join(it) if isinstance(it, tuple) else str(it)
+        for key, it in {**options, **TableMapping.among(options).given()}.items()
+        if key in OPTIONS
+    }
 
 
-def mapping_of(texts: forms.Fields) -> TableMapping:
-    """Returns the options for tables in a form's fields. None names a file."""
+def mentioned(message: str) -> list[str]:
+    """Returns the options that a message names."""
+    return [match[2].replace("-", "_") for match in _MENTION.finditer(message)]
+
+
+def mapping_of(texts: forms.Fields, exact: TableMapping | None = None) -> TableMapping:
+    """Returns the options for tables in a form's fields. None names a file.
+
+    A field that still shows its value in `exact` has that value, with any spaces at its ends.
+    """
+    known = exact.given() if exact else {}
+    unchanged = texts_of(known)
     given: dict[str, Any] = {}
     for key in OPTIONS.keys() & _OF_TABLES.keys():
-        if not (text := texts.get(key, "").strip()):
+        if texts.get(key, "").replace("\r\n", "\n") == unchanged.get(key):
+            given[key] = known[key]
+        elif not (text := texts.get(key, "").strip()):
             continue
-        if _OF_TABLES[key] == ():
+        elif _OF_TABLES[key] == ():
             given[key] = [line.strip() for line in text.splitlines() if line.strip()]
         elif key == "header_row":
             given[key] = int(text) if re.fullmatch("[0-9]{1,9}", text) else text

@@ -1,9 +1,8 @@
 """The page that imports a file: its options, its plan, and the run of exactly that plan."""
 
-import asyncio
 import logging
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from importlib.util import find_spec
@@ -12,13 +11,14 @@ from typing import Final
 from nicegui import ui
 
 from twinledger.client import ImportResult
+from twinledger.exchange.questions import FileAmbiguous, Inquiry, Question
 from twinledger.exchange.records import advised_options
 from twinledger.exchange.tables.mapping import MAPPING_BYTES_MAX, TableMapping
 from twinledger.ledger.errors import Code, LedgerError
-from twinledger.portal.explorer import elements, frame, viewer_zone, words
+from twinledger.portal.explorer import elements, frame, words
 from twinledger.portal.explorer.acting import advice, forms
 from twinledger.portal.explorer.acting.uploads import FileField, Upload
-from twinledger.portal.explorer.editing import import_options, inputs
+from twinledger.portal.explorer.editing import import_options, import_questions, inputs
 from twinledger.portal.explorer.editing.import_options import OPTIONS, in_words
 from twinledger.portal.explorer.elements import Tag
 from twinledger.portal.explorer.visit import Visit
@@ -31,7 +31,7 @@ FILE_BYTES_MAX: Final = 50_000_000
 _TAGS_BYTES_MAX: Final = 10_000_000
 _LINES_MAX: Final = 200
 _REPORTING_S: Final = 0.3
-_LIBRARIES: Final = {"xlsx": "python_calamine", "Parquet": "pyarrow", "AAS": "basyx"}
+_LIBRARIES: Final = {"xlsx, xls, ods": "python_calamine", "Parquet": "pyarrow", "AAS": "basyx"}
 _ADVICE: Final = {
     Code.MISSING_EXTRA: "Ask the mirror's operator to install it, or save a table as CSV.",
     Code.FILE_AMBIGUOUS: "Fill in the fields above, and show the plan again.",
@@ -70,7 +70,11 @@ class _ImportPage:
         self._planned: Planned | None = None
         self._asked: list[str] = []
         self._columns: list[str] = []
-        self._has_zone = False
+        self._open: Sequence[Question] = ()
+        self._last_file: Upload | None = None
+        self._last_saved: Upload | None = None
+        self._copied: forms.Fields = {}
+        self._exact = TableMapping()
         self._is_busy = False
         self._reported_s = 0.0
         with elements.card(classes="stack"):
@@ -78,7 +82,7 @@ class _ImportPage:
         with form, Tag("fieldset", "stack plain") as self._fields:
             self._file = FileField(visit, "File", bytes_max=FILE_BYTES_MAX, required=True)
             elements.note(_formats())
-            self._questions = elements.line(classes="region")
+            self._questions = Tag("div", "region stack", tabindex=-1)
             with Tag("details") as self._more:
                 Tag("summary", text="More options")
                 with elements.line(classes="options"):
@@ -92,22 +96,21 @@ class _ImportPage:
         self._draw_options({}, [])
         form.client.on_delete(self._forget)
 
-    def _draw_options(self, texts: forms.Fields, wanted: Iterable[str]) -> None:
-        """Draws the options that were asked for or are set, and folds the others away."""
+    def _draw_options(
+        self, texts: forms.Fields, wanted: Iterable[str], inquiry: Inquiry | None = None
+    ) -> None:
+        """Draws the questions and the options that were asked for or are set; folds the others."""
         self._asked = [*dict.fromkeys([*self._asked, *wanted])]
-        keys = [key for key in OPTIONS if key in self._asked or texts.get(key)]
+        self._open = inquiry.questions if inquiry else ()
+        with self._questions.clear():
+            drawn = import_questions.add(inquiry, texts, self._columns) if inquiry else []
+            rest = [key for key in OPTIONS if key not in drawn]
+            if keys := [key for key in rest if key in self._asked or texts.get(key)]:
+                import_options.add_fields(keys, texts, self._columns)
         if "tags" in self._asked and not keys:
             self._more.set(open=True)
-        with self._questions.clear():
-            if keys:
-                import_options.add_fields(keys, texts, self._columns)
-            if keys and self._columns:
-                elements.note(f"The file's columns: {', '.join(self._columns)}")
-            if "zone" in keys:
-                zone = viewer_zone.current().key
-                elements.note(f"Your browser's time zone is {zone}. Check that it is the file's.")
         with self._others.clear():
-            import_options.add_fields([key for key in OPTIONS if key not in keys], texts)
+            import_options.add_fields([it for it in rest if it not in keys], texts, self._columns)
 
     def _forget(self) -> None:
         if self._planned:
@@ -138,16 +141,23 @@ class _ImportPage:
             if not self._outcome.is_deleted:
                 self._fields.set(disabled=None)
                 self._status.write("")
-                self._outcome.client.run_javascript(f"getHtmlElement({self._outcome.id}).focus()")
+                news = self._questions if self._open else self._outcome
+                news.client.run_javascript(f"getHtmlElement({news.id}).focus()")
 
     def _fail(self, texts: forms.Fields, error: LedgerError) -> None:
-        if not self._outcome.is_deleted:
-            wanted = advised_options(error)
-            if error.code is Code.FILE_AMBIGUOUS and "zone" in wanted and not self._has_zone:
-                texts = {**texts, "zone": viewer_zone.current().key}
-            self._draw_options(texts, wanted)
-            with self._outcome.clear():
-                _problem(error)
+        if self._outcome.is_deleted:
+            return
+        if isinstance(error, FileAmbiguous) and error.inquiries:
+            (inquiry,) = error.inquiries
+            if (rows := inquiry.first_rows) and rows.width == len({*rows.header} - {""}):
+                self._columns = [*rows.header]
+            self._draw_options(texts, [], inquiry)
+            return
+        self._draw_options(
+            texts, [*advised_options(error), *import_options.mentioned(error.detail)]
+        )
+        with self._outcome.clear():
+            _problem(error)
 
     def _report(self, stage: str, done: int, total: int) -> None:
         if time.monotonic() - self._reported_s >= _REPORTING_S and not self._status.is_deleted:
@@ -158,31 +168,43 @@ class _ImportPage:
         if self._is_busy:
             return
         self._forget()
+        texts = dict(texts)
         with self._working(texts):
             file, saved = await self._file.read(), await self._mapping.read()
             if file is None:
                 raise inputs.missing("choose a file")
-            mapping = TableMapping.parse(saved.content, saved.name) if saved else TableMapping()
-            mapping = mapping.merged(import_options.mapping_of(texts))
-            self._has_zone, self._columns = bool(mapping.zone), []
-            try:
-                self._planned = await self._imports.plan(
-                    self._actor,
-                    _source(file),
-                    mapping,
-                    import_options.choices_of(texts),
-                    tags=_source(tags) if (tags := await self._tags.read()) else None,
-                    progress=self._report,
-                )
-            except LedgerError as error:
-                if error.code is Code.FILE_AMBIGUOUS:
-                    read = partial(import_options.columns_of, file.content, mapping)
-                    self._columns = await asyncio.to_thread(read)
-                raise
+            if file is not self._last_file:
+                self._last_file, self._open, self._columns = file, (), []
+            mapping = self._fill_in(texts, saved)
+            self._planned = await self._imports.plan(
+                self._actor,
+                _source(file),
+                mapping,
+                import_options.choices_of(texts),
+                tags=_source(tags) if (tags := await self._tags.read()) else None,
+                progress=self._report,
+            )
             if self._outcome.is_deleted:
                 self._forget()
             else:
                 self._draw_plan(self._planned, texts, mapping)
+
+    def _fill_in(self, texts: dict[str, str], saved: Upload | None) -> TableMapping:
+        """Puts saved options and answers into the fields, where they can be seen and changed."""
+        kept = TableMapping.parse(saved.content, saved.name) if saved else TableMapping()
+        if saved is not self._last_saved:
+            texts |= {key: "" for key, it in self._copied.items() if texts.get(key) == it}
+            copied = import_options.texts_of(kept.given())
+            self._copied = {key: it for key, it in copied.items() if not texts.get(key)}
+            self._last_saved, self._exact = saved, self._exact.merged(kept)
+            texts |= self._copied
+        options = import_options.mapping_of(texts, self._exact).given()
+        texts |= dict.fromkeys(options, "")
+        for answer in import_questions.chosen(self._open, texts):
+            options = answer.added_to(options)
+        texts |= import_options.texts_of(options)
+        self._exact = TableMapping.among(options | {"tags": kept.tags})
+        return self._exact
 
     def _draw_plan(self, planned: Planned, texts: forms.Fields, mapping: TableMapping) -> None:
         plan, obstacle = planned.plan, planned.obstacle
@@ -229,6 +251,7 @@ class _ImportPage:
                     elements.button("Stop", partial(self._imports.discard, planned))
             result = await self._imports.run(self._actor, planned, self._report)
             self._file.release()
+            self._last_file = None
             if not self._outcome.is_deleted:
                 with self._outcome.clear():
                     _result(result)
@@ -241,11 +264,13 @@ def _source(upload: Upload) -> Source:
 def _formats() -> str:
     """Returns the formats that this installation reads, and how to get the others."""
     missing = [name for name, library in _LIBRARIES.items() if find_spec(library) is None]
-    tables = ", ".join(each for each in ("CSV", "xlsx", "Parquet") if each not in missing)
+    tables = ", ".join(
+        each for each in ("CSV or other text", "xlsx, xls, ods", "Parquet") if each not in missing
+    )
     others = " or Ditto" if "AAS" in missing else ", Ditto or AAS"
     offer = (
-        f"A table ({tables}), DTDL, a file of Azure Digital Twins{others}, or an export, of up to"
-        f" {words.size(FILE_BYTES_MAX)}."
+        f"A table ({tables}; also in gz or zip), DTDL, a file of Azure Digital Twins{others},"
+        f" or an export, of up to {words.size(FILE_BYTES_MAX)}."
     )
     hint = f" The mirror's operator can add other formats ({', '.join(missing)})"
     return f"{offer}{hint} with the extra exchange." if missing else offer
@@ -255,15 +280,7 @@ def _problem(error: LedgerError) -> None:
     step = _ADVICE.get(error.code) or advice.next_step(error)
     if error.code is Code.MISSING_EXTRA:  # its message has a command for the operator's machine
         error = LedgerError(error.code, "this file needs the extra exchange")
-    if error.code is not Code.FILE_AMBIGUOUS:
-        elements.alarm(in_words(error.message), f"{step} ({error.code})")
-        return
-    with Tag("div", "alarm attention", role="alert"):
-        elements.line("The file can be read in more than one way.", "name")
-        with Tag("ul"):
-            for each in error.fields.get("problem", error.detail).splitlines():
-                Tag("li", text=in_words(each))
-        elements.line(f"{step} ({error.code})")
+    elements.alarm(in_words(error.message), f"{step} ({error.code})")
 
 
 def _lines(lines: list[str]) -> None:

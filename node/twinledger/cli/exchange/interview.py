@@ -1,0 +1,112 @@
+"""Asks an import's questions on a terminal, beside the first rows of each file."""
+
+from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
+
+import click
+
+from twinledger.cli.exchange.next_commands import answer_words, import_command
+from twinledger.cli.exchange.stops import row_lines, sharing_a_command, stop_at_questions
+from twinledger.cli.shell.output import spinner
+from twinledger.client import LedgerError
+from twinledger.exchange.inquiries import Reader, Trial, inquire, try_reading
+from twinledger.exchange.questions import Answer, FileAmbiguous, Inquiry, Question, ambiguity
+from twinledger.exchange.sources import read_source
+from twinledger.exchange.tables.mapping import Options, TableMapping
+from twinledger.ledger.untrusted import first_few, printable
+
+
+def can_ask(error: FileAmbiguous) -> bool:
+    """Returns whether each file with questions begins with one that has answers."""
+    return all(each.questions[0].answers for each in error.inquiries if each.questions)
+
+
+def interview(
+    files: Sequence[str], inquiries: Sequence[Inquiry], options: Options
+) -> list[Options]:
+    """Returns the options of each file. Answers reach another file only if the user says so."""
+    settled = [options] * len(files)
+    waiting = [index for index, each in enumerate(inquiries) if each.questions]
+    while waiting:
+        index = waiting.pop(0)
+        settled[index] = own = _settle(files[index], options)
+        alike = [each for each in waiting if inquiries[each].form == inquiries[index].form]
+        names = printable(first_few([files[each] for each in alike]))
+        twin = f", with the twin {printable(own['twin'])}," if own.get("twin") else ""
+        if alike and click.confirm(f"\nDo the same answers{twin} apply to {names}?", default=None):
+            for each in alike:
+                waiting.remove(each)
+                settled[each] = _settle(files[each], own)
+    click.echo()
+    return settled
+
+
+def parts_of(
+    files: Sequence[str], inquiries: Sequence[Inquiry], settled: Sequence[Options]
+) -> list[tuple[Sequence[str], Options]]:
+    """Returns the files that can share a command, with its options."""
+    parts = sharing_a_command(inquiries, [repr(sorted(each.items())) for each in settled])
+    return [([files[each] for each in sorted(part)], settled[part[0]]) for part in parts]
+
+
+def keep_answers(parts: Sequence[tuple[Sequence[str], Options]], save: Path | None) -> None:
+    """Prints the commands that need no questions. With `save`, it saves the options they share."""
+    shared: Options = {}
+    if save is not None:
+        first, *others = (TableMapping.among(options).given() for _, options in parts)
+        shared = {key: it for key, it in first.items() if all(o.get(key) == it for o in others)}
+        TableMapping.of(shared).save(save)
+    click.echo("Next time, without questions:")
+    for files, options in parts:
+        own = {key: value for key, value in options.items() if key not in shared}
+        own |= {"save_mapping": None, "mapping": save} if save else {}
+        click.echo(f"    {import_command(files, own)}")
+    click.echo()
+
+
+def _settle(file: str, options: Options) -> Options:
+    """Asks until the file can be imported. It is read again after each answer, to check that."""
+    read = partial(read_source, file)
+    trial, rows = _trial(read, options), None
+    while trial.questions:
+        question = next((each for each in trial.questions if each.answers), None)
+        if question is None:
+            error = ambiguity(trial.questions)
+            error.inquiries = [inquire(read, options)]
+            stop_at_questions(error, [file], options)
+        if trial.first_rows and trial.first_rows != rows:
+            rows = trial.first_rows
+            click.echo("\n".join(["", *row_lines(rows)]))
+        is_named = rows is not None and rows.file == question.file
+        answered = _ask(question._replace(file="") if is_named else question).added_to(options)
+        try:
+            trial, options = _trial(read, answered), answered
+        except LedgerError as error:
+            click.echo(printable(f"That does not work: {error.detail}"))
+    return options
+
+
+def _trial(read: Reader, options: Options) -> Trial:
+    with spinner("Reading"):
+        return try_reading(read, options)
+
+
+def _ask(question: Question) -> Answer:
+    click.echo("\n" + printable(str(question._replace(text=question.problem))))
+    answer, *others = answers = question.answers
+    if others or not answer.blank:
+        for number, each in enumerate(answers, 1):
+            click.echo(f"  {number}  {printable(each.label)}  ({answer_words(each)})")
+        click.echo("  0  stop")
+        # Enter alone must not choose between two meanings.
+        default = 1 if answer.is_safe or answer.blank else None
+        number = click.prompt("Answer", default, type=click.IntRange(0, len(answers)))
+        if not number:
+            click.echo(printable(f"Nothing was recorded. What is open: {question}"))
+            click.get_current_context().exit(1)
+        answer = answers[number - 1]
+    text = ""
+    while answer.blank and not text:
+        text = click.prompt(f"{printable(answer.label)} ({answer_words(answer)})").strip()
+    return answer.filled(text)

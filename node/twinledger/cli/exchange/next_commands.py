@@ -1,0 +1,85 @@
+"""Writes the running import as a command with other files and options, to be pasted."""
+
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+
+import click
+from click.core import ParameterSource
+
+from twinledger.cli.shell.output import wants_json
+from twinledger.cli.shell.table_options import placeholder, saved_mapping
+from twinledger.exchange.questions import Answer
+from twinledger.exchange.tables.mapping import TABLE_OPTIONS, Options, TableMapping
+from twinledger.files import shells
+from twinledger.files.platform import is_windows
+from twinledger.ledger.catalogue.steps import PROGRAM
+
+_DEFAULT_CHOICE: Final = ("on_conflict", "stop")
+
+
+def import_command(files: Sequence[str], options: Options, *open_words: str) -> str:
+    """Returns the command. `options` replace those for tables, and override the others.
+
+    Only what the user typed is repeated, and nothing of the environment or of a key's file.
+    """
+    ctx = click.get_current_context()
+    typed = {
+        key: value
+        for key, value in ctx.params.items()
+        if ctx.get_parameter_source(key) is ParameterSource.COMMANDLINE
+    }
+    others = {key: it for key, it in {**typed, **options}.items() if key not in TABLE_OPTIONS}
+    del others["files"]
+    of_tables, saved = TableMapping.among(options).given(), saved_mapping().given()
+    if "mapping" in options:
+        saved = {}
+    if saved.keys() <= of_tables.keys():
+        of_tables = {key: it for key, it in of_tables.items() if saved.get(key) != it}
+    else:  # no option takes a saved one back
+        del others["mapping"]
+    paths = [f"./{each}" if each.startswith("-") and each != "-" else each for each in files]
+    words = [*paths, *_words(of_tables), *open_words, *_words(others | {"json": wants_json()})]
+    return " ".join([PROGRAM, "import", *map(_quoted, words)])
+
+
+def with_answers(options: Options, answers: Sequence[Answer]) -> Options:
+    """Returns options with some answers, whose blanks become placeholders."""
+    for each in answers:
+        options = each.filled(placeholder(each.blank)).added_to(options)
+    return options
+
+
+def answer_words(answer: Answer) -> str:
+    """Returns an answer as it is typed."""
+    removed = [f"(without {_flag(key)})" for key, it in answer.options.items() if it is None]
+    return " ".join([*map(_quoted, _words(answer.added_to({}))), *removed])
+
+
+def _flag(key: str) -> str:
+    return next(it.opts[0] for it in click.get_current_context().command.params if it.name == key)
+
+
+def _words(options: dict[str, Any]) -> Iterator[str]:
+    for key, given in options.items():
+        if given is True:
+            yield _flag(key)
+        elif given is not False and given not in (None, "") and (key, given) != _DEFAULT_CHOICE:
+            for value in given if isinstance(given, tuple | list) else [given]:
+                yield from (
+                    _flag(key),
+                    "tab" if (key, value) == ("separator", "\t") else str(value),
+                )
+
+
+def _quoted(word: str) -> str:
+    """Returns an argument without any character that could control the terminal."""
+    if word.isprintable():
+        return shells.quoted(word)
+    if is_windows():
+        units = memoryview(word.encode("utf-16-le", "surrogatepass")).cast("H")
+        return (
+            '"' + "".join(chr(it) if chr(it).isalnum() else f"$([char]{it})" for it in units) + '"'
+        )
+    raw = word.encode(errors="surrogateescape")
+    escaped = "".join(chr(it) if bytes([it]).isalnum() else f"\\{it:03o}" for it in raw)
+    return f"\"$(printf '{escaped}')\""

@@ -1,0 +1,205 @@
+"""What an import prints when it cannot go on: all questions, and the commands that settle them."""
+
+import json
+import os
+import shutil
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from functools import partial
+from itertools import product, zip_longest
+from typing import Final, NamedTuple, NoReturn
+
+import click
+from rich.cells import cell_len, set_cell_size
+
+from twinledger.cli.exchange.next_commands import answer_words, import_command, with_answers
+from twinledger.cli.shell.failures import error_json, report
+from twinledger.cli.shell.output import wants_json
+from twinledger.cli.shell.table_options import placeholder
+from twinledger.client import ImportPlan, LedgerError
+from twinledger.exchange.foresight import KEEP_BOTH, SKIP_CONFLICTS, SKIP_REFUSED
+from twinledger.exchange.inquiries import offered, try_reading
+from twinledger.exchange.questions import Answer, FileAmbiguous, FirstRows, Inquiry
+from twinledger.exchange.records import advised_options
+from twinledger.exchange.sources import read_source
+from twinledger.exchange.tables.mapping import Options
+from twinledger.ledger.json_form import to_json
+from twinledger.ledger.untrusted import first_few, printable
+
+_CELL_WIDTH_MAX: Final = 26
+_CREATE_MISSING: Final = Answer("create the twins that are missing", {"create_missing": True})
+_CORRECT: Final = Answer("correct the ledger's samples", {"correct": True, "reason": "WHY"}, "WHY")
+
+
+class _Next(NamedTuple):
+    """A command, with the answers that its user agrees to by running it."""
+
+    files: Sequence[str]
+    choices: Sequence[str]
+    command: str
+
+
+def stop_at_questions(error: FileAmbiguous, files: Sequence[str], options: Options) -> NoReturn:
+    """Prints all questions, and commands for each group of files that have the same."""
+    lines = [f"Error {error.code}: {LedgerError(error.code).message} Nothing was recorded."]
+    commands: list[_Next] = []
+    groups = sharing_a_command(error.inquiries, [each.form for each in error.inquiries])
+    if len(groups) > 1:
+        lines.append("The files need different options, so import them one after the other.")
+        options = {**options, "save_mapping": None}
+    for group in groups:
+        names, inquiry = [files[each] for each in sorted(group)], error.inquiries[group[0]]
+        table_count = sum(bool(error.inquiries[each].questions) for each in group)
+        commands += (own := [*_settling(names, inquiry, options)])
+        lines += ["", *_question_lines(inquiry)]
+        if not inquiry.questions:
+            lines.append(f"Nothing is open about {printable(first_few(names))}.")
+        elif table_count > 1:
+            lines.append(
+                f"This applies to {table_count:,} files. If their answers differ, such as their"
+                " twins, import each on its own."
+            )
+        step = "run the command that is right" if len(own) > 1 else "run"
+        if any(placeholder("")[:-1] in each.command for each in own):
+            step = f"replace each '{placeholder('...')}', and {step}"
+        lines += [f"Next: {step}:", *_command_lines(own)] if own else []
+    if wants_json():
+        _print_json(error, commands, questions=to_json(error.questions))
+    else:
+        click.echo("\n".join(lines), err=True)
+    click.get_current_context().exit(1)
+
+
+def stop_at_plan(
+    error: LedgerError, plan: ImportPlan, parts: Sequence[tuple[Sequence[str], Options]]
+) -> NoReturn:
+    """Prints why a plan cannot run, and for each part of the files the commands that go on."""
+    commands = [
+        _next(files, options, [each for each in answers if each])
+        for files, options in parts
+        for answers in product(_about_refusals(plan, files, options), _about_conflicts(plan))
+    ]
+    commands = [each for each in commands if each.choices]  # none if the ledger changed since
+    if wants_json():
+        _print_json(error, commands)
+    else:
+        report(error)
+        click.echo("\n".join(_command_lines(commands)), err=True)
+    click.get_current_context().exit(1)
+
+
+def can_read_again(files: Sequence[str]) -> bool:
+    """Returns whether none of the files is a pipe."""
+    return all(it != "-" and (os.path.isfile(it) or os.path.isdir(it)) for it in files)  # noqa: PTH112, PTH113
+
+
+def _about_refusals(
+    plan: ImportPlan, files: Sequence[str], options: Options
+) -> Sequence[Answer | None]:
+    if plan.skip_refused or not plan.refusals:
+        return [None]
+    shared = set.intersection(*({*advised_options(each.cause)} for each in plan.refusals))
+    answers = [_CREATE_MISSING] if "create_missing" in shared else []
+    # In another file, the same word may be a value.
+    if "gap" in shared and len(files) == 1 and can_read_again(files):
+        with suppress(LedgerError):
+            questions = try_reading(partial(read_source, files[0]), options).questions
+            answers += [it for each in questions for it in each.answers if "gap" in it.options]
+    return [*answers, SKIP_REFUSED]
+
+
+def _about_conflicts(plan: ImportPlan) -> Sequence[Answer | None]:
+    if plan.on_conflict != "stop" or not plan.conflicts:
+        return [None]
+    advice = [advised_options(each.cause) for each in plan.conflicts]
+    if all(each == ["correct"] for each in advice):
+        return [SKIP_CONFLICTS, _CORRECT]
+    if all("series_column" in each for each in advice):
+        return [SKIP_CONFLICTS, KEEP_BOTH]
+    return [SKIP_CONFLICTS]
+
+
+def sharing_a_command(inquiries: Sequence[Inquiry], needs: Sequence[str]) -> list[list[int]]:
+    """Returns the indexes of the files that need the same options. Each list begins with those.
+
+    An option applies to all tables of a command, so a table never gets an answer to a question
+    that only another has. Models and graphs join the first command, since others may need them.
+    """
+    alike, others = defaultdict[str, list[int]](list), list[int]()
+    has_sheet = any("sheet" in it.options for each in inquiries for it in each.questions)
+    for index, each in enumerate(inquiries):
+        is_affected = each.is_table or each.questions or has_sheet
+        (alike[needs[index]] if is_affected else others).append(index)
+    first, *rest = sorted(alike.values(), key=lambda it: bool(inquiries[it[0]].questions))
+    return [first + others, *rest]
+
+
+def _settling(files: Sequence[str], inquiry: Inquiry, options: Options) -> Iterator[_Next]:
+    """Yields a command for each solution, or else one that leaves the choices open."""
+    if inquiry.solutions:
+        yield from (_next(files, options, each) for each in inquiry.solutions)
+        return
+    answers, open_words = list[Answer](), list[str]()
+    for number, question in enumerate(inquiry.questions, 1):
+        if not (question.options or question.answers):
+            return
+        first = question.answers[0] if len(offered(question)) == 1 else None
+        # After an open choice, such as a sheet, what was safe may be about another column.
+        if first and ((first.is_safe and not open_words) or first.is_mere_blank):
+            answers.append(first)
+        else:
+            open_words.append(placeholder(f"the options for question {number}"))
+    yield _Next(files, [], import_command(files, with_answers(options, answers), *open_words))
+
+
+def _next(files: Sequence[str], options: Options, answers: Sequence[Answer]) -> _Next:
+    choices = [it.label for it in answers if not (it.is_safe or it.is_mere_blank)]
+    return _Next(files, choices, import_command(files, with_answers(options, answers)))
+
+
+def _command_lines(commands: Sequence[_Next]) -> Iterator[str]:
+    for each in commands:
+        if each.choices:
+            yield printable(f"  - {'; '.join(each.choices)}:")
+        yield f"    {each.command}"
+
+
+def _print_json(error: LedgerError, commands: Sequence[_Next], **more: object) -> None:
+    content = error_json(error) | more | {"commands": [each._asdict() for each in commands]}
+    click.echo(json.dumps(content), err=True)
+
+
+def _question_lines(inquiry: Inquiry) -> Iterator[str]:
+    file = ""
+    if inquiry.first_rows:
+        file = inquiry.first_rows.file
+        yield from (*row_lines(inquiry.first_rows), "")
+    for number, question in enumerate(inquiry.questions, 1):
+        yield printable(f"{number}. {question.text if question.file == file else question}")
+        file = question.file
+        used = [each for solution in inquiry.solutions for each in solution]
+        if not all(each in used or each.is_mere_blank for each in question.answers):
+            for each in question.answers:
+                yield f"   - {printable(each.label)}: {answer_words(each)}"
+
+
+def row_lines(first: FirstRows) -> Iterator[str]:
+    """Yields a title and the rows, aligned, with their lines' numbers, as wide as the terminal."""
+    columns = f" has {first.width:,} columns, and" if first.width > 1 else ""
+    yield printable(f"{first.file}{columns} begins:")
+    rows = [[f"{line:>4}", *cells] for line, cells in first.rows]
+    if first.header:
+        rows.insert(0, ["line", *(it or f"({i})" for i, it in enumerate(first.header, 1))])
+    room = max(shutil.get_terminal_size().columns - 1, _CELL_WIDTH_MAX)
+    widths = [max(map(cell_len, each)) for each in zip_longest(*rows, fillvalue="")]
+    if first.width > 1 and sum(widths) + 3 * len(widths) > room:
+        widths = [min(each, _CELL_WIDTH_MAX) for each in widths]
+    for row in rows:
+        yield _fitted(("  " + " | ".join(map(_fitted, row, widths))).rstrip(), room).rstrip()
+
+
+def _fitted(text: str, width: int) -> str:
+    if cell_len(text) <= width:
+        return set_cell_size(text, width)
+    return set_cell_size(text, width - 3) + "..."

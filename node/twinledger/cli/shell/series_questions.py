@@ -1,0 +1,41 @@
+"""States all questions about a table of one series, with only the options that its command has."""
+
+import re
+from typing import Final
+
+from twinledger.cli.shell.table_options import OF_ONE_SERIES
+from twinledger.exchange.inquiries import Reader, inquire
+from twinledger.exchange.questions import Question, ambiguity
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.table import argument
+from twinledger.ledger.errors import LedgerError
+
+_KNOWN: Final = frozenset(OF_ONE_SERIES)
+
+
+def all_questions(read: Reader, mapping: TableMapping, error: LedgerError) -> str:
+    """Returns the detail of FILE_AMBIGUOUS with the questions that hide behind its own."""
+    # These commands accept two values for one time.
+    options = mapping.given() | {"on_conflict": "write"}
+    return ambiguity([*map(_with_own_advice, inquire(read, options, error).questions)]).detail
+
+
+def _with_own_advice(question: Question) -> Question:
+    advice = question.text.removeprefix(question.problem)
+    named = {each.replace("-", "_") for each in re.findall(r"(?<!\S)--([a-z-]+)", advice)}
+    if named <= _KNOWN | {"text"}:
+        return question
+    answers = [
+        " ".join(_typed(*it) for it in TableMapping.of(each.options).given().items())
+        + f" ({each.label})"
+        for each in question.answers
+        if each.options.keys() <= _KNOWN and None not in each.options.values()
+    ]
+    advice = f"add {' or '.join(answers)}" if answers else "correct the file, or import it instead"
+    return question._replace(text=f"{question.problem}: {advice}")
+
+
+def _typed(key: str, given: object) -> str:
+    flag = f"--{key.replace('_', '-')}"
+    values = given if isinstance(given, tuple) else [given]
+    return flag if given is True else " ".join(f"{flag} {argument(str(each))}" for each in values)

@@ -1,0 +1,61 @@
+"""Adds a table's first rows to the questions about it."""
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from itertools import islice
+from pathlib import Path
+from typing import Any, Final
+
+from twinledger.exchange.questions import FileAmbiguous, FirstRows
+from twinledger.exchange.tables.cells import written
+from twinledger.exchange.tables.table import Table, first_block
+from twinledger.ledger.errors import LedgerError
+from twinledger.ledger.untrusted import printable
+
+_ROWS: Final = 5
+_LINES: Final = 10
+_COLUMNS_MAX: Final = 200
+_CELL_LENGTH_MAX: Final = 100
+_LINE_LENGTH_MAX: Final = 200
+_START_BYTES: Final = 2**18
+
+
+@contextmanager
+def showing_rows(table: Table) -> Iterator[None]:
+    """Gives the questions that are raised within it the first rows of a table."""
+    try:
+        yield
+    except FileAmbiguous as error:
+        with suppress(LedgerError):
+            block = first_block(table)
+            rows = [*map(block.row, range(min(_ROWS, len(block.lines)))), *block.misfits[:_ROWS]]
+            texts = sorted((line, _texts(cells)) for line, cells in rows)[:_ROWS]
+            error.first_rows = FirstRows(table.name, _texts(table.header), texts, len(table.header))
+        raise
+
+
+@contextmanager
+def showing_lines(path: Path, name: str) -> Iterator[None]:
+    """Likewise gives them the lines of a text file, from just above those that may be a header."""
+    try:
+        yield
+    except FileAmbiguous as error:
+        with path.open("rb") as file:
+            start = file.read(_START_BYTES)
+        if start.startswith((b"\xff\xfe", b"\xfe\xff")):
+            start = start.decode("utf-16", "replace").encode()
+        if b"\0" not in start:
+            headers = [it.options.get("header_row") for q in error.questions for it in q.answers]
+            first = min((each for each in headers if each and isinstance(each, int)), default=0) - 1
+            texts = (it.decode("utf-8-sig", "replace").expandtabs() for it in start.splitlines())
+            rows = (
+                (line, [printable(text, _LINE_LENGTH_MAX)])
+                for line, text in enumerate(texts, 1)
+                if line >= first and text.strip()
+            )
+            error.first_rows = FirstRows(name, (), [*islice(rows, _LINES)])
+        raise
+
+
+def _texts(cells: Sequence[Any]) -> list[str]:
+    return [printable(written(each), _CELL_LENGTH_MAX) for each in cells[:_COLUMNS_MAX]]

@@ -1,0 +1,94 @@
+"""An import's questions as a part of its form, beside the first rows of the file."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from twinledger.exchange.questions import Answer, FirstRows, Inquiry, Question
+from twinledger.portal.explorer import elements, viewer_zone
+from twinledger.portal.explorer.acting import forms
+from twinledger.portal.explorer.editing.import_options import OPTIONS, add_fields, in_words
+from twinledger.portal.explorer.elements import Tag
+
+_COLUMNS_MAX: Final = 40
+_QUESTIONS_MAX: Final = 50
+
+
+def add(inquiry: Inquiry, texts: forms.Fields, columns: Sequence[str]) -> list[str]:
+    """Adds the rows and the questions. Returns the options whose fields stand among them."""
+    with Tag("div", "alarm attention", role="alert"):
+        elements.line("The file can be read in more than one way.", "name")
+        elements.line("Answer the questions, and show the plan again. (FILE_AMBIGUOUS)")
+    drawn: list[str] = []
+    with elements.line(classes="inquiry"):
+        if inquiry.first_rows:
+            _add_rows(inquiry.first_rows)
+        with elements.line(classes="stack"):
+            for number, question in enumerate(inquiry.questions[:_QUESTIONS_MAX]):
+                keys = [it for it in _typed_options(question) if it in OPTIONS and it not in drawn]
+                drawn += keys
+                with Tag("fieldset"):
+                    text = in_words(question.problem if question.answers else question.text)
+                    Tag("legend", text=text[:1].upper() + text[1:])
+                    _add_answers(question, number)
+                    _add_fields(question, keys, texts, columns)
+    return drawn
+
+
+def chosen(questions: Sequence[Question], texts: forms.Fields) -> Iterator[Answer]:
+    """Yields the answers that a submitted form has, apart from those in the options' own fields."""
+    for number, question in enumerate(questions):
+        for index, answer in enumerate(question.answers):
+            text = texts.get(f"blank-{number}-{index}", "").strip()
+            choice = texts.get(f"answer-{number}", str(index) if text else None)
+            if choice == str(index) and (text or not answer.blank):
+                yield answer.filled(text)
+                break
+
+
+def _typed_options(question: Question) -> Sequence[str]:
+    """Returns the options whose own fields answer a question."""
+    is_typed = not question.answers or question.answers[0].is_mere_blank
+    blanks = [key for each in question.answers if each.is_mere_blank for key in each.options]
+    return question.options if is_typed else blanks
+
+
+def _add_answers(question: Question, number: int) -> None:
+    for index, answer in enumerate(question.answers):
+        if answer.is_mere_blank:
+            continue
+        with Tag("label", "tick"):
+            is_set = answer.is_safe and not index and not number
+            Tag("input", type="radio", name=f"answer-{number}", value=index, defaultChecked=is_set)
+            elements.text(in_words(answer.label))
+        if answer.blank:
+            elements.field(answer.blank.capitalize(), f"blank-{number}-{index}", autocomplete="off")
+
+
+def _add_fields(
+    question: Question, keys: Sequence[str], texts: forms.Fields, columns: Sequence[str]
+) -> None:
+    has_no_hint = all(each.is_mere_blank for each in question.answers[:1])
+    if "zone" in keys and has_no_hint and not texts.get("zone"):
+        zone = viewer_zone.current().key
+        add_fields(keys, {**texts, "zone": zone}, columns)
+        elements.note(f"Your browser's time zone is {zone}. Check that it is the file's.")
+    elif keys:
+        add_fields(keys, texts, columns)
+
+
+def _add_rows(first: FirstRows) -> None:
+    header = [name or f"Column {i}" for i, name in enumerate(first.header[:_COLUMNS_MAX], 1)]
+    with elements.line(classes="stack"):
+        part = f" ({len(header)} of {first.width:,} columns)" if first.width > len(header) else ""
+        elements.note(f"The first rows of {first.file}{part}")
+        region = Tag("div", "first-rows", tabindex=0, role="region", aria_label="The first rows")
+    with region, Tag("table"):
+        with Tag("thead"), Tag("tr"):
+            for name in ("Line", *(header or ["Text"])):
+                Tag("th", "exact", name, scope="col")
+        with Tag("tbody"):
+            for line, cells in first.rows:
+                with Tag("tr"):
+                    Tag("td", "quiet", str(line))
+                    for cell in cells[:_COLUMNS_MAX]:
+                        Tag("td", "exact", cell)

@@ -1,0 +1,99 @@
+"""The questions of an import: printed commands in a real shell, and answers on a real terminal."""
+
+import json
+import os
+import pty
+import shlex
+import subprocess
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+from tests.support.cli.commands import invoke
+from twinledger.client import FileAmbiguous
+
+LOGGER = ("Time;Flow", "1/2/2026 08:00;1", "1/2/2026 08:10;ERR", "1/2/2026 08:20;3")
+
+
+def commands(text):
+    return [line.strip() for line in text.splitlines() if line.startswith("    twinledger ")]
+
+
+def pasted(line):
+    """Runs a command with the arguments that a shell makes of it."""
+    script = f"twinledger() {{ printf '%s\\0' \"$@\"; }}; {line}"
+    return invoke(*subprocess.check_output(["/bin/sh", "-c", script], text=True).split("\0")[:-1])
+
+
+def test_one_printed_command_loads_the_file(command, file, ledger):
+    word = "it's $(touch x) `touch x`"
+    name = file(*(each.replace("ERR", word) for each in LOGGER), name="a b\x1b'%s.csv")
+    stopped = command("import", name, "--twin", "pasted", "--yes")
+    assert (stopped.exit_code, "\x1b" in stopped.output) == (1, False)
+    (line,) = (each for each in commands(stopped.stderr) if "mdy" in each)
+    assert "replace '<fill in ZONE>'" in pasted(line).stderr
+    assert pasted(line.replace("<fill in ZONE>", "UTC")).exit_code == 0
+    ledger.linearize()
+    assert [*ledger.twins.samples("pasted", "Flow").values] == [1, 3]
+    assert not Path("x").exists()
+
+
+def test_an_answer_does_not_reach_a_file_that_has_no_such_question(command, file):
+    clear = file("Time (UTC+1),Head", "2026-03-01 08:00,1", name="clear.csv")
+    stopped = command("import", file(*LOGGER), clear, "--twin", "two", "--dry-run", "--json")
+    error = json.loads(stopped.stderr)
+    assert {each["file"] for each in error["questions"]} == {"data.csv"}
+    first, *others = error["commands"]
+    assert (first["files"], "--zone" in first["command"]) == ([clear], False)
+    assert [each["files"] for each in others] == [["data.csv"]] * 2
+
+
+def test_a_saved_option_is_taken_back_by_spelling_out_the_others(command, file):
+    saved = file('twin = "one"', 'zone = "UTC"', name="saved.toml")
+    name = file("time,twin,a", "2026-03-01 08:00,fan,1")
+    lines = commands(command("import", name, "--mapping", saved, "--dry-run").stderr)
+    assert any("created empty: fan" in pasted(each).stdout for each in lines)
+
+
+def test_a_stopped_plan_prints_commands_that_pass_refusals_and_conflicts(command, file):
+    options = ("--twin", "again", "--zone", "UTC", "--time-format", "dmy")
+    command("import", file(LOGGER[0], "1/2/2026 08:00;9"), *options, "--yes")
+    lines = commands(command("import", file(*LOGGER), *options, "--dry-run").stderr)
+    assert "--gap ERR" in lines[0]
+    assert "--correct" in lines[1]
+    assert [pasted(it.replace("<fill in WHY>", "typo")).exit_code for it in lines] == [0] * 4
+
+
+def test_a_program_answers_the_questions(file, ledger):
+    options = {"twin": "program"}
+    with pytest.raises(FileAmbiguous) as error:
+        ledger.imports.plan(file(*LOGGER), **options)
+    for question in error.value.questions:
+        options = question.answers[0].filled("UTC").added_to(options)
+    plan = ledger.imports.plan("data.csv", **options)
+    assert (plan.new.samples, plan.refusals) == (2, ())
+
+
+def test_a_terminal_is_asked_and_each_file_keeps_its_answers(file, layout):
+    file(*LOGGER)
+    file("Time (UTC+1),Head [m]", "2026-03-01 08:00,1", name="clear.csv")
+    words = "import data.csv clear.csv --twin asked --time-format dmy --save-mapping m.toml"
+    program = [Path(sys.executable).with_name("twinledger"), *shlex.split(words)]
+    ours, theirs = pty.openpty()
+    streams = dict.fromkeys(("stdin", "stdout", "stderr"), theirs)
+    with subprocess.Popen([*program, "--devnet", layout.path], **streams) as process:
+        os.close(theirs)
+        os.write(ours, b"1\nMars\n1\nAsia/Tokyo\n1\ny\n\x04")
+        output = b""
+        with suppress(OSError), os.fdopen(ours, "rb", buffering=0) as terminal:
+            while part := terminal.read(4096):
+                output += part
+    text = output.decode()
+    assert process.returncode == 0, text
+    assert "3 | 1/2/2026 08:10 | ERR" in text
+    assert "That does not work" in text
+    assert "-     2026-01-31T23:00:00Z  1, 3" in text
+    assert "m     2026-03-01T07:00:00Z  1" in text
+    assert ["nothing to record" in pasted(each).stdout for each in commands(text)] == [True] * 2
