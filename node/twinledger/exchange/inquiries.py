@@ -96,7 +96,7 @@ class _Search:
         self._readings += 1
         options = self._options
         for number, each in enumerate(answers):
-            if stand_in := _with_stand_in(each, number):
+            if stand_in := with_stand_in(each, number):
                 options = stand_in.added_to(options)
         # In a wrong zone, the hour that autumn repeats looks like a contradiction.
         knows_times = not any(each.blank and "zone" in each.options for each in answers)
@@ -113,7 +113,7 @@ class _Search:
             for each in trial.questions:
                 self.questions.setdefault((each.file, repr(each.answers or each.text)), each)
         # A question stays open in a trial if nothing can stand in for its blank.
-        untried = [each for each in given if not _with_stand_in(each, 0)]
+        untried = [each for each in given if not with_stand_in(each)]
         questions = [it for it in trial.questions if not any(a in untried for a in it.answers)]
         answerable = [
             it for it in questions if it.answers and not any(a in given for a in it.answers)
@@ -148,11 +148,11 @@ def _combinations(
             yield from _combinations(questions[1:], (*given, each))
 
 
-def _with_stand_in(answer: Answer, number: int) -> Answer | None:
+def with_stand_in(answer: Answer, number: int = 0, zone: str = "UTC") -> Answer | None:
     """Returns an answer that can be tried, or None if its blank cannot be made up."""
     if not answer.blank:
         return answer
     if "zone" in answer.options:
-        return answer.filled("UTC")
+        return answer.filled(zone)
     is_name = answer.blank == "NAME" and not _NAMING.isdisjoint(answer.options)
     return answer.filled(f"NAME{number or ''}") if is_name else None

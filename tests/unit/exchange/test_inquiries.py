@@ -79,6 +79,15 @@ def test_a_reading_below_a_limit_is_not_offered_as_a_gap(reader):
     assert [each.options for each in question.answers] == [{"skip_refused": True}]
 
 
+def test_an_answer_that_would_change_another_table_of_a_folder_is_not_offered(tmp_path):
+    read = partial(read_source, tmp_path)
+    (tmp_path / "a.csv").write_text("Time,a\n1/2/2026 08:00,1\n")
+    (tmp_path / "b.csv").write_text("Time (UTC),b\n1/13/2026 08:00,1\n")
+    (order,) = inquire(read, KNOWN).questions
+    assert [each.options for each in order.answers] == [{"time_format": "mdy"}]
+    assert inquire(read, {"twin": "pump"}).questions[-1].options == ("table",)
+
+
 def test_endless_questions_end():
     def read(mapping):
         doubts, number = Doubts("t"), len(mapping.ignore)

@@ -31,6 +31,7 @@ def _with_own_advice(question: Question) -> Question:
         for each in question.answers
         if each.options.keys() <= _KNOWN and None not in each.options.values()
     ]
+    answers = answers or [_typed(each, True) for each in sorted(named & _KNOWN)]
     advice = f"add {' or '.join(answers)}" if answers else "correct the file, or import it instead"
     return question._replace(text=f"{question.problem}: {advice}")
 

@@ -112,7 +112,8 @@ twinledger twin record pump-7 temperature --csv logger.csv --column Temp --zone 
     "--csv",
     "file",
     type=click.Path(dir_okay=False, allow_dash=True, path_type=Path),
-    help="A table of times and values (CSV, xlsx or Parquet), or - for standard input.",
+    help="A table of times and values (CSV, xlsx, xls, ods or Parquet; also in gz or zip), or -"
+    " for standard input.",
 )
 @click.option("--text", is_flag=True, help="Record each value as a text, such as the code 0071.")
 @click.option("--force", is_flag=True, help="Do not look for samples that are already recorded.")

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from dataclasses import replace
 from fnmatch import fnmatchcase
+from functools import partial
 from itertools import pairwise
 from pathlib import Path, PurePosixPath
 from typing import Final, NamedTuple
@@ -19,6 +20,7 @@ from twinledger.exchange.tables.encodings import unicode_form
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.relevance import holds_data, is_description
 from twinledger.exchange.tables.sheets import has_sheet_of_data
+from twinledger.exchange.tables.siblings import read_beside_others
 from twinledger.exchange.tables.table import argument, listed, quoted
 from twinledger.files.user_files import errors_naming, is_of_a_tool
 from twinledger.ledger.errors import Code, LedgerError
@@ -96,9 +98,10 @@ class Members:
             yield Note(f"{self._name}: {len(self.tables):,} tables: {names}")
         stems = Counter(_stem(each.name) for each in self.tables)
         spans: dict[str, dict[str, tuple[int, int]]] = {}
-        for member, path, _ in self.tables:
+        readers = {it.name: partial(read, it.path, self.name_of(it.name)) for it in self.tables}
+        for member in readers:
             prefix = _stem(member) if stems[_stem(member)] == 1 else member
-            for record in read(path, self.name_of(member), self.mapping):
+            for record in read_beside_others(member, readers, self.mapping):
                 if isinstance(record, SampleRun) and record.times_us and member:
                     if self._combine == "apart":
                         record.series = f"{prefix} {record.series}"

@@ -31,7 +31,7 @@ FILE_BYTES_MAX: Final = 50_000_000
 _TAGS_BYTES_MAX: Final = 10_000_000
 _LINES_MAX: Final = 200
 _REPORTING_S: Final = 0.3
-_LIBRARIES: Final = {"xlsx, xls, ods": "python_calamine", "Parquet": "pyarrow", "AAS": "basyx"}
+_LIBRARIES: Final = {"xlsx": "python_calamine", "Parquet": "pyarrow", "AAS": "basyx"}
 _ADVICE: Final = {
     Code.MISSING_EXTRA: "Ask the mirror's operator to install it, or save a table as CSV.",
     Code.FILE_AMBIGUOUS: "Fill in the fields above, and show the plan again.",
@@ -265,7 +265,9 @@ def _formats() -> str:
     """Returns the formats that this installation reads, and how to get the others."""
     missing = [name for name, library in _LIBRARIES.items() if find_spec(library) is None]
     tables = ", ".join(
-        each for each in ("CSV or other text", "xlsx, xls, ods", "Parquet") if each not in missing
+        each
+        for each in ("CSV or other text", "xlsx", "xls", "ods", "Parquet")
+        if each not in missing
     )
     others = " or Ditto" if "AAS" in missing else ", Ditto or AAS"
     offer = (
