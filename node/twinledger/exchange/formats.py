@@ -110,6 +110,7 @@ _BY_MEMBER: Final[dict[str, Format | Unread]] = {
     "word/document.xml": Unread("a Word document (docx)", _ASK),
     "ppt/presentation.xml": Unread("a PowerPoint presentation (pptx)", _ASK),
     "index/document.iwa": Unread("a document of Apple Numbers or Pages", _SAVE),
+    "encrypted-package": Unread("a document with a password", "save it without one"),
     "aasx/aasx-origin": Unread("an AASX package", "import it on its own"),
     "xl/workbook.xml": Format.XLSX,
     "[content_types].xml": Format.XLSX,

@@ -24,6 +24,7 @@ _WORDS_MAX: Final = 300
 _WORD_BYTES_MAX: Final = 200
 _WORDS_OF_PROOF: Final = 4
 _ANSWERS_MAX: Final = 4
+_OTHER_SCRIPT: Final = rb"(?:([\x80-\xff])(?!\1)){4}"
 _TO_SPACES: Final = bytes.maketrans(bytes(range(0x40)), b" " * 0x40)
 """Higher bytes may be the second half of an East Asian character."""
 
@@ -35,29 +36,38 @@ class _Language(NamedTuple):
     never: str = "(?!)"
 
 
-_ICELANDIC: Final = _Language("a-záðéíóúýþæöø", "^ð|[þj]$|[cqwz]|þ(?![rvj]|V)|Vþi|V[æø]|[æø]V")
+_ICELANDIC: Final = _Language(
+    "a-záðéíóúýþæöø", "^ð|[þjø]$|...[áæ]$|[cqwz]|þ(?![rvj]|V)|Vþi|V[æø]|[æø]V"
+)
 _WEST: Final = (
     _Language("a-zäöüßé", "^ß"),
     _Language("a-zåäöé"),
-    _Language("a-zæøåé", "(?<!^u)(?<=V)[æø]|[æø][aiouæø]|(?<=[^sjlrnm])[æø]e|^[^øæ]*[æø]z"),
+    _Language(
+        "a-zæøåé",
+        "(?<!^u)(?<=V)(?!ø[jky]|ænd|øst)[æø]|[æø][aiouæøz]|(?<![sjlrnmbk])[æø]e"
+        "|.[^sjdnrb]ø$|(?<!tr|kn)æ$",
+    ),
     _Language(  # French and Dutch
         "a-zàâçéèêëîïôöùûüœ",
-        "à.|(?<=[^jlç])à|â(?!C.)|ç(?![aouâ])|è(?!C[rlhnu]?es?$|Cr?e|s$)|[aeéy]è|ê(?![tmnlpvq]|ch)"
-        "|iê|(?<!V)[ëï]|î(?![tnlm]|ch)|(?<=[^aobgd])î|(?<!o)ù|ù.|œ(?![uid])"
-        "|(?<![oq])(?<!br|fl)û(?!ts?$|re?s?$|ret|ment|ch|$)",
+        "à.|(?<=[^jlç])à|â(?!t[eiroé]|ch|bl|[gmnlcp][eé]|qu|ts?$)|ç(?![aouâ])|œ(?![uid])"
+        "|è(?!C[rlhnu]?es?$|Cr?e|s$)|[aeéy]è|^è(?!r)|(?<!g)ièn|iê|ï$"
+        "|ê(?![mlvq]|ch|[np][eéê]|t([eés]|re|$))"
+        "|(?<!V)[ëï]|î(?![tnlm]|ch)|(?<=[^aobgd])î|(?<!o)ù|ù."
+        "|(?<![oq])(?<!br|fl)û(?!ts?$|re?s?$|ret|ment|ch)(?<!^dû)",
     ),
     _Language("a-záéíóúüñ", "ñ(?!V)|Cñ"),
     _Language(  # Portuguese
         "a-záàâãçéêíóôõúü",
-        ".à|à[^sq]|â(?![mn])|(?<!nh|rm|[aí][çm])ã(?![oe])|õ(?!e)|ç(?![aouãõáâóôú])"
-        "|(?<!oc|qu)ê(?![nmsx])|(?<!C)ê[^n]",
+        ".à|à[^sq]|â(?![mn])|(?<!nh|rm|[aí][çm])ã(?![oe])|õ(?!e[sm]?$)|ç(?![aouãõáâóôú])"
+        "|(?<!oc|qu)ê(?![mx]|s$|n[cdeit])|(?<!C)ê[^n]",
     ),
     _Language(  # Italian
         "a-zàèéìòù",
-        "[àèìòù].|(?<!cio)(?<=V)è|(?<!ed|rd|os|rl)(?<!^[sld])ì|[aeoy]ò|(?<![ig])(?<!rt)ù",
+        "[àèìòù].|(?<!cio)(?<=V)è|(?<!ed|rd|os|rl)(?<!^[sld])ì|[aeoy]ò|(?<![igt])(?<!men)ù",
     ),
     _Language(  # Catalan
-        "a-zàçèéíïòóúü", "[aeouyàéíóú][èò]|[àèò]V|[èò]$|i[èò](?!nc|[dlr])|ç(?![aoó]|$)|Cï|k"
+        "a-zàçèéíïòóúü",
+        "(^|[aeouyzàéíóú])[èò](?![px])|[àèò](?!ix)V|[èò]$|i[èò](?!nc|[dlr])|ç(?![aoó]|$)|Cï|ï$|k",
     ),
 )
 _ESTONIAN: Final = _Language("a-zäöüõšž", "õ$")
@@ -107,13 +117,15 @@ _KNOWN_WORD: Final = (
     "дата|время|температур|значени|наименован|ημερομην|θερμοκρασ|日時|日付|時刻|時間|年月日|温度"
     "|気温|时间|日期|名称|溫度|일시|날짜|시간|온도|sıcaklı|basınç|hőmérs|wartość|wilgotność|ciśnien"
 )
-_NOT_TURKISH: Final = "[áéíóúæø]|(?<![a-zý])þ[rvj]|[rfg]ð|[aou]ði|[eiö]ð[ua]|ýC+o|ýC+in?g?\\b|öð\\b"
+_NOT_TURKISH: Final = (
+    "[áéíóúæø]|(?<!V)þ[rvj]|[rfg]ð|[aou]ði|[eiö]ð[ua]|ýC+o|ýC+in?g?\\b|[iö]ð\\b|(au|e[iy])ð"
+)
 """Icelandic has ð, þ and ý where Turkish has ğ, ş and ı. Turkish vowels harmonize."""
 _SIGN: Final = (
     r"[°º](?=[CFKNSEWO]|[cf]\b)(?<![A-Z]{2}º)(?![A-Z]{3})|°|[µμ](?=[a-zA-ZΩ]{0,4}\b)"
-    r"|(?:(?<=[mMsR])|(?<=ft|in))[²³](?![aeouy])|(?<![^\W\d_])[a-zA-Z]?[¹²³ºª¼½¾](?![^\W\d_])"
+    r"|(?:(?<=[mMsR])|(?<=ft|in))[²³](?![aeouy])|(?<![^\W\d_])[a-ik-rt-zA-Z]?[¹²³ºª¼½¾](?![^\W\d_])"
     r"|²|(?<=\w)[’´·–—](?=\w)|[\xa0\xad℃℉\u3000-\u3004\u3008-\u301f・\uff01-\uff5e]"
-    r"|(?<!\w)(?:[„“‘«»€§±×Øø–—•…](?![^\W\d_A-Z])|[„“‘«]|[¿¡](?=[A-Z][^\WA-Z])|£(?=[kmM]?\b))"
+    r"|(?<!\w)(?:[„“‘«»€§±×Ø–—•…](?![^\W\d_A-Z])|ø\b|[„“‘«]|[¿¡](?=[A-Z][^\WA-Z])|£(?=[kmM]?\b))"
     r"|[”“’»«®™€…‰×–—´](?!\w)|(?<!\w)[£¥¢©÷·†¶¤¦¬](?!\w)"
 )
 """The signs of units and of punctuation, each where it belongs."""
@@ -138,7 +150,7 @@ def code_page_of(pieces: Iterable[bytes], name: str, line: int = 0) -> str:
     if len(in_utf8) == len(words):
         return "utf-8"
     western = _reading(WESTERN, words)
-    if not western.odd and not in_utf8:
+    if not western.faults_in_one_language and not in_utf8:
         return WESTERN
     distinct: dict[tuple[str, ...], _Reading] = {}
     for each in sorted(_reading(page, words) for page in _PAGES):
@@ -151,9 +163,7 @@ def code_page_of(pieces: Iterable[bytes], name: str, line: int = 0) -> str:
         problem = f"not UTF-8, although {quoted(mixed[0])} is; save all of it as UTF-8"
         readings.sort(key=lambda it: it.rank)
         raise _question(name, line, problem, readings[:2], words.index(mixed[0]))
-    is_other_script = any(re.search(rb"[\x80-\xff]{4}", words[each]) for each in western.odd)
-    is_no_worse = best.words == western.words or best[:2] >= western[:2]
-    if is_no_worse and tuple(western.words) in distinct and not is_other_script:
+    if tuple(western.words) in distinct and _is_western(western, readings, words):
         return WESTERN
     if _is_proved(best, others, western):
         return best.page
@@ -162,6 +172,17 @@ def code_page_of(pieces: Iterable[bytes], name: str, line: int = 0) -> str:
     likely += [it for it in readings if it.words == western.words and it not in likely]
     example = max([example, *range(len(words))], key=lambda i: len({it.words[i] for it in likely}))
     raise _question(name, line, "not UTF-8, and its encoding is not certain", likely, example)
+
+
+def _is_western(western: _Reading, readings: Sequence[_Reading], words: Sequence[bytes]) -> bool:
+    """Returns whether a text is CP1252 although it has odd words, or several languages."""
+    rivals = [each for each in readings if each.words != western.words]
+    if not western.odd:
+        return all(each.faults_in_one_language for each in rivals)
+    (same,) = (each for each in readings if each.words == western.words)  # Slovak, perhaps
+    run = rb"[\x80-\xff]{2}" if 2 * same.faults > len(words) else _OTHER_SCRIPT
+    is_other_script = any(re.search(run, words[each]) for each in same.odd)
+    return not is_other_script and all(it[:2] >= western[:2] or it[:2] > same[:2] for it in rivals)
 
 
 def _is_proved(best: _Reading, others: Sequence[_Reading], western: _Reading) -> bool:
@@ -209,6 +230,10 @@ def _reading(page: str, raw: Sequence[bytes]) -> _Reading:
         is_icelandic = _pattern(_NOT_TURKISH).search(text) and not re.search("[çü]", text)
         languages += [_ICELANDIC] * bool(is_icelandic) + [_ESTONIAN] * ("ä" in text)
     parts = [_parts(each[:_WORD_BYTES_MAX]) for each in words]
+    if page == WESTERN:  # the letters of another script may all look like signs
+        parts = [
+            ["?"] if re.search(_OTHER_SCRIPT, a) else b for a, b in zip(raw, parts, strict=True)
+        ]
     misfits = [
         {i for i, word in enumerate(parts) if not all(_spells(language, it) for it in word)}
         for language in languages

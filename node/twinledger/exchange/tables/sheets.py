@@ -264,12 +264,21 @@ def _sheets_of(path: Path, name: str, encoding: str | None) -> dict[str, Grid]:
         return (xls.read_xls if form is Format.XLS else html_tables.read_html)(path, name, encoding)
     if form is Format.ODS:
         with open_zip(path, name) as package, package.open("content.xml") as stream:
+            if _is_encrypted(package):
+                detail = f"{name} is protected by a password; save it without one"
+                raise LedgerError(Code.FILE_UNREADABLE, detail)
             return xml_sheets.OpenDocument(name).read(stream)
     reader = (
         xml_sheets.ExcelXml(name) if form is Format.EXCEL_XML else xml_sheets.OpenDocument(name)
     )
     with path.open("rb") as file:
         return reader.read(file)
+
+
+def _is_encrypted(ods: zipfile.ZipFile) -> bool:
+    with suppress(KeyError), ods.open("META-INF/manifest.xml") as stream:
+        return b"encryption-data" in stream.read(2**20)
+    return False
 
 
 class Workbook:

@@ -152,7 +152,9 @@ def _duration(text: str) -> object:
         raise ValueError(text)
     days, hours, minutes, seconds = map(float, match.groups("0")[1:])
     days += hours / 24 + minutes / 1440 + seconds / 86_400
-    return number_formats.meaning(-days if match[1] else days, "h:mm")
+    days *= -1 if match[1] else 1
+    value = number_formats.meaning(days, "h:mm")
+    return timedelta(days=days) if isinstance(value, timedelta) else value  # with microseconds
 
 
 class ExcelXml(_XmlSheets):
