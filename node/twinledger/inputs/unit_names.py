@@ -52,15 +52,16 @@ unity 1, percent 1e-2 %, partsPerMillion 1e-6 ppm, partsPerBillion 1e-9 ppb
 """
 # Further spellings of loggers and spreadsheets, without spaces or raised digits.
 _SPELLINGS: Final = """
-degreeCelsius °c ℃ DegC DEGC degc Celsius Celcius Cel GradC oC, kelvin Kelvin °K,
-degreeFahrenheit °f ℉ DegF DEGF degf oF Fahrenheit, bar Bar BAR, poundPerSquareInch PSI,
+degreeCelsius °c ℃ DegC DEGC degc Celsius Celcius Cel GradC oC *C, kelvin Kelvin °K,
+degreeFahrenheit °f ℉ DegF DEGF degf oF *F Fahrenheit, bar Bar BAR, poundPerSquareInch PSI,
 inchesOfMercury inHg, inchesOfWater inH2O, micrometre µm, nanometre nm, mile mi, hectare ha,
 second sec, microsecond µs, hour hr, day d, milligram mg, massPound lb, kilogramPerHour kg/h,
 kilogramPerSecond kg/s, kilogramPerCubicMetre kg/m3, gramPerCubicMetre g/m3,
 milligramPerCubicMetre mg/m3, microgramPerCubicMetre µg/m3 ug/m3, milliwatt mW, kilowatt KW kw,
 gigawatt GW, horsepower hp, megajoule MJ, gigajoule GJ, kilowattHour KWh KWH kwh, gigawattHour GWh,
 volt Volt Volts VDC VAC Vdc Vac, millibar mBar mb, kilometrePerHour kph kmh, hour hrs,
-minute mins, revolutionPerMinute min-1, degreeOfArc degrees, percent %r.F.,
+minute mins, revolutionPerMinute min-1, degreeOfArc degrees degfromN, percent %r.F.,
+kilowattHour kWhr, wattHour Whr, wattPerSquareMetre Wm-2 W+1m-2, metrePerSecond m+1s-1,
 kiloampere kA, milliampereHour mAh, voltAmpere VA, kilovoltAmpere kVA,
 megavoltAmpere MVA, voltAmpereReactive var VAr, kilovoltAmpereReactive kvar kVAr kVAR,
 kilovoltAmpereReactiveHour kvarh kVArh, ohm Ω Ohm, megahertz MHz, millilitre mL, gallon gal,

@@ -20,6 +20,7 @@ _HELP: Final = {
     "separator": ("CHAR", "What separates the cells, such as ';' or tab."),
     "decimal": ("CHAR", "The decimal mark: point or comma."),
     "header_row": ("N", "The line of the header, or 0 if there is none."),
+    "parts": ("HOW", "If the heading changes within the file: join, apart or first."),
     "time": ("COL", "The times. Twice for date and time of day; COL=end if 00:00 ends a day."),
     "time_format": ("FORMAT", "s, ms, us, ns, excel, dmy, mdy, or a pattern like %Y%m%d."),
     "zone": ("ZONE", "The zone of times that have none, such as Europe/Berlin, UTC or +01:00."),
@@ -27,6 +28,7 @@ _HELP: Final = {
     "twin_column": ("COL", "The column that names each row's twin."),
     "series": ("NAME", "The series of a table with one column of values."),
     "series_column": ("COL", "The column that names each row's series or tag."),
+    "group_by": ("COL", "Give each sensor in this column series of its own. Repeatable."),
     "value_column": ("COL", "The column of values."),
     "column": ("COL[=NAME]", "Import only this column, and perhaps rename it. Repeatable."),
     "rename": ("COL=NAME", "Rename this column or series, and keep all others. Repeatable."),
@@ -34,6 +36,7 @@ _HELP: Final = {
     "text": ("COL", "Read this column or series as texts, such as 0071. Repeatable."),
     "number": ("COL", "Read this column or series as numbers. Repeatable."),
     "unit": ("COL=UNIT", "The unit of this column or series, whatever the file says. Repeatable."),
+    "convert": ("COL=UNIT", "Convert the samples of a column or series to one unit. Repeatable."),
     "strip_units": ("", "Read 12 bar as a number with a unit."),
     "gap": ("TEXT", "A value that marks a missing reading, such as -9999. Repeatable."),
     "tags": ("FILE", "A table with the columns tag, twin and series."),
@@ -54,7 +57,8 @@ _HELP: Final = {
 _TYPES: Final[dict[str, Any]] = {"header_row": click.IntRange(min=0), "tags": FILE}
 OF_ONE_SERIES: Final = (
     *("column", "time", "time_format", "zone", "sheet", "encoding", "separator", "decimal"),
-    *("header_row", "unit", "strip_units", "gap", "quality", "good", "table"),
+    *("header_row", "unit", "strip_units", "gap", "quality", "good", "table", "ignore"),
+    "convert",
 )
 _SAVED: Final = "twinledger.cli.mapping"
 

@@ -4,11 +4,12 @@ import re
 from collections.abc import Callable, Iterable
 from typing import Any, Final
 
-from twinledger.exchange.questions import Doubts
+from twinledger.exchange.questions import Answer, Doubts
 from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS, written
 from twinledger.exchange.tables.header import HEAD_ROWS
 from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.table import Block, Table, folded, quoted
+from twinledger.exchange.tables.table import Block, Table, folded, listed, quoted
+from twinledger.ledger.errors import Code, LedgerError
 
 _ROW_NUMBERS: Final = re.compile(r"|Unnamed: 0|index|level_0|__index_level_0__")
 _COUNTERS: Final = ("#", "RECORD")
@@ -23,6 +24,7 @@ class Columns:
         free: The columns that have no purpose yet.
         ignored: The columns that --ignore names.
         notes: Sentences about columns that are left out.
+        series_names: The new names that --rename gives to what is no column.
     """
 
     def __init__(self, table: Table, first: Block, mapping: TableMapping, doubts: Doubts) -> None:
@@ -30,6 +32,29 @@ class Columns:
         self.free = dict.fromkeys(range(len(table.header)))
         self.ignored = ignored = [self.take(each, "--ignore") for each in mapping.ignore]
         self.notes = [f"columns left out: {table.labels(ignored)}"] if ignored else []
+        self._names: dict[int, str] = {}
+        self._cells: dict[int, list[str]] = {}
+        self.series_names: dict[str, str] = {}
+        for text in mapping.rename:
+            wanted, name = column_in(table, text)
+            if (index := table.find(wanted)) is not None:
+                self._names[index] = name
+            else:
+                wanted, _, name = text.rpartition("=")
+                self.series_names[wanted] = name
+            if not (wanted and name.strip()):
+                raise LedgerError(Code.BAD_REQUEST, f"--rename takes COL=NAME, not {quoted(text)}")
+            if mapping.id:
+                table.index(wanted, "--rename")
+
+    def name(self, index: int) -> str:
+        """Returns the name for a column's values."""
+        is_numbered = self._mapping.header_row == 0
+        return (
+            self._names.get(index)
+            or self._table.header[index]
+            or f"column {index + 1}" * is_numbered
+        )
 
     def take(self, wanted: str, option: str) -> int:
         """Returns the column that an option names."""
@@ -54,11 +79,9 @@ class Columns:
         """Returns the columns that --column names, with their new names."""
         chosen = {}
         for text in self._mapping.column:
-            # Headers and names may both contain "=".
-            cuts = [len(text), *(each.start() for each in re.finditer("=", text))]
-            cut = next((at for at in cuts if at and self._table.find(text[:at]) is not None), None)
-            index = self.take(text[:cut], "--column")
-            chosen[index] = text[len(text[:cut]) + 1 :] or self._table.header[index]
+            wanted, name = column_in(self._table, text)
+            index = self.take(wanted, "--column")
+            chosen[index] = name or self.name(index)
         return chosen
 
     def take_rest(self, chosen: dict[int, str]) -> dict[int, str]:
@@ -69,11 +92,11 @@ class Columns:
         for index in [] if chosen else list(self.free):
             name, cells = self._table.header[index], self.cells(index)
             is_counter = name in _COUNTERS or (index == 0 and _ROW_NUMBERS.fullmatch(name))
-            if is_counter and cells and all(map(str.isdecimal, cells)):
+            if is_counter and index not in self._names and cells and all(map(str.isdecimal, cells)):
                 self.notes.append(f"column {index + 1} is taken for row numbers, and left out")
                 del self.free[index]
-            elif name or cells:
-                chosen[index] = name
+            elif name or cells or index in self._names:
+                chosen[index] = self.name(index)
                 del self.free[index]
         return chosen
 
@@ -82,26 +105,43 @@ class Columns:
         return set(map(self._table.find, (*self._mapping.text, *self._mapping.number)))
 
     def check_names(self, names: dict[int, str]) -> None:
-        """Adds a doubt for each column without a name of its own."""
+        """Adds a doubt if a column has no name of its own."""
         seen: dict[str, int] = {}
-        for index, name in names.items():
-            number = index + 1
-            advice = f"add --ignore {number}, or choose columns as in --column {number}=NAME"
-            if not name:
-                self._doubts.add(
-                    f"column {number} has no name: {advice}", "ignore column", topic="no name"
-                )
-            elif (other := seen.setdefault(name, number)) != number:
-                sentence = f"columns {other} and {number} are both called {quoted(name)}"
-                self._doubts.add(f"{sentence}: {advice}", "ignore column")
+        faulty = [i for i, name in names.items() if not name or seen.setdefault(name, i) != i]
+        if not faulty:
+            return
+        if not any(self._table.header) and self._mapping.header_row != 0:
+            self._doubts.add(
+                "no line names the columns: add --header-row 0 to number them, or name each as in"
+                f" --rename {faulty[0] + 1}=NAME",
+                "header_row rename",
+                answers=[Answer("call them by their numbers", {"header_row": 0}, is_safe=True)],
+            )
+            return
+        number, name = faulty[0] + 1, names[faulty[0]]
+        problem = f"column {number} has no name"
+        if name:
+            problem = f"columns {seen[name] + 1} and {number} are both called {quoted(name)}"
+        if faulty[1:]:
+            problem += f", and {listed(str(i + 1) for i in faulty[1:])} lack names of their own too"
+        renames = [f"{i + 1}={names[i] + ' ' if names[i] else ''}column {i + 1}" for i in faulty]
+        self._doubts.add(
+            f"{problem}: add --rename {number}=NAME, or --ignore {number}",
+            "rename ignore",
+            answers=[
+                Answer("call them by their numbers", {"rename": renames}, is_safe=True),
+                Answer("leave them out", {"ignore": [str(i + 1) for i in faulty]}),
+            ],
+        )
 
     def cells(self, index: int) -> list[str]:
         """Returns the first cells of a column that are no gaps."""
-        texts = map(
-            written,
-            self._first.columns[index][: min(HEAD_ROWS, 50_000 // len(self._first.columns))],
-        )
-        return [each for each in texts if each.lower() not in GAPS_AMONG_NUMBERS]
+        if index not in self._cells:
+            columns = self._first.columns
+            texts = map(written, columns[index][: min(HEAD_ROWS, 50_000 // len(columns))])
+            gaps = GAPS_AMONG_NUMBERS | {each.strip().lower() for each in self._mapping.gap}
+            self._cells[index] = [each for each in texts if each.lower() not in gaps]
+        return self._cells[index]
 
     def mostly(self, test: Callable[[str], Any], among: Iterable[int]) -> list[int]:
         """Returns the columns in which at least half of the first cells pass a test."""
@@ -111,6 +151,13 @@ class Columns:
             for i, cells in columns
             if cells and 2 * sum(map(bool, map(test, cells))) >= len(cells)
         ]
+
+
+def column_in(table: Table, text: str) -> tuple[str, str]:
+    """Splits COL=NAME, where both may contain "=". The name is empty if there is none."""
+    cuts = [len(text), *(each.start() for each in re.finditer("=", text))]
+    cut = next((at for at in cuts if at and table.find(text[:at]) is not None), len(text))
+    return text[:cut], text[cut + 1 :]
 
 
 def is_from_mirror(table: Table) -> bool:

@@ -10,9 +10,17 @@ from itertools import chain, islice, repeat
 from pathlib import Path
 from typing import Final, TextIO
 
+from twinledger.exchange.tables.aligned import cells_in, head_rows
+from twinledger.exchange.tables.body import Heading
 from twinledger.exchange.tables.encodings import ASSUMED, LINE_CHARACTERS_MAX, encoding_of
-from twinledger.exchange.tables.header import HEAD_ROWS, Heading, find_heading, names_a_column
+from twinledger.exchange.tables.header import (
+    HEAD_ROWS,
+    TITLE_ROWS_MAX,
+    find_heading,
+    names_a_column,
+)
 from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.shapes import DIGITS, NUMBER, TIME, WORD, Shape
 from twinledger.exchange.tables.table import (
     CELL_CHARACTERS_MAX,
     Block,
@@ -30,28 +38,41 @@ _BLOCK_CHARACTERS: Final = 2**19
 _HEAD_CHARACTERS: Final = 2**18
 _SEPARATORS: Final = ("\t", ";", ",", "|")
 """The first wins a tie: a comma between semicolons is a decimal mark more often than not."""
-_BY_NAME: Final = {"tab": "\t", "\\t": "\t", "space": " ", "comma": ",", "semicolon": ";"}
+_SPACES: Final = "  "
+"""Stands for any run of spaces and tabs."""
+_REMARKS: Final = {"\t": "separator tab", _SPACES: "separator spaces"}
+_SPACE_AFTER_QUOTE: Final = r'(?<=[^"{0}]") +(?=[{0}\r\n])'
+_BY_NAME: Final = {
+    "spaces": _SPACES,
+    "tab": "\t",
+    "\\t": "\t",
+    "space": " ",
+    "comma": ",",
+    "semicolon": ";",
+}
 _STATED: Final = re.compile(r'"?sep=(.)"?\s*', re.IGNORECASE)
 _OTHER_FORMAT: Final = re.compile(r'(?i)\s*(<\?xml|<!doctype|<html|<table|\{\s*"|\[\s*\{|%PDF-)')
 _WEIGHT_OF_HEADER: Final = 5
+_LINES_TRIED: Final = 30
 
 
 def open_delimited(path: Path, name: str, mapping: TableMapping) -> Table:
     """Finds the encoding, the separator and the header of a text file."""
     encoding = encoding_of(path, name, mapping.encoding)
     with path.open(encoding=encoding, newline="") as file:
-        start = file.readlines(_HEAD_CHARACTERS)[:HEAD_ROWS]
+        start = file.readlines(_HEAD_CHARACTERS)[:TITLE_ROWS_MAX]
     if _OTHER_FORMAT.match("".join(start[:5])):
         detail = f"{name} is not CSV, xlsx or Parquet: it begins with {quoted(start[0])}"
         raise LedgerError(Code.FILE_UNREADABLE, detail)
     stated = _STATED.fullmatch(start[0]) if start else None
     separator = _given(mapping) or (stated[1] if stated else _separator(start, mapping))
     text = _Text(path, name, encoding, separator)
-    head = text.head(1 if stated else 0, mapping.header_row or 0)
-    heading = find_heading(name, head, mapping)
+    heading = find_heading(name, text.head(1 if stated else 0, mapping.header_row or 0), mapping)
+    if separator[0] == " " and heading.short_width:  # a missing cell may be any
+        heading.widths, heading.short_width = {len(heading.header)}, 0
     check_width(name, len(heading.header))
     remarks = [] if encoding.startswith("utf-8") else [f"encoding {encoding.upper()}"]
-    remarks.append("separator tab" if separator == "\t" else f'separator "{separator}"')
+    remarks.append(_REMARKS.get(separator, f'separator "{separator}"'))
     table = heading.table(name, lambda: text.blocks(heading), remarks)
     table.separator = separator
     table.is_encoding_assumed = encoding == ASSUMED and not mapping.encoding
@@ -62,14 +83,19 @@ def open_delimited(path: Path, name: str, mapping: TableMapping) -> Table:
 
 def _given(mapping: TableMapping) -> str | None:
     separator = mapping.separator and _BY_NAME.get(mapping.separator.lower(), mapping.separator)
-    if separator and (len(separator) != 1 or separator in '"\r\n'):
-        detail = f"--separator takes one character, tab or space, not {quoted(separator)}"
+    if separator and separator != _SPACES and (len(separator) != 1 or separator in '"\r\n'):
+        detail = f"--separator takes one character, tab, space or spaces, not {quoted(separator)}"
         raise LedgerError(Code.BAD_REQUEST, detail)
     return separator
 
 
 def _separator(lines: Sequence[str], mapping: TableMapping) -> str:
     """Returns the separator that gives the most rows of one width, with times and a header."""
+    if len(lines) > HEAD_ROWS and not (
+        mapping.id or any('"' in it and it.count('"') % 2 for it in lines)
+    ):
+        lines = [*lines[: HEAD_ROWS // 4], *lines[-HEAD_ROWS * 3 // 4 :]]  # titles may be many
+    lines = lines[:HEAD_ROWS]
 
     def score(separator: str) -> int:
         rows: list[list[str]] = []
@@ -84,8 +110,30 @@ def _separator(lines: Sequence[str], mapping: TableMapping) -> str:
             + _WEIGHT_OF_HEADER * any(names_a_column(each, mapping) for each in rows)
         )
 
-    scores = {each: score(each) for each in _SEPARATORS}
-    return max(scores, key=scores.__getitem__) if any(scores.values()) else ","
+    scores = {each: score(each) for each in _SEPARATORS if any(each in it for it in lines)}
+    best = max(scores, key=scores.__getitem__) if any(scores.values()) else ","
+    return (
+        _SPACES if not (mapping.id or mapping.source_column) and _is_aligned(lines, best) else best
+    )
+
+
+def _is_aligned(lines: Sequence[str], separator: str) -> bool:
+    """Returns whether spaces set the numbers of most lines apart, and this separator does not."""
+    votes = 0
+    for line in lines[:: 1 + len(lines) // _LINES_TRIED]:
+        spaced = Shape((0, cells_in(line))).forms
+        other = Shape((0, [each.strip().strip('"') for each in line.split(separator)])).forms
+        numbers = spaced.count(NUMBER)
+        if len(other) > 1 and (TIME in other or (NUMBER in other and DIGITS not in other[:1])):
+            votes -= TIME in other[:1] or 2 * other.count(WORD) < len(other) or len(other) > 2  # noqa: PLR2004
+        elif (
+            numbers
+            and 2 * spaced.count(WORD) < len(spaced)
+            and DIGITS not in spaced[:2]
+            and len(spaced) > 1
+        ):
+            votes += 1
+    return votes > 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,21 +145,32 @@ class _Text:
     encoding: str
     separator: str
 
-    def head(self, lines_skipped: int, header_line: int) -> list[Row]:
-        """Returns the first rows that are not empty, from a header on if its line is known."""
-        head: list[Row] = []
-        size = 0
-        line = lines_skipped
+    def head(self, lines_skipped: int, header_line: int) -> Iterator[Row]:
+        """Yields the first rows that are not empty. A title may have any quotes."""
+        line = max(lines_skipped, header_line - TITLE_ROWS_MAX)
         with self._opened(line) as file:
-            while first := file.readline():
-                (row,), line = self._parsed([first], file, line)
-                if row[0] >= header_line and any(map(str.strip, row[1])):
-                    check_width(self.name, len(row[1]))
-                    head.append(row)
-                    size += sum(map(len, row[1])) + len(row[1])
-                if len(head) == HEAD_ROWS or size > LINE_CHARACTERS_MAX:
-                    break
-        return head
+            lines = [
+                *islice(file, max(0, header_line - line)),
+                *file.readlines(LINE_CHARACTERS_MAX),
+            ]
+        if self.separator == _SPACES:
+            filled = (each for each in enumerate(lines, line + 1) if each[1].strip())
+            yield from head_rows(list(islice(filled, TITLE_ROWS_MAX // 3)))
+            return
+        index = 0
+        while index < len(lines):
+            text, rest = lines[index], map(lines.__getitem__, range(index + 1, len(lines)))
+            try:
+                (row,), end = self._parsed([text], rest, line + index)
+            except LedgerError:  # in a row of data, it is raised again when that is read
+                if len(text) > CELL_CHARACTERS_MAX:
+                    raise
+                end = line + index + 1
+                row = end, next(csv.reader([text], delimiter=self.separator, skipinitialspace=True))
+            index = end - line
+            if any(map(str.strip, row[1])):
+                check_width(self.name, len(row[1]))
+                yield row
 
     def has_last_line_end(self) -> bool:
         with self.path.open("rb") as file:
@@ -138,7 +197,7 @@ class _Text:
     def _split(self, lines: list[str], width: int) -> list[list[str]] | None:
         """Returns the columns of lines without quotes or faults. It takes half the time of csv."""
         separator, text = self.separator, "".join(lines)
-        if '"' in text or separator == " " or max(map(len, lines)) > CELL_CHARACTERS_MAX:
+        if '"' in text or separator[0] == " " or max(map(len, lines)) > CELL_CHARACTERS_MAX:
             return None
         if set(map(str.count, lines, repeat(separator))) != {width - 1}:
             return None
@@ -149,8 +208,13 @@ class _Text:
         cells = text.removesuffix("\n").replace("\n", separator).split(separator)
         return [cells[index::width] for index in range(width)]
 
-    def _parsed(self, lines: list[str], file: TextIO, line: int) -> tuple[list[Row], int]:
+    def _parsed(self, lines: list[str], file: Iterator[str], line: int) -> tuple[list[Row], int]:
         """Returns the rows that begin in these lines, and the number of the last line read."""
+        if self.separator == _SPACES:
+            return list(enumerate(map(cells_in, lines), line + 1)), line + len(lines)
+        if any('" ' in each for each in lines):
+            padding = re.compile(_SPACE_AFTER_QUOTE.format(re.escape(self.separator)))
+            lines = lines if self.separator == " " else [padding.sub("", it) for it in lines]
         rows: list[Row] = []
         source = chain(lines, self._rest_of_row(file, line))
         reader = csv.reader(source, delimiter=self.separator, skipinitialspace=True, strict=True)
@@ -163,9 +227,9 @@ class _Text:
             raise self._damage(error, line + done + 1) from None
         return rows, line + done
 
-    def _rest_of_row(self, file: TextIO, line: int) -> Iterator[str]:
+    def _rest_of_row(self, file: Iterator[str], line: int) -> Iterator[str]:
         size = 0
-        while text := file.readline():
+        for text in file:
             if (size := size + len(text)) > LINE_CHARACTERS_MAX:
                 detail = f"{self.name}: a row after line {line} has more than the limit of"
                 raise LedgerError(
@@ -186,20 +250,15 @@ class _Text:
         return LedgerError(code, f"{self.name}, line {line}: {cause}")
 
     def _block(self, rows: list[Row], heading: Heading, *, is_cut: bool) -> Block:
-        width = len(heading.header)
-        fitting: list[Row] = []
-        misfits: list[Row] = []
-        for line, cells in rows:
-            if not any(map(str.strip, cells)):
-                continue
-            if len(cells) == width:
-                fitting.append((line, cells))
-            elif len(cells) == heading.written_width and not any(map(str.strip, cells[width:])):
-                fitting.append((line, [*cells, *[""] * width][:width]))
-            else:
-                check_width(self.name, len(cells))
-                misfits.append((line, cells))
-        if is_cut and misfits and misfits[-1] == rows[-1] and 1 < len(rows[-1][1]) < width:
-            detail = f"{self.name}, line {rows[-1][0]}: the file ends in the middle of a row"
+        block = heading.block(each for each in rows if any(map(str.strip, each[1])))
+        check_width(self.name, max((len(cells) for _, cells in block.misfits), default=0))
+        line, cells = rows[-1]
+        if (
+            is_cut
+            and 1 < len(cells) < min(heading.widths)
+            and any(cells)
+            and heading.is_data(cells)
+        ):
+            detail = f"{self.name}, line {line}: the file ends in the middle of a row"
             raise LedgerError(Code.FILE_UNREADABLE, f"{detail}; it may be truncated")
-        return Block.of(fitting, width, misfits)
+        return block

@@ -1,34 +1,28 @@
 """Decides what each column of a table of samples is for."""
 
-import re
-from collections import Counter
 from dataclasses import dataclass, field
 from typing import Final
 
-from twinledger.exchange.questions import Doubts
-from twinledger.exchange.tables.cells import Kind, kind_of
+from twinledger.exchange.questions import Answer, Doubts
 from twinledger.exchange.tables.columns import Columns, is_from_mirror
 from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.qualities import take_quality
+from twinledger.exchange.tables.sensors import STATE, VALUE, SensorSearch, ask_for_sensors
+from twinledger.exchange.tables.shapes import (
+    NUMBER,
+    TIME,
+    TIME_OF_DAY,
+    UNIT_HEADER,
+    form_of,
+    is_unit,
+)
 from twinledger.exchange.tables.table import Block, Table, folded, listed, quoted
 from twinledger.exchange.tables.time_columns import take_times
+from twinledger.exchange.tables.time_headers import words
 from twinledger.exchange.tables.time_parts import time_option
 from twinledger.inputs.dates import looks_like_time
-from twinledger.inputs.unit_names import read_unit
+from twinledger.inputs.numerals import numeral_of
 
-_NAMING: Final = re.compile(
-    r"(sensor|tag|channel|device|meter|asset|kanal|gerät|zähler|messstelle|messpunkt)"
-    r"[ -]?(id|no|nr|number|nummer)\.?|id|sensor|tag|channel|device|kanal|gerät|messstelle"
-)
-"""Matches the folded header of a column whose numbers may be names."""
-_QUALITY: Final = re.compile(
-    r"(data |daten|opc ?|signal)?(quality|qualität|qualitaet|qual|qc|güte|validity|valid"
-    r"|gültigkeit|gültig|questionable|fraglich)[ -]?(code|flag|status|kennung)?"
-)
-_STATUS: Final = re.compile(r"(status|flags?)[ -]?(code)?")
-"""A quality in a long table. In a wide one it is more often a machine's state."""
-_VERDICT: Final = re.compile(
-    r"(?i:good|bad|uncertain|questionable|(in)?valid|gut|schlecht|unsicher|(un)?gültig)(?![a-z])"
-)
 _OR_REGISTER: Final = "; a register of twins needs --id COL"
 _ADVISED_MAX: Final = 8
 
@@ -43,7 +37,9 @@ class Layout:
         twin: The column with each row's twin.
         series: The column with each row's series or tag, which makes the table long.
         quality: The column with each row's quality.
-        unit: The column with each row's unit, beside a single column of values.
+        groups: The columns whose cells come before the name of each series.
+        units: The column with each row's unit, by its column of values.
+        new_names: What --rename calls the series that are no columns.
         unused: The columns that are left out although no option says so.
         notes: Sentences about the other columns that are left out.
     """
@@ -53,7 +49,9 @@ class Layout:
     twin: int | None = None
     series: int | None = None
     quality: int | None = None
-    unit: int | None = None
+    groups: list[int] = field(default_factory=list)
+    units: dict[int, int] = field(default_factory=dict)
+    new_names: dict[str, str] = field(default_factory=dict)
     unused: list[int] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
 
@@ -71,10 +69,12 @@ def find_layout(
         twin=columns.take_optional(mapping.twin_column, "--twin-column"),
         series=columns.take_optional(mapping.series_column, "--series-column"),
         quality=columns.take_optional(mapping.quality, "--quality"),
+        groups=[columns.take(each, "--group-by") for each in mapping.group_by],
+        new_names=columns.series_names,
         notes=columns.notes,
     )
     value = columns.take_optional(mapping.value_column, "--value-column")
-    chosen = columns.take_chosen() | ({} if value is None else {value: table.header[value]})
+    chosen = columns.take_chosen() | ({} if value is None else {value: columns.name(value)})
     is_pair = one_series is not None and len(table.header) == len(("time", "value"))
     if is_pair and not layout.times and columns.mostly(looks_like_time, [0]):
         layout.times = [columns.take("1", "--time")]  # its values may look like times too
@@ -84,25 +84,104 @@ def find_layout(
         return layout
     if not is_pair:
         _take_usual(table, columns, mapping, layout, chosen)
-        _check_quality(table, columns, mapping, layout, doubts, has_values=bool(chosen))
-    units = [it for it in columns.free if folded(table.header[it]) in ("unit", "units", "uom")]
+        layout.quality = take_quality(
+            table,
+            columns,
+            mapping,
+            doubts,
+            is_long=layout.series is not None,
+            has_values=bool(chosen),
+        )
+    units = _take_units(table, columns, layout)
+    if not is_from_mirror(table):
+        _take_sensors(table, first, columns, mapping, layout, doubts, chosen, one_series)
     if layout.series is not None:
-        _take_long_values(table, columns, layout, chosen, units, doubts)
+        _take_long_values(table, columns, layout, chosen, doubts)
     else:
         _take_wide_values(columns, layout, chosen, one_series)
         if not mapping.column and not (mapping.value_column and mapping.series):
-            names = _naming_columns(table, columns, mapping, layout)
-            if one_series is None or _may_be_long(table, first, layout):
-                _check_not_long(table, names, doubts, is_one_series=one_series is not None)
             _check_own_times(table, layout, doubts)
         _name_series(table, columns, mapping, layout, doubts, one_series)
+        for wanted in () if layout.groups else layout.new_names:
+            table.index(wanted, "--rename")
     if one_series is None:
         _check_twin(table, mapping, layout, doubts)
-    if layout.series is None:  # in a wide table, a "unit" may be a part of a plant
-        units = columns.mostly(_is_unit, (each for each in units if each not in layout.values))
-    layout.unit = units[0] if units and len(layout.values) == 1 else None
-    layout.unused += (each for each in columns.free if each != layout.unit)
+    layout.units = _units_by_value(table, columns, layout, units)
+    layout.unused += sorted({*columns.free, *units} - {*layout.units.values(), *layout.groups})
     return layout
+
+
+def _is_time(cell: str) -> bool:
+    return form_of(cell) in (TIME, TIME_OF_DAY)
+
+
+def _take_units(table: Table, columns: Columns, layout: Layout) -> list[int]:
+    """Takes the columns of units. A "unit" may also be a part of a plant."""
+    free = sorted({*columns.free, *layout.groups} - columns.typed())
+    named = [each for each in free if UNIT_HEADER.fullmatch(table.header[each])]
+    units = columns.mostly(lambda it: is_unit(it) and form_of(it) != NUMBER, named)
+    is_long = layout.series is not None or any(VALUE.fullmatch(words(it)) for it in table.header)
+    for index in named:
+        cells = {*columns.cells(index)}
+        # Next to A, the letter B is a part of a plant, and not the byte.
+        if cells & {*"BDEGHT"} and all(len(each) == 1 for each in cells):
+            units = [each for each in units if each != index]
+        elif is_long and index not in units and not any(it[-1].isdigit() for it in cells):
+            units.append(index)
+    for each in units:
+        columns.free.pop(each, None)
+    return sorted(units)
+
+
+def _units_by_value(
+    table: Table, columns: Columns, layout: Layout, units: list[int]
+) -> dict[int, int]:
+    """A column of units belongs to the values that it names, or else to those beside it."""
+    if not units:
+        return {}
+    headers = list(map(words, table.header))
+    numeric = columns.mostly(numeral_of, {*range(len(headers))} - {*layout.times, *units})
+    is_before = units[0] - 1 not in numeric
+    result: dict[int, int] = {}
+    for unit in units:
+        owners = [
+            i for i in numeric if headers[i] and headers[i] == headers[unit].rpartition(" ")[0]
+        ]
+        if not units[1:]:
+            owners += [
+                i for i in layout.values if VALUE.fullmatch(headers[i]) or len(layout.values) == 1
+            ]
+        result.setdefault(owners[0] if owners else unit + 1 if is_before else unit - 1, unit)
+    return {value: unit for value, unit in result.items() if value in layout.values}
+
+
+def _take_sensors(
+    table: Table,
+    first: Block,
+    columns: Columns,
+    mapping: TableMapping,
+    layout: Layout,
+    doubts: Doubts,
+    chosen: dict[int, str],
+    one_series: str | None,
+) -> None:
+    is_chosen = bool(mapping.column or mapping.series or one_series or layout.series is not None)
+    values = sorted({*columns.free, *chosen} - {*columns.mostly(_is_time, columns.free)})
+    keys = [each for each in (layout.twin, layout.series, *layout.groups) if each is not None]
+    declared = {*columns.typed(), *chosen, *(values if "*" in mapping.text and not chosen else ())}
+    search = SensorSearch(table, columns, values, is_chosen=is_chosen or bool(layout.groups))
+    sensors = search.find(first, layout.times, keys, declared)
+    has_twin = mapping.twin or layout.twin is not None
+    if sensors.columns and (is_chosen or not (sensors.is_certain and has_twin)):
+        ask_for_sensors(table, sensors, mapping, doubts, is_one_series=one_series is not None)
+    layout.groups += sensors.columns
+    if layout.groups:
+        layout.notes.append(f"each name in {table.labels(layout.groups)} has series of its own")
+    if sensors.constant:
+        names = listed(f"{table.label(i)} = {quoted(it)}" for i, it in sensors.constant.items())
+        layout.notes.append(f"the same in every row, and left out: {names}")
+    for each in (*sensors.columns, *sensors.constant):
+        del columns.free[each]
 
 
 def _take_usual(
@@ -118,45 +197,7 @@ def _take_usual(
         layout.series = columns.take_usual("series", "tag", "tagname", "tag name")
     if not chosen and (layout.series is not None or is_from_mirror(table)):
         value = columns.take_usual("value")
-        chosen.update({} if value is None else {value: table.header[value]})
-
-
-def _check_quality(
-    table: Table,
-    columns: Columns,
-    mapping: TableMapping,
-    layout: Layout,
-    doubts: Doubts,
-    *,
-    has_values: bool,
-) -> None:
-    is_long = layout.series is not None
-    if layout.quality is None:
-        free = sorted(columns.free.keys() - columns.typed())
-        headers = {each: folded(table.header[each]) for each in free}
-        likely = [each for each in free if _QUALITY.fullmatch(headers[each])]
-        likely += columns.mostly(_VERDICT.match, free)
-        likely += [each for each in free if is_long and _STATUS.fullmatch(headers[each])]
-        likely = list(dict.fromkeys(likely))
-        if likely and (has_values or len(likely) < len(columns.free)):
-            layout.quality = likely[0]
-            del columns.free[likely[0]]
-            if len(likely) > 1:
-                doubts.add(
-                    f"the columns {table.labels(likely)} may hold qualities: add --quality COL,"
-                    " with --column COL for the series that it judges, or --ignore each",
-                    "quality column ignore",
-                )
-    if layout.quality is not None and not mapping.good:
-        label = table.label(layout.quality)
-        qualities = listed(map(quoted, dict.fromkeys(columns.cells(layout.quality))))
-        doubts.add(
-            f"the column {label} has the qualities {qualities}: add --quality {label} --good VALUE,"
-            f" or --ignore {label}" + ("" if is_long else f"; --column {label} makes it a series"),
-            "quality good ignore column",
-        )
-    elif layout.quality is None and mapping.good:
-        doubts.add("--good needs the column of qualities: add --quality COL", "good quality")
+        chosen.update({} if value is None else {value: columns.name(value)})
 
 
 def _take_long_values(
@@ -164,18 +205,26 @@ def _take_long_values(
     columns: Columns,
     layout: Layout,
     chosen: dict[int, str],
-    units: list[int],
     doubts: Doubts,
 ) -> None:
-    candidates = list(chosen) or [
-        each for each in columns.free if each not in units and columns.cells(each)
-    ]
+    candidates = list(chosen) or [each for each in columns.free if columns.cells(each)]
     if len(candidates) == 1:
         layout.values = {candidates[0]: ""}
         columns.free.pop(candidates[0], None)
     else:
+        series = table.reference(layout.series or 0)
+        every = Answer("all of them", {"series_column": None, "group_by": series}, is_safe=True)
         doubts.add(
-            f"add --value-column with one of the columns {table.labels(candidates)}", "value_column"
+            f"the values may be in the columns {table.labels(candidates)}: add --value-column with"
+            " one of them, or take all with --group-by in place of --series-column",
+            "value_column group_by series_column",
+            answers=[
+                every,
+                *(
+                    Answer(f"only {quoted(table.header[i])}", {"value_column": table.reference(i)})
+                    for i in candidates[:_ADVISED_MAX]
+                ),
+            ],
         )
 
 
@@ -192,51 +241,6 @@ def _take_wide_values(
     layout.values = columns.take_rest(chosen)
 
 
-def _naming_columns(
-    table: Table, columns: Columns, mapping: TableMapping, layout: Layout
-) -> list[int]:
-    """Returns the columns that may say what each row measures, so that the rows are no series."""
-    explained = {*layout.times, *layout.unused, *columns.ignored, layout.twin, layout.quality}
-    others = [i for i in range(len(table.header)) if i not in explained and columns.cells(i)]
-    if len(others) < len(("name", "value")) or is_from_mirror(table):
-        return []
-    gaps = {each.strip().lower() for each in mapping.gap}
-    names = set(
-        columns.mostly(
-            lambda it: kind_of(it) is Kind.WORD and not (looks_like_time(it) or it.lower() in gaps),
-            others,
-        )
-    )
-    names.update(each for each in others if _NAMING.fullmatch(folded(table.header[each])))
-    values = layout.values if mapping.value_column or "*" in mapping.text else ()
-    return sorted(each for each in names - columns.typed() if each not in values)
-
-
-def _may_be_long(table: Table, first: Block, layout: Layout) -> bool:
-    """Returns whether the column of values is called just that, or most rows share their time."""
-    rows = list(zip(*(first.columns[each] for each in layout.times), strict=True))
-    shared = sum(count for count in Counter(rows).values() if count > 1)
-    return 2 * shared > len(rows) or [folded(table.header[i]) for i in layout.values] == ["value"]
-
-
-def _check_not_long(table: Table, names: list[int], doubts: Doubts, *, is_one_series: bool) -> None:
-    if not names:
-        return
-    advice = "if they do not, choose the values with --column COL"
-    if not is_one_series:
-        texts = " ".join(f"--text {table.label(each)}" for each in names[:_ADVISED_MAX])
-        advice = (
-            "add --series-column COL, --twin-column COL and --value-column COL as needed. If they"
-            f" hold values, add {texts} (or --number); else --ignore COL"
-        )
-    sentence = f"the columns {table.labels(names)} may say what each row measures"
-    doubts.add(
-        f"{sentence}: {advice}",
-        "series_column twin_column value_column text number ignore",
-        topic="no name",
-    )
-
-
 def _check_own_times(table: Table, layout: Layout, doubts: Doubts) -> None:
     """Adds a doubt if the table may be several side by side, each with its own times."""
     times = sorted((layout.times[0], *layout.unused))
@@ -247,6 +251,12 @@ def _check_own_times(table: Table, layout: Layout, doubts: Doubts) -> None:
             " import one at a time with --time COL and --column COL, or add --ignore"
             f" {table.label(layout.unused[0])}",
             "time column ignore",
+            answers=[
+                Answer(
+                    f"all values are of the time in {table.label(layout.times[0])}",
+                    {"ignore": list(map(table.reference, layout.unused))},
+                )
+            ],
         )
 
 
@@ -263,12 +273,30 @@ def _name_series(
         doubts.add("there is no column of values: check --separator", "separator")
     elif name is None:
         if len(layout.values) == 1 and not any(layout.values.values()):
-            doubts.add("the column of values has no name: add --series NAME", "series")
+            doubts.add(
+                "the column of values has no name: add --series NAME",
+                "series",
+                answers=[Answer("name the series", {"series": "NAME"}, "NAME")],
+            )
         else:
             columns.check_names(layout.values)
+        plain = [i for i, it in layout.values.items() if VALUE.fullmatch(words(it))]
+        if (
+            layout.groups
+            and plain
+            and (len(layout.values) == 1 or not STATE.search(words(layout.values[plain[0]])))
+        ):
+            layout.values[plain[0]] = ""  # the sensor's name says more
     elif len(layout.values) > 1:
         sentence = f"one series cannot take the columns {table.labels(layout.values)}"
-        doubts.add(f"{sentence}: choose one with --column COL", "column")
+        doubts.add(
+            f"{sentence}: choose one with --column COL",
+            "column",
+            answers=[
+                Answer(quoted(table.header[i] or i + 1), {"column": table.reference(i)})
+                for i in list(layout.values)[:_ADVISED_MAX]
+            ],
+        )
     else:
         layout.values = dict.fromkeys(layout.values, name)
 
@@ -279,6 +307,7 @@ def _check_twin(table: Table, mapping: TableMapping, layout: Layout, doubts: Dou
             "nothing says whose samples these are: add --twin NAME, --twin-column COL or --tags"
             f" FILE{_OR_REGISTER}",
             "twin twin_column tags id",
+            answers=[Answer("those of one twin", {"twin": "NAME"}, "NAME")],
         )
     for option, is_given, column in (
         ("--twin", mapping.twin, layout.twin),
@@ -288,15 +317,22 @@ def _check_twin(table: Table, mapping: TableMapping, layout: Layout, doubts: Dou
         if is_given and column is not None:
             label = table.label(column)
             doubts.add(
-                f"{option} contradicts the column {label}: drop it, or add --ignore {label}",
-                "ignore",
+                f"{option} contradicts the column {label}: drop it, or add --group-by {label}",
+                "group_by",
+                answers=[
+                    Answer(f"the column {label} decides", {option[2:]: None}),
+                    Answer(
+                        "each name in it has series of its own",
+                        {
+                            "group_by": table.reference(column),
+                            "series_column" if option == "--series" else "twin_column": None,
+                        },
+                    ),
+                ],
             )
     if mapping.twin and mapping.tags:
         doubts.add(
-            "--twin contradicts --tags, which names each tag's twin: drop one of them", "twin tags"
+            "--twin contradicts --tags, which names each tag's twin: drop one of them",
+            "twin tags",
+            answers=[Answer("the tags decide", {"twin": None})],
         )
-
-
-def _is_unit(cell: str) -> bool:
-    """Next to A, the letter B is a part of a plant, and not the byte."""
-    return cell not in ("B", "G", "H", "T") and bool(read_unit(cell))

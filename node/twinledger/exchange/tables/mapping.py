@@ -76,6 +76,9 @@ class TableMapping:
     rename: tuple[str, ...] = ()
     table: tuple[str, ...] = ()
     combine: str | None = None
+    group_by: tuple[str, ...] = ()
+    convert: tuple[str, ...] = ()
+    parts: str | None = None
     label: tuple[str, ...] = ()
     sum: tuple[str, ...] = ()
 
@@ -153,14 +156,14 @@ class TableMapping:
         """Returns this mapping with the options that `other` gives in place of its own."""
         return replace(self, **other.given())
 
-    def units(self) -> dict[str, str]:
-        """Returns the units of `unit` by column or series, or raises BAD_REQUEST."""
+    def units(self, option: str = "unit") -> dict[str, str]:
+        """Returns the units of `unit` or `convert` by column or series, or raises BAD_REQUEST."""
         units = {}
-        for each in self.unit:
+        for each in getattr(self, option):
             name, _, unit = map(str.strip, each.rpartition("="))
             if not (name and unit_names.read_unit(unit)):
-                detail = f"--unit takes COL=UNIT with a unit such as °F or bar, not {excerpt(each)}"
-                raise LedgerError(Code.BAD_REQUEST, detail)
+                detail = f"--{option} takes COL=UNIT with a unit such as °F or bar"
+                raise LedgerError(Code.BAD_REQUEST, f"{detail}, not {excerpt(each)}")
             units[name] = unit
         return units
 
@@ -176,7 +179,7 @@ TABLE_OPTIONS: Final = frozenset(_DEFAULTS)
 
 def _converted(key: str, value: object) -> Any:
     if isinstance(_DEFAULTS[key], tuple):
-        if isinstance(value, Mapping) and key in ("column", "relate", "rename", "unit"):
+        if isinstance(value, Mapping) and key in ("column", "relate", "rename", "unit", "convert"):
             return tuple(f"{_text(key, left)}={_text(key, it)}" for left, it in value.items())
         items = value if isinstance(value, list | tuple | set | frozenset) else [value]
         return tuple(_text(key, each) for each in items)

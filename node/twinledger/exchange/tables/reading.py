@@ -17,6 +17,7 @@ from twinledger.exchange.tables.first_rows import showing_lines, showing_rows
 from twinledger.exchange.tables.header import is_exported_register, names_relationships
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.members import Members
+from twinledger.exchange.tables.parts import read_parts
 from twinledger.exchange.tables.registers import (
     RegisterReader,
     read_tags,
@@ -35,7 +36,7 @@ if TYPE_CHECKING:
 
 _OF_SAMPLES: Final = (
     *("time", "twin", "twin_column", "series", "series_column", "value_column"),
-    *("tags", "quality", "good"),
+    *("tags", "quality", "good", "group_by", "convert"),
 )
 _OF_REGISTERS: Final = ("id", "model", "model_column", "relate")
 _OF_RELATIONSHIPS: Final = ("source_column", "name_column", "target_column", "relationship")
@@ -92,6 +93,8 @@ def _open_packed(path: Path, name: str, mapping: TableMapping) -> Table:
 
 
 def _records(table: Table, mapping: TableMapping) -> Iterator[Record]:
+    if mapping.parts:
+        return read_parts(table, mapping, _records)
     given = mapping.given()
     of_samples, of_registers, of_relationships = (
         [f"--{each.replace('_', '-')}" for each in keys if each in given]

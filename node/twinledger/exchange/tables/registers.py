@@ -236,7 +236,7 @@ class _PropertyColumns:
         return rest | {self._table.index(it, option): given[it] for it in given if self._names}
 
     def _subject(self, column: int) -> Subject:
-        return Subject(self._table.label(column), self._forced.get(column))
+        return Subject(self._table.reference(column), self._forced.get(column))
 
     def _all_cells(self) -> Iterator[tuple[int, Sequence[int], Sequence[Any]]]:
         for block in self._blocks():

@@ -8,7 +8,7 @@ from itertools import chain, compress, groupby
 from operator import itemgetter
 from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
 
-from twinledger.exchange.questions import Doubts
+from twinledger.exchange.questions import Answer, Doubts
 from twinledger.exchange.records import (
     Fate,
     Gaps,
@@ -32,6 +32,7 @@ from twinledger.exchange.tables.columns import is_from_mirror
 from twinledger.exchange.tables.layout import find_layout
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.row_counts import SampleRows
+from twinledger.exchange.tables.sensors import STATE
 from twinledger.exchange.tables.table import (
     Block,
     Table,
@@ -41,11 +42,13 @@ from twinledger.exchange.tables.table import (
     quoted,
     unused_cells,
 )
+from twinledger.exchange.tables.time_headers import words
 from twinledger.exchange.tables.times import NO_TIME, TimeReader, Times
 from twinledger.exchange.tables.values import GAP, Fault, Style, Subject, ValueReader
 from twinledger.inputs.findings import Weight
-from twinledger.inputs.headers import beyond_name, unit_under
-from twinledger.inputs.units import SAME, conversion
+from twinledger.inputs.headers import beyond_name, may_be_label, unit_under
+from twinledger.inputs.unit_names import read_unit
+from twinledger.inputs.units import SAME, conversion, converted, quoted_unit
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import printable
@@ -112,6 +115,7 @@ class SampleReader:
         self._forced = self._by_subject("--number", dict.fromkeys(mapping.number, Kind.NUMBER))
         self._forced |= self._by_subject("--text", dict.fromkeys(mapping.text, Kind.WORD))
         self._given_units = self._by_subject("--unit", mapping.units())
+        self._wanted_units = self._by_subject("--convert", mapping.units("convert"))
         self._good = {each.strip().casefold() for each in mapping.good}
         self._name_in = lru_cache(maxsize=65_536, typed=True)(name_in)
         self._keys: set[_Key] = set()
@@ -136,6 +140,7 @@ class SampleReader:
             example = example or self._example(records)
             yield from records
         self._check_given_units()
+        self._check_new_names()
         self._doubts.stop_if_any()
         yield from self._notes(example)
 
@@ -148,6 +153,18 @@ class SampleReader:
             label = quoted(name) if isinstance(name, str) else self._table.label(name)
             advice = "correct it, remove it, or give each series its unit"
             self._doubts.add(f"--unit names {label}, which has no samples: {advice}", "unit")
+
+    def _check_new_names(self) -> None:
+        """Raises BAD_REQUEST if --rename joins two series, and notes a name that it does not find."""
+        new_names, sources = self.layout.new_names, dict[tuple[str, str], str]()
+        for twin, series, _ in sorted(self._keys) if new_names else ():
+            other = sources.setdefault((twin, new_names.get(series, series)), series)
+            if other != series:
+                detail = f"--rename would mix the series {quoted(other)} and {quoted(series)}"
+                raise LedgerError(Code.BAD_REQUEST, f"{self._table.name}: {detail}")
+        if absent := new_names.keys() - sources.values():
+            names = listed(map(quoted, sorted(absent)))
+            self.layout.notes.append(f"there is no series to rename that is called {names}")
 
     def _check_times(self, block: Block, times: Times) -> bool:
         """Returns whether a row has a time. Many rows without one need an option, not refusals."""
@@ -203,21 +220,22 @@ class SampleReader:
     def _row_keys(self, block: Block) -> Iterator[Hashable]:
         """Returns the cells that name each row's twin and series."""
         empty = [""] * len(block.lines)
-        indexes = (self.layout.twin, self.layout.series)
+        indexes = (self.layout.twin, self.layout.series, *self.layout.groups)
         return zip(*(empty if i is None else block.columns[i] for i in indexes), strict=True)
 
     def _series_in(self, block: Block) -> Iterator[tuple[_Key, list[int] | None]]:
         """Yields each series of a block with the indexes of its rows; None stands for all."""
         layout, twin = self.layout, self._mapping.twin or ""
         groups: dict[Any, Any] = {("", ""): None} if block.lines else {}
-        if layout.twin is not None or layout.series is not None:
+        if layout.twin is not None or layout.series is not None or layout.groups:
             groups = defaultdict(list)
             for index, cells in enumerate(self._row_keys(block)):
                 groups[cells].append(index)
-        for (twin_cell, series_cell), rows in groups.items():
+        for (twin_cell, series_cell, *group), rows in groups.items():
             names = self._name_in(twin_cell) or twin, self._name_in(series_cell)
+            sensor = [self._name_in(each) or "-" for each in group]
             for column, series in layout.values.items():
-                key = _Key(names[0], series or names[1], column)
+                key = _Key(names[0], "/".join(filter(None, (*sensor, series or names[1]))), column)
                 self._keys.add(key)
                 yield key, rows
         if len(self._keys) > SERIES_MAX:
@@ -238,7 +256,7 @@ class SampleReader:
         for name, choice in given.items():
             if name == "*":
                 choices |= {it: choice for it in self.layout.values if it not in choices}
-            elif self.layout.series is None:
+            elif self.layout.series is None and not self.layout.groups:
                 named = [
                     i for i, it in self.layout.values.items() if name in (it, self._one_series)
                 ]
@@ -252,10 +270,16 @@ class SampleReader:
 
     def _subject(self, key: _Key) -> Subject:
         forced = self._forced.get(key.series) or self._forced.get(key.column)
-        if self._is_one_series:
-            return Subject("", forced)
-        is_long = self.layout.series is not None
-        return Subject(argument(key.series) if is_long else self._table.label(key.column), forced)
+        is_long = not self.layout.values[key.column]
+        name = key.series if is_long else self._table.reference(key.column)
+        header = self._table.header[key.column]
+        return Subject(
+            "" if self._is_one_series else name,
+            forced,
+            is_quantity=not may_be_label(unit := self._unit_above(key.column)) and bool(unit),
+            is_state=not is_long and bool(STATE.search(words(header))),
+            unit=self._wanted_unit(key),
+        )
 
     def _run(
         self,
@@ -267,7 +291,8 @@ class SampleReader:
     ) -> Iterator[Record]:
         """Yields one series of a block. `numbers` are the values of all rows, if they are known."""
         cells = _picked(numbers or block.columns[key.column], rows)
-        names = key[:2] if self._tags is None else self._tags.get(key.series)
+        own = key.twin, self.layout.new_names.get(key.series, key.series)
+        names = own if self._tags is None else self._tags.get(key.series)
         if rows and not self._is_one_series and (not key.series or (names and not names[0])):
             yield from (self._table.refusal(block.row(each), NO_NAME) for each in rows)
             yield Tally(Item.READINGS, Fate.REFUSED, len(rows))
@@ -304,8 +329,26 @@ class SampleReader:
             unit = unit_under(
                 key.series, beyond_name(self._one_series or names[1], self._unit(key, beside))
             )
+            if wanted := self._wanted_unit(key):
+                values[part], unit, texts = (
+                    self._converted(key, values[part], unit, wanted),
+                    wanted,
+                    [],
+                )
             samples = times_us[part], values[part], lines[part]
             yield SampleRun(self._table.name, *names, *samples, unit=unit, texts=texts[part])
+
+    def _wanted_unit(self, key: _Key) -> str:
+        wanted = self._wanted_units.get(key.series) or self._wanted_units.get(key.column)
+        return unit_under(key.series, wanted) if wanted else ""
+
+    def _converted(self, key: _Key, values: list[Any], unit: str, wanted: str) -> list[Any]:
+        name = read_unit(wanted) or wanted
+        if not unit or conversion(unit, name) is None:
+            stated = f"is in {quoted_unit(unit)}" if unit else "has no unit"
+            detail = f"{quoted(key.series)} {stated}, so --convert cannot make it {name}"
+            raise LedgerError(Code.BAD_REQUEST, f"{self._table.name}: {detail}")
+        return [converted(each, unit, name) for each in values]
 
     def _unit(self, key: _Key, beside: str) -> str:
         if given := self._given_units.get(key.series) or self._given_units.get(key.column):
@@ -326,22 +369,36 @@ class SampleReader:
 
     def _row_units(self, key: _Key, block: Block, rows: list[int] | None) -> list[str]:
         """Returns a series' cells in the column of units. An empty one repeats the one before."""
-        if self.layout.unit is None:
+        if (column := self.layout.units.get(key.column)) is None:
             return []
         units: list[str] = []
-        for cell, equal in groupby(_picked(block.columns[self.layout.unit], rows)):
+        for cell, equal in groupby(_picked(block.columns[column], rows)):
             previous = self._units.get(key, "")
             unit = self._units[key] = written(cell) or previous
             # The mirror's export of a series has each unit that the twin's models have had.
-            if conversion(previous, unit) is not SAME and not is_from_mirror(self._table):
-                self._doubts.add(
-                    f"{quoted(key.series)} has the units {quoted(previous)} and {quoted(unit)}:"
-                    f" convert its values, or add --ignore {self._table.label(self.layout.unit)}",
-                    "ignore",
-                    topic=key,
-                )
+            if (
+                conversion(previous, unit) is not SAME
+                and not is_from_mirror(self._table)
+                and not self._wanted_unit(key)
+            ):
+                self._ask_for_unit(key, column, previous, unit)
             units += [unit] * len(list(equal))
         return units
+
+    def _ask_for_unit(self, key: _Key, column: int, first: str, second: str) -> None:
+        apart = {"group_by": self._table.reference(column)}
+        answers = [Answer("each unit has a series of its own", apart, is_safe=not self._tags)]
+        advice = f"--group-by {self._table.label(column)} to keep them apart"
+        if conversion(second, first):
+            choice = f"{self._subject(key).name or '*'}={first}"
+            answers.append(Answer(f"convert all to {quoted(first)}", {"convert": choice}))
+            advice += f", or --convert {argument(choice)}"
+        self._doubts.add(
+            f"{quoted(key.series)} has the units {quoted(first)} and {quoted(second)}: add {advice}",
+            "group_by convert",
+            topic=key,
+            answers=answers,
+        )
 
     def _example(self, records: Sequence[Record]) -> str | None:
         runs = [each for each in records if isinstance(each, SampleRun)]

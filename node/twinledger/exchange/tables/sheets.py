@@ -20,7 +20,7 @@ from twinledger.exchange.formats import Format, format_of
 from twinledger.exchange.packages import UNPACKED_BYTES_ALLOWED, open_zip, refuse_xml_entities
 from twinledger.exchange.questions import Answer, Doubts
 from twinledger.exchange.tables import number_formats
-from twinledger.exchange.tables.header import HEAD_ROWS, find_heading
+from twinledger.exchange.tables.header import find_heading
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.relevance import holds_data, is_side_sheet
 from twinledger.exchange.tables.table import (
@@ -422,7 +422,7 @@ def _table(book: Workbook, sheet: str, name: str, mapping: TableMapping) -> Tabl
         for line, cells in dropwhile(lambda row: row[0] < first_line, book.rows(sheet)):
             yield line, [as_text[type(it)](it) if type(it) in as_text else it for it in cells]
 
-    heading = find_heading(name, list(islice(rows(mapping.header_row or 0), HEAD_ROWS)), mapping)
+    heading = find_heading(name, rows(0), mapping)
     width = len(heading.header)
 
     def blocks() -> Iterator[Block]:

@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import compress
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
 from twinledger.exchange.records import Loss, Note, Position, Refusal, advised_options, advising
 from twinledger.exchange.tables.cells import written
@@ -14,6 +14,9 @@ from twinledger.inputs.headers import is_mere_word, may_be_unit, unit_in, unit_u
 from twinledger.inputs.unit_names import read_unit
 from twinledger.ledger.errors import Code, LedgerError
 from twinledger.ledger.untrusted import first_few, printable
+
+if TYPE_CHECKING:
+    from twinledger.exchange.tables.body import Heading
 
 COLUMNS_MAX: Final = 16_384
 """As many as a spreadsheet has."""
@@ -74,6 +77,7 @@ class Table:
         notes: What else its user should know, as sentences.
         units: The rows between the header and the data.
         titles: The lines above the header.
+        source: Its heading and all rows below it, if they may hold further headings.
         separator: That of a text file; empty for the formats whose cells have types.
         has_typed_columns: Whether a column of texts is known to be meant as texts.
         is_encoding_assumed: Whether it is not Unicode, and nobody named its encoding.
@@ -87,6 +91,7 @@ class Table:
     notes: list[str] = field(default_factory=list)
     units: list[list[str]] = field(default_factory=list)
     titles: list[str] = field(default_factory=list)
+    source: "tuple[Heading, Callable[[], Iterator[Block]]] | None" = None
     separator: str = ""
     has_typed_columns: bool = False
     is_encoding_assumed: bool = False
@@ -171,8 +176,8 @@ def check_width(name: str, width: int) -> None:
 
 
 def folded(name: str) -> str:
-    """Returns a header without the differences that people do not mean: case and spaces."""
-    return " ".join(name.replace("_", " ").casefold().split())
+    """Returns a header without the differences that people do not mean: case, spaces, a first #."""
+    return " ".join((name.lstrip("#") or name).replace("_", " ").casefold().split())
 
 
 def quoted(cell: object) -> str:

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Any, Final, NamedTuple
 
-from twinledger.exchange.questions import Doubts
+from twinledger.exchange.questions import Answer, Doubts
 from twinledger.exchange.records import advising
 from twinledger.exchange.tables.cells import (
     GAPS,
@@ -24,15 +24,17 @@ from twinledger.exchange.tables.cells import (
     written,
 )
 from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.table import Table, listed, quoted
+from twinledger.exchange.tables.table import Table, argument, listed, quoted
 from twinledger.inputs.digits import REGISTER_CODE, SAMPLE_CODE, VERSION
 from twinledger.inputs.findings import Weight
 from twinledger.inputs.headers import is_mere_word, may_be_unit, states_known_unit
 from twinledger.inputs.numerals import Numeral, numeral_of
+from twinledger.inputs.unit_names import read_unit
 from twinledger.inputs.units import SAME, conversion, quoted_unit
 from twinledger.inputs.values import BOOLEANS, json_value
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
 from twinledger.ledger.errors import Code, LedgerError
+from twinledger.ledger.patterns import lazy_pattern
 
 NO_NUMBER: Final = advising(
     "words among numbers; --gap TEXT leaves one out, and --text reads all as texts",
@@ -58,13 +60,30 @@ BAD_JSON: Final = advising(
 )
 
 _MARKS: Final = {".": ".", ",": ",", "point": ".", "dot": ".", "comma": ","}
+_MARK_ANSWERS: Final = {
+    ".": Answer("the point is the decimal mark", {"decimal": "point"}),
+    ",": Answer("the comma is the decimal mark", {"decimal": "comma"}),
+}
 _PLAIN_BYTES: Final = {mark: f"0123456789+-eE \n{mark}".encode() for mark in ".,"}
 _EXPONENT_CODE: Final = re.compile(r"(?m)^ *\d+[eE]\d")
 _DECIMAL_MARK: Final = {
     mark: re.compile(rf"(?m)[{mark}](?!\d{{3}} *$)|^[ -]*(0|\d{{4,}})[{mark}]") for mark in ".,"
 }
 """Finds a mark that cannot separate thousands."""
-_LIKELY_GAPS: Final = frozenset({-999, -9999, -99999, -999.9, -9999.9, -32768})
+_LIKELY_GAPS: Final = frozenset(
+    {-999, -9999, -99999, -999.9, -9999.9, -32768, -999.99, -6999, -7999}
+)
+_NINES: Final = r"((?:-9{2,9}|9{4,9})(?:\.[09]+)?)(?!\.?\d)"
+_STATED_GAP: Final = lazy_pattern(
+    rf"(?i)(?:missing|no[ _]?data|fill[ _]?value|fehlwert)\D{{0,130}}?{_NINES}"
+    rf"|(?<![\d.-]){_NINES} ?(?:[=:]|means|indicates|denotes) ?(?:a )?(?:missing|no data)"
+)
+"""Finds in a title the number that marks a gap."""
+_NO_READING: Final = lazy_pattern(
+    r"(?i)[-*/_.,? ]+|n/[ed]|n\.? ?[vd]\.?|k\. ?a\.|mm?|nil|missing|no ?(data|value)|undefined"
+    r"|unavailable|unknown|not available"
+)
+"""Marks a gap among numbers only."""
 _PLAIN_MAX: Final = 10**15
 _UNITS_KEPT: Final = 9
 _NOTES_MAX: Final = 20
@@ -84,12 +103,23 @@ class Subject(NamedTuple):
     """A series or a property.
 
     Attributes:
-        label: What its user types after --text.
+        name: What stands for it in an option such as --text.
         forced: NUMBER or WORD, if an option says so.
+        is_quantity: Whether it has a unit, so that 007 is a number.
+        is_state: Whether its header speaks of flags or states, among which 1 may be a text.
+        unit: The unit that --convert names.
     """
 
-    label: str
+    name: str
     forced: Kind | None = None
+    is_quantity: bool = False
+    is_state: bool = False
+    unit: str = ""
+
+    @property
+    def label(self) -> str:
+        """Its name as it is typed."""
+        return self.name and argument(self.name)
 
 
 class Fault(NamedTuple):
@@ -130,6 +160,8 @@ class _ValueFormat(NamedTuple):
     kind: Kind
     mark: str = "."
     is_verbatim: bool = False
+    unit: str = ""
+    """The unit of its values, if its cells have theirs written beside the number."""
 
 
 class ValueReader:
@@ -154,12 +186,14 @@ class ValueReader:
         self._is_point_known = table.separator == ","
         self._strips_units = mapping.strip_units
         self._own_gaps = {each.strip().lower() for each in mapping.gap}
+        stated = {it[1] or it[2] for it in map(_STATED_GAP.search, table.titles) if it}
+        self._own_gaps |= stated
         numerals = [it for it in map(numeral_of, self._own_gaps) if it and not it.unit]
         self._gap_numbers = {it.value(self._mark_for(it)) for it in numerals}
         self._quick_gaps = {"", "NaN", "nan", "NULL", *mapping.gap}
         self._formats: dict[Hashable, _ValueFormat] | None = None
         self.remarks: list[str] = ["decimal comma"] if self._mark == "," else []
-        self.notes: list[str] = []
+        self.notes: list[str] = [f"{it} marks a gap, as the titles say" for it in sorted(stated)]
         self.has_nulls = False
         self.cell_units: dict[Hashable, str] = {}
 
@@ -284,6 +318,8 @@ class ValueReader:
         if form.kind is Kind.WORD:
             return written(cell)
         if kind is not form.kind:
+            if self._style is Style.SAMPLES and _NO_READING.fullmatch(written(cell)):
+                return GAP
             return Fault(NO_NUMBER if form.kind is Kind.NUMBER else NO_BOOLEAN)
         return BOOLEANS[written(cell).lower()] if kind is Kind.BOOLEAN else self._number(cell, form)
 
@@ -291,9 +327,16 @@ class ValueReader:
         if isinstance(cell, str):
             if (numeral := numeral_of(cell)) is None:
                 return Fault(NOT_FINITE)
-            if form.mark not in numeral.marks or (numeral.unit and not self._strips_units):
+            if form.mark not in numeral.marks or (numeral.unit and not form.unit):
                 return Fault(NO_NUMBER)
             cell = numeral.value(form.mark)
+            if (
+                numeral.unit not in ("", form.unit)
+                and cell not in self._gap_numbers
+                and math.isfinite(cell)
+            ):
+                change = conversion(numeral.unit, form.unit)
+                cell = change.value(cell) if change else cell  # else a doubt stops the reading
         if cell in self._gap_numbers:
             return GAP
         self._note_likely_gap(cell)
@@ -321,10 +364,11 @@ class ValueReader:
             for key, kind in kinds.items()
         }
         for key, survey in numeric.items():
-            self._check_numbers(subjects[key], survey)
-            formats[key] = _ValueFormat(Kind.NUMBER, self._mark or self._mark_of(survey, marks))
-            if survey.units and self._strips_units:
-                self.cell_units[key] = next(iter(survey.units))
+            self._check_codes(subjects[key], survey)
+            if unit := self._cell_unit(subjects[key], survey):
+                self.cell_units[key] = unit
+            mark = self._mark or self._mark_of(survey, marks)
+            formats[key] = _ValueFormat(Kind.NUMBER, mark, unit=unit)
         if not self._mark and any(each.mark == "," for each in formats.values()):
             self.remarks.append("decimal comma")
         texts = dict.fromkeys(subjects[key].label for key in kinds if kinds[key] is Kind.WORD)
@@ -398,35 +442,85 @@ class ValueReader:
             # A spreadsheet stores 0071 as a text only if somebody meant it to be one.
             if words > numbers + booleans or (survey.likely_code and not self._table.separator):
                 return Kind.WORD
+        elif (
+            subject.is_state
+            and words > numbers
+            and not subject.is_quantity
+            and self._style is Style.SAMPLES
+        ):
+            return Kind.WORD
         elif survey.with_unit == numbers and not self._strips_units:
             # States such as "2nd stage" beside "off" are texts, but not "12 bar" beside a "Bad".
             are_codes = len(survey.units) > 1 and (words or self._style is Style.EXACT)
-            numbers = 0 if words >= numbers or are_codes else numbers
+            are_codes = are_codes or any(
+                len(re.findall(r"\d", it)) > 1 and " " not in cell.strip()
+                for it, (_, cell) in survey.units.items()
+            )
+            is_measured = all(map(_is_sure_unit, survey.units)) and self._style is Style.SAMPLES
+            numbers = 0 if words >= numbers or (are_codes and not is_measured) else numbers
         if numbers:
             return Kind.NUMBER
         if booleans and booleans >= words and not (words and self._style is Style.EXACT):
             return Kind.BOOLEAN
         return Kind.WORD if survey.counts else Kind.NUMBER
 
-    def _check_numbers(self, subject: Subject, survey: _Survey) -> None:
-        label = subject.label
-        text = f"--text {label}".strip()
+    def _check_codes(self, subject: Subject, survey: _Survey) -> None:
         code = survey.code if self._mark == "," else survey.likely_code
-        if code and not subject.forced and self._style is not Style.EXACT:
-            line, cell = code
-            sentence = f"{quoted(cell)} may be a code or a number: add {text} or --number {label}"
-            self._doubts.add(sentence, "text number", line=line)
-        examples = list(survey.units.values())
-        if len(examples) > 1:
-            (_, first), (line, second) = examples[:2]
-            sentence = f"{quoted(first)} and {quoted(second)} have different units"
+        if not code or subject.forced or self._style is Style.EXACT:
+            return
+        (line, cell), label = code, subject.label
+        is_measured = subject.is_quantity or (self._style is Style.SAMPLES and survey.decimal_marks)
+        if not is_measured or len(cell.strip()) > len(str(_PLAIN_MAX)):
             self._doubts.add(
-                f"{sentence}: convert them in the file, or add {text}", "text", line=line
+                f"{quoted(cell)} may be a code or a number: add --text {label} or --number {label}",
+                "text number",
+                line=line,
+                topic=("code", label),
+                answers=[
+                    Answer(
+                        "a code, kept as written",
+                        {"text": subject.name},
+                        is_safe=self._style is Style.REGISTER,
+                    ),
+                    Answer("a number", {"number": subject.name}),
+                ],
             )
-        elif examples and not self._strips_units and not subject.forced:
-            line, cell = examples[0]
-            sentence = f"{quoted(cell)} may be a number with a unit: add --strip-units or {text}"
-            self._doubts.add(sentence, "strip_units text", line=line)
+
+    def _cell_unit(self, subject: Subject, survey: _Survey) -> str:
+        """Returns the unit of numbers that have one in their cells, or adds a doubt."""
+        if not survey.units:
+            return ""
+        unit, (line, cell) = next(iter(survey.units.items()))
+        text = f"--text {subject.label}".strip()
+        as_text = Answer("texts, kept as written", {"text": subject.name or "*"})
+        changes = {each: conversion(each, subject.unit or unit) for each in survey.units}
+        is_whole = survey.with_unit == survey.counts[Kind.NUMBER]
+        can_convert = None not in changes.values() and is_whole and len(changes) < _UNITS_KEPT
+        if subject.unit and can_convert:
+            return subject.unit
+        if others := [it for it in survey.units if conversion(it, unit) is not SAME]:
+            (line, other), choice = survey.units[others[0]], f"{subject.name or '*'}={unit}"
+            advice, answers = f"convert them in the file, or add {text}", [as_text]
+            if can_convert and self._style is not Style.REGISTER:
+                advice = f"add --convert {argument(choice)} or {text}"
+                answers.insert(
+                    0, Answer(f"convert all to {unit}", {"convert": choice}, is_safe=True)
+                )
+            sentence = f"{quoted(cell)} and {quoted(other)} have different units: {advice}"
+            self._doubts.add(sentence, "text convert", line=line, answers=answers)
+            return unit
+        is_apart = self._style is not Style.REGISTER and " " in cell.strip() and read_unit(unit)
+        is_sure = is_whole and self._style is not Style.EXACT and (_is_sure_unit(unit) or is_apart)
+        if self._strips_units or is_sure:
+            return unit
+        if not subject.forced:
+            self._doubts.add(
+                f"{quoted(cell)} may be a number with a unit: add --strip-units or {text}",
+                "strip_units text",
+                line=line,
+                answers=[Answer("a number with a unit", {"strip_units": True}), as_text],
+            )
+        return ""
 
     def _mark_of(self, survey: _Survey, marks_in_table: set[str]) -> str:
         """Returns the decimal mark of one subject, or adds a doubt."""
@@ -434,7 +528,13 @@ class ValueReader:
         if len(survey.decimal_marks) > 1:
             (_, first), (line, second) = sorted(survey.decimal_marks.values())
             sentence = f"{quoted(first)} and {quoted(second)} have different decimal marks"
-            self._doubts.add(f"{sentence}: {advice}", "decimal", topic="--decimal", line=line)
+            self._doubts.add(
+                f"{sentence}: {advice}",
+                "decimal",
+                topic="--decimal",
+                line=line,
+                answers=[*_MARK_ANSWERS.values()],
+            )
             return "."
         marks = marks_in_table | ({"."} if self._table.separator == "," else set())
         mark = next(iter(survey.decimal_marks), None)
@@ -444,8 +544,19 @@ class ValueReader:
             is_clear = is_decimal or (mark and (each in (mark, ",") or "." not in marks))
             if not is_clear or (mark is None and len(survey.doubtful_marks) > 1):
                 sentence = f"the mark in {quoted(cell)} may separate decimals or thousands"
-                self._doubts.add(f"{sentence}: {advice}", "decimal", topic="--decimal", line=line)
+                self._doubts.add(
+                    f"{sentence}: {advice}",
+                    "decimal",
+                    topic="--decimal",
+                    line=line,
+                    answers=[_MARK_ANSWERS[it] for it in dict.fromkeys(each + ".,")],
+                )
         return mark or next(iter(survey.doubtful_marks), ".")
+
+
+def _is_sure_unit(unit: str) -> bool:
+    """The letter in 2A may be a room's, and 3rd is no unit at all."""
+    return bool(read_unit(unit)) and (len(unit) > 1 or not unit.isalpha())
 
 
 def _has_exponent_code(text: str) -> bool:

@@ -28,11 +28,11 @@ def test_a_column_that_may_name_what_is_measured_stops(tmp_path, header, names, 
 
 
 def test_a_column_of_states_is_a_series_once_an_option_says_so(tmp_path):
-    text = f"time,temp,state\n{T1},1,on\n{T2},2,off\n"
-    with refused(Code.FILE_AMBIGUOUS, "add --text state"):
+    text = f"time,temp,step\n{T1},1,wash\n{T2},2,dry\n"
+    with refused(Code.FILE_AMBIGUOUS, "add --text step"):
         read(tmp_path, text, twin="p")
-    assert read(tmp_path, text, twin="p", text="state").values == [1, 2, "on", "off"]
-    assert read(tmp_path, text, twin="p", ignore="state").values == [1, 2]
+    assert read(tmp_path, text, twin="p", text="step").values == [1, 2, "wash", "dry"]
+    assert read(tmp_path, text, twin="p", ignore="step").values == [1, 2]
 
 
 @pytest.mark.parametrize(
@@ -94,11 +94,11 @@ def test_a_midnight_that_ends_its_day_is_never_a_day_early(tmp_path, monkeypatch
     assert meter(tmp_path, right) == right
 
 
-def test_a_total_below_dates_and_clocks_is_refused_alone(tmp_path):
+def test_a_total_below_dates_and_clocks_is_no_sample(tmp_path):
     text = "Datum;Uhrzeit;kWh\n13.06.2025;23:45;1,5\n13.06.2025;24:00;2,5\nSumme;;4,0\n"
     reading = read(tmp_path, text, twin="p", zone="UTC")
     assert reading.times == ["2025-06-13T23:45:00Z", "2025-06-14T00:00:00Z"]
-    assert reading.refused_lines == [4]
+    assert reading.refusals == []
 
 
 @pytest.mark.parametrize("text", [f"#,time,a\n7,{T1},1\n", f"time,RECORD,a\n{T1},7,1\n"])

@@ -45,7 +45,7 @@ def test_the_files_of_solar_plants(path):
 @pytest.mark.slow
 def test_a_long_table_without_a_header():
     path = REAL / "twinmaker" / "telemetry.csv"
-    with refused(Code.FILE_AMBIGUOUS, "--series-column COL, --twin-column COL and --value-column"):
+    with refused(Code.FILE_AMBIGUOUS, "--series-column COL, --twin-column COL"):
         read_file(path)
     reading = read_file(path, time_format="ms", twin_column=3, series_column=4, value_column=5)
     expected = {}

@@ -104,7 +104,7 @@ def test_tags_and_qualities_account_for_every_row(tmp_path):
     ("text", "words"),
     [
         (HISTORIAN, "--quality Quality --good VALUE"),
-        (f"time,sensor,reading\n{T1},a,1\n{T1},b,2\n", "--series-column"),
+        (f"time,what,reading\n{T1},a,1\n{T1},b,2\n", "--series-column"),
         (f"time,tag,value,unit\n{T1},a,1,bar\n{T2},a,2,psi\n", "the units 'bar' and 'psi'"),
         (f"time,twin,flow\n{T1},q,1\n", "--twin contradicts the column twin"),
     ],
