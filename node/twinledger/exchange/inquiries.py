@@ -154,5 +154,7 @@ def with_stand_in(answer: Answer, number: int = 0, zone: str = "UTC") -> Answer 
         return answer
     if "zone" in answer.options:
         return answer.filled(zone)
+    if made_up := {"TIME": "2000-01-01", "LENGTH": "1s"}.get(answer.blank):
+        return answer.filled(made_up)
     is_name = answer.blank == "NAME" and not _NAMING.isdisjoint(answer.options)
     return answer.filled(f"NAME{number or ''}") if is_name else None

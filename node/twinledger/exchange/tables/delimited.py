@@ -20,6 +20,7 @@ from twinledger.exchange.tables.header import (
     names_a_column,
 )
 from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.nem import open_nem
 from twinledger.exchange.tables.shapes import DIGITS, NUMBER, TIME, WORD, Shape
 from twinledger.exchange.tables.table import (
     CELL_CHARACTERS_MAX,
@@ -64,6 +65,8 @@ def open_delimited(path: Path, name: str, mapping: TableMapping) -> Table:
     if _OTHER_FORMAT.match("".join(start[:5])):
         detail = f"{name} is not CSV, xlsx or Parquet: it begins with {quoted(start[0])}"
         raise LedgerError(Code.FILE_UNREADABLE, detail)
+    if meters := open_nem(path, name, encoding, start, mapping):
+        return meters
     stated = _STATED.fullmatch(start[0]) if start else None
     separator = _given(mapping) or (stated[1] if stated else _separator(start, mapping))
     text = _Text(path, name, encoding, separator)

@@ -6,7 +6,7 @@ import os
 import tomllib
 from collections.abc import Mapping
 from dataclasses import dataclass, fields, replace
-from datetime import tzinfo
+from datetime import date, tzinfo
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
@@ -49,6 +49,9 @@ class TableMapping:
     time: tuple[str, ...] = ()
     time_format: str | None = None
     zone: str | None = None
+    start: str | None = None
+    step: str | None = None
+    intervals: str | None = None
     twin: str | None = None
     twin_column: str | None = None
     series: str | None = None
@@ -192,7 +195,8 @@ def _converted(key: str, value: object) -> Any:
             return Path(value)
         is_valid, expected = False, "the path of a file"
     else:
-        return str(value) if key == "zone" and isinstance(value, tzinfo) else _text(key, value)
+        is_typed = isinstance(value, {"zone": tzinfo, "start": date}.get(key, ()))
+        return str(value) if is_typed else _text(key, value)
     if not is_valid:
         raise LedgerError(Code.BAD_REQUEST, f"{key} must be {expected}")
     return value

@@ -37,6 +37,7 @@ if TYPE_CHECKING:
 _OF_SAMPLES: Final = (
     *("time", "twin", "twin_column", "series", "series_column", "value_column"),
     *("tags", "quality", "good", "group_by", "convert"),
+    *("start", "step", "intervals"),
 )
 _OF_REGISTERS: Final = ("id", "model", "model_column", "relate")
 _OF_RELATIONSHIPS: Final = ("source_column", "name_column", "target_column", "relationship")

@@ -29,6 +29,8 @@ from twinledger.exchange.tables.cells import (
     written,
 )
 from twinledger.exchange.tables.columns import is_from_mirror
+from twinledger.exchange.tables.elapsed import started
+from twinledger.exchange.tables.intervals import LongTable, unfolded
 from twinledger.exchange.tables.layout import find_layout
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.row_counts import SampleRows
@@ -91,9 +93,14 @@ class SampleReader:
         one_series: str | None = None,
     ) -> None:
         """With `one_series`, reads the table as `twin record` does for the series of this name."""
+        self._doubts = doubts = Doubts(table.name)
+        reshape = started if mapping.start or mapping.step else unfolded
+        table, mapping = reshape(table, mapping, doubts)
+        if one_series is not None and isinstance(table, LongTable):
+            detail = f"{table.name} has many samples in each row; only an import reads such a table"
+            raise LedgerError(Code.BAD_REQUEST, detail)
         self._table, self._mapping, self._tags = table, mapping, tags
         self._one_series, self._is_one_series = one_series, one_series is not None
-        self._doubts = doubts = Doubts(table.name)
         first = first_block(table)
         self.layout = layout = find_layout(table, first, mapping, doubts, one_series)
         if not layout.times:

@@ -25,7 +25,8 @@ _ABBREVIATION: Final = "|".join(ABBREVIATIONS)
 _REGION: Final = r"(?:Africa|America|Asia|Atlantic|Australia|Europe|Indian|Pacific|Etc|US)/[\w/+-]+"
 _OFFSET: Final = r"[+-]\d\d?(?::?\d\d)?(?![\d.,]\d|\d)"
 NAME_AFTER_TIME: Final = lazy_pattern(
-    rf"(?<![+-]\d{{4}})(?<![+-]\d\d:\d\d) \(?({_ABBREVIATION}|{_REGION})\)?$"
+    rf"(?<![+-]\d{{4}})(?<![+-]\d\d:\d\d) \(?({_ABBREVIATION}|{_REGION})\)?"
+    r"( \d{4})?$"
 )
 ZONE_CELL: Final = lazy_pattern(
     rf"{_ABBREVIATION}|{_REGION}|Z|(UTC|GMT)( ?{_OFFSET})?|[+-][01]\d:?[034][05]"

@@ -13,6 +13,7 @@ from twinledger.exchange.tables.stated_zones import NAME_AFTER_TIME, ZONE_CELL, 
 from twinledger.exchange.tables.table import Table, argument, folded
 from twinledger.exchange.tables.time_headers import (
     DATE_WORDS,
+    ELAPSED_WORDS,
     END_WORDS,
     START_WORDS,
     TIME_HEADER,
@@ -37,7 +38,9 @@ from twinledger.inputs.dates import (
     parse_clock,
     parse_date_and_clock,
 )
+from twinledger.inputs.numerals import numeral_of
 from twinledger.ledger.limits import DAY_US, HOUR_US
+from twinledger.ledger.patterns import lazy_pattern
 
 _RANGES: Final = {
     "year": range(2100),
@@ -49,6 +52,7 @@ _RANGES: Final = {
     "second": range(61),
     "millisecond": range(1000),
 }
+_SHORT_NUMBER: Final = lazy_pattern(r"-?\d{1,4}([.,]\d+)?")
 _ANSWERS_MAX: Final = 8
 
 
@@ -128,6 +132,20 @@ class TimeFinder:
             choices[0] += self._additions(choices[0])
         return choices
 
+    def dates(self) -> list[int]:
+        """Returns the columns of the likeliest date, without those of a time of day."""
+        dates = self._dates or self._numbered_dates(self._timely)
+        if not dates and (parts := self._calendar() or self._part("year")):
+            return parts
+        dates = dates or self._numbered_dates(self._free)
+        dates = dates or [it for it in self._timely if self._mapping.time_format]
+        return sorted(dates, key=lambda it: (not self.is_day([it]), it not in self._named))[:1]
+
+    def has_clock(self, date: list[int]) -> bool:
+        """Returns whether a column gives the rows of one date different times."""
+        clocks = [it for it in self._clocks_for(date) if len(set(self._columns.cells(it))) > 1]
+        return bool(clocks) and self._repeats(date)
+
     def is_day(self, times: Sequence[int]) -> bool:
         """Returns whether some columns give a date without a time of day."""
         cells, form = self._columns.cells(times[0]), self._formats.get(times[0])
@@ -152,14 +170,19 @@ class TimeFinder:
                 answers=[Answer(f"they are {', '.join(parts.values())}", {"time": option})],
             )
             return
-        steps = (
-            ", or --start TIME and --step LENGTH if the rows are evenly spaced" if advice else ""
-        )
-        doubts.add(
-            f"there is no time column among {labels}: add --time COL with --time-format{steps}"
-            f"{advice}",
-            "time time_format id start step" if advice else "time time_format id",
-        )
+        sentence = f"there is no time column among {labels}: add --time COL with --time-format"
+        numbers = self._columns.mostly(numeral_of, self._free)
+        answers = []
+        if self._mapping.start:
+            sentence += ", or --step LENGTH if the rows are evenly spaced"
+            answers = [
+                Answer("the time between the rows, such as 5s", {"step": "LENGTH"}, "LENGTH")
+            ]
+        elif advice and numbers and numbers == list(filter(self._columns.cells, self._free)):
+            sentence += ", or --start TIME and --step LENGTH if the rows are evenly spaced"
+            answers = [Answer("the time of the first row", {"start": "TIME"}, "TIME")]
+        options = "time time_format id" + " start step" * bool(answers)
+        doubts.add(sentence + advice, options, answers=answers)
 
     def _says(self, pattern: re.Pattern[str], index: int) -> bool:
         return bool(pattern.search(words(self._table.header[index])))
@@ -169,6 +192,9 @@ class TimeFinder:
         dates = self._dates
         if not any(it in self._timely or len(set(self._columns.cells(it))) > 1 for it in dates):
             dates = self._numbered_dates(self._timely) or dates
+        elif not self.clocks and all(self.is_day([it]) and self._repeats([it]) for it in dates):
+            numbered = self._numbered_dates(self._timely)
+            dates = [it for it in numbered if not self.is_day([it])] or dates
         if not dates and not self._calendar():
             dates = self._numbered_dates(self._free[:1])
         named = [it for it in dates if it in self._named]
@@ -255,7 +281,7 @@ class TimeFinder:
             match = PLAIN_NUMBER.fullmatch(cell)
             if not match:
                 return part == "month" and cell.lower().rstrip(".") in MONTHS
-            is_whole = part in ("doy", "second") or not (match[1] or "").strip(".,0")
+            is_whole = part in ("doy", "hour", "second") or not (match[1] or "").strip(".,0")
             return is_whole and int(cell.removesuffix(match[1] or "")) in _RANGES[part]
 
         return nearly_all(fits, self._columns.cells(index))
@@ -274,6 +300,8 @@ class TimeFinder:
     def _from_calendar(self) -> list[list[int]]:
         if self._mapping.time_format not in (None, *ORDERS) or not (date := self._calendar()):
             return []
+        if self._parts[date[-1]] == "month" and len(self._unnamed_parts()) > len(date):
+            return []
         self.spare.update(self._part("doy"), self._part("month"))
         self.reason = "which give the whole date"
         return self._with_clocks(date) if self._parts[date[-1]] in ("day", "doy") else [date]
@@ -285,8 +313,13 @@ class TimeFinder:
             has_format = self._mapping.time_format or not any(self._table.header)
             digits = re.compile(r"-?\d|.*\b\d{4}\b.*\d" if has_format else r"\d{8,}(\.\d+)?$")
             times = self._columns.mostly(digits.match, [0])
+            cells = self._columns.cells(0)
+            if not self._mapping.time_format and all(map(_SHORT_NUMBER.fullmatch, cells)):
+                numbers = [float(it.replace(",", ".")) for it in cells]
+                times = times if numbers == sorted(numbers) else []  # else they are values
         if not times and not self._unnamed_parts():
-            times = self._columns.mostly(re.compile(r"\d").search, self._timely)
+            elapsed = [it for it in self._free[:1] if self._says(ELAPSED_WORDS, it)]
+            times = self._columns.mostly(re.compile(r"\d").search, elapsed or self._timely)
             times = [it for it in times if not it or self._says(DATE_WORDS, it)]
         dates = [it for it in times if self._says(DATE_WORDS, it)]
         if len(dates) == 1 and (len(times) > 1 or self.is_day(dates)):
@@ -318,7 +351,9 @@ class TimeFinder:
         ]
         hours = [it for it in hours if repeats or it == date[-1] + 1]
         periods = [it for it in others if self._parts[it] == "period" or it in self._timely]
-        periods = [it for it in periods if repeats and self._rises(date, it)]
+        periods = [
+            it for it in periods if repeats and (self._rises(date, it) or self._is_period(it))
+        ]
         named = [it for it in others if it in self._named and folded(self._table.header[it]) != "t"]
         named = [it for it in named if self._columns.cells(it)]
         if (
@@ -329,6 +364,11 @@ class TimeFinder:
         ):
             hours = []
         return clocks or hours[:1] or named or periods
+
+    def _is_period(self, index: int) -> bool:
+        """With many meters, all the first rows may be of one period."""
+        is_named = self._parts[index] == "period" and "period" in words(self._table.header[index])
+        return is_named and nearly_all(re.compile(r"\d\d?").fullmatch, self._columns.cells(index))
 
     def _rises(self, date: list[int], index: int) -> bool:
         """Returns whether a column's numbers go one way during each day."""

@@ -31,6 +31,9 @@ START_WORDS: Final = lazy_pattern(
 END_WORDS: Final = lazy_pattern(
     r"\b(end(e|ing|time|date)?|stop|to|until|bis|fin|fine|fim|hasta|tot|eind\w*|till?|do)\b"
 )
+ELAPSED_WORDS: Final = lazy_pattern(
+    r"elapsed|duration|relative time|dauer|laufzeit|^(seconds|secs?|millis\w*|ms|minutes)$"
+)
 _PARTS: Final = {
     name: part
     for part, names in {

@@ -34,6 +34,8 @@ _UNITS: Final = lazy_pattern(
     r"\b(?:(?P<s>s|secs?|seconds?|sek\w*)|(?P<ms>ms|msec|millis\w*)|(?P<us>us|μs|micros\w*)"
     r"|(?P<ns>ns|nanos\w*)|(?P<min>mins?|minute[sn]?)|(?P<h>h|hrs?|hours?)|(?P<d>d|days))\b"
 )
+_HOURS_MIN: Final = 4
+_MONTHS: Final = 12
 _EPOCH_SECONDS: Final = range(10**9, 2**31)
 _SPREADSHEET_DAYS: Final = range(32_874, 51_136)
 """From 1990 to 2039."""
@@ -75,8 +77,11 @@ def date_format(header: str, cells: Collection[str]) -> str | None:
         and fits_pattern(_COMPACT.get(length), numbers)
     ):
         # Read with a short year, 200501012330 and 200501020000 would be 01:23:30 and 02:00:00.
-        prefixes = {each[: 8 if length > len("yyyymm") else 4] for each in numbers}
-        is_clear = not has_rival or len(prefixes) > 1 or part_named(header) == "month"
+        days, hours = {it[:8] for it in numbers}, {it[8:10] for it in numbers}
+        is_clear = not has_rival or (len(days) > 1 and len(hours) >= _HOURS_MIN)
+        if length == len("yyyymm"):
+            is_clear = names_time(header) and (not has_rival or len(days) > _MONTHS)
+            is_clear = is_clear or part_named(header) == "month"
         return _COMPACT[length] if is_clear else None
     # A few counts of seconds may look like such dates by chance, and are asked about.
     return None if has_rival else _counted_format(header, numbers, length)

@@ -39,6 +39,7 @@ MIDNIGHT: Final = lazy_pattern(r"(?i)[T ]+(00?:00(:00(\.0+)?)?|12:00(:00)? ?am)$
 """What a program adds to a date that has no time of day."""
 ODD_DAY: Final = lazy_pattern(r"(.+) (\S+) \(minute (\d{1,4}) of (2[35]) hours\)")
 """A date and a clock on a day that has values for 23 or 25 hours. See `on_odd_day`."""
+NEXT_DAY: Final = " on the next day"
 RANGE_END: Final = lazy_pattern(
     r"(?i)(:\d\d(?: ?[ap]m)?(?: \(\w+\))?)(?: ?[-\u2013/~] ?| to | bis )(?:\S+[ T])?\d\d?:\d\d.*"
 )
@@ -134,6 +135,11 @@ class TimeParts:
         if not self._is_verbatim:
             self._examine_dates(cells)
             self._examine_clocks(cells)
+
+    @property
+    def has_numbers(self) -> bool:
+        """Whether a column holds a part as a number, such as the year."""
+        return bool(self._parts)
 
     def option(self, index: int, meaning: str) -> list[str]:
         """Returns the values of --time that give one of the columns a meaning."""

@@ -11,6 +11,7 @@ from twinledger.exchange.questions import Answer, Doubts
 from twinledger.exchange.records import advising
 from twinledger.exchange.tables.cells import GAPS_AMONG_NUMBERS, written
 from twinledger.exchange.tables.date_order import FIRST, find_order
+from twinledger.exchange.tables.elapsed import ask_for_start
 from twinledger.exchange.tables.local_clocks import LocalClocks
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.midnights import Midnights
@@ -18,7 +19,7 @@ from twinledger.exchange.tables.stated_zones import NAME_AFTER_TIME
 from twinledger.exchange.tables.table import Block, Table, argument, quoted
 from twinledger.exchange.tables.time_headers import order_in
 from twinledger.exchange.tables.time_numbers import likely_formats
-from twinledger.exchange.tables.time_parts import ODD_DAY, TimeParts, heading_of
+from twinledger.exchange.tables.time_parts import NEXT_DAY, ODD_DAY, TimeParts, heading_of
 from twinledger.exchange.tables.zones import RepeatedHours, offset_name
 from twinledger.inputs.dates import (
     CALENDAR_US,
@@ -44,7 +45,8 @@ REPEATED_TIME: Final = advising(
 )
 BEYOND_DAY: Final = advising("intervals after the end of their day; check --zone", "zone")
 EARLY_TIME: Final = advising(
-    "numbers that give a time before 1973; check --time-format", "time_format"
+    "numbers that give a time before 1973; check --time-format, or import them with --start",
+    "time_format start",
 )
 
 _NUMBER: Final = re.compile(r"-?\d{1,20}([.,]\d{1,20})?([eE]\+?\d\d?)?", re.ASCII)
@@ -99,6 +101,8 @@ class TimeReader:
         self._format, self._values = parts.format, list(values)
         self._order = self._format if self._format in ORDERS else None
         self._order_reason = ""
+        if len(columns) == 1 and not (self._format or parts.has_numbers or is_one_series):
+            ask_for_start(table, first, columns[0], doubts)
         self._is_one_series = is_one_series
         self._clocks = LocalClocks(table, first, columns, mapping.zone, doubts)
         self._zone = self._clocks.zone
@@ -260,11 +264,14 @@ class TimeReader:
         raise _BareNumberError
 
     def _spelled_time(self, text: str) -> Time:
-        if not text[-1:].isdigit() and len(text) < _CHARACTERS_MAX:
+        if ":" not in text[-3:] and len(text) < _CHARACTERS_MAX:
+            if text.endswith(NEXT_DAY):
+                return Time(self._spelled_time(text.removesuffix(NEXT_DAY)).clock_us + DAY_US)
             if odd := ODD_DAY.fullmatch(text):
                 return self._time_on_odd_day(odd[1], odd[2], int(odd[3]), int(odd[4]))
             if named := NAME_AFTER_TIME.search(text):
-                return self._clocks.named(self._spelled_time(text[: named.start()]), named[1])
+                time = self._spelled_time(text[: named.start()] + (named[2] or ""))
+                return self._clocks.named(time, named[1])
         try:
             return parse_date_and_clock(text, self._order)
         except UnknownOrderError:

@@ -23,10 +23,9 @@ def in_iso(times):
 def test_the_files_of_solar_plants(path):
     options = {}
     if path.name in LOCAL:
-        with refused(Code.FILE_AMBIGUOUS, "--time-format mdy") as raised:
+        with refused(Code.FILE_AMBIGUOUS, "--zone"):
             read_file(path, twin="p")
-        assert "--zone" in raised.value.detail
-        options = {"time_format": "mdy", "zone": "-07:00"}
+        options = {"zone": "-07:00"}
     reading = read_file(path, twin="p", **options)
     is_csv = path.suffix == ".csv"
     frame = pd.read_csv(path) if is_csv else pd.read_parquet(path)

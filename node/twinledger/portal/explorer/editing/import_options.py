@@ -31,6 +31,13 @@ OPTIONS: Final = {
     "zone": _Option("Time zone", "Europe/Berlin"),
     "time": _Option("Columns of the time"),
     "time_format": _Option("Time format", "dmy, mdy, s, ms, excel or %Y%m%d"),
+    "start": _Option("Start of a table without dates", "2026-03-14T08:00"),
+    "step": _Option("Time between rows without times", "5s"),
+    "intervals": _Option(
+        "Intervals in columns",
+        "",
+        {"": "Detect", "start": "At their start", "end": "At their end", "none": "No intervals"},
+    ),
     "decimal": _Option("Decimal mark", "", {"": "Detect", "point": "point", "comma": "comma"}),
     "series": _Option("Series"),
     "series_column": _Option("Column of series"),
