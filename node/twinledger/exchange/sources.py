@@ -85,7 +85,7 @@ def _read_file(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]
     if is_archive(path):
         return read_archive(path, name)
     form = format_of(path, name)
-    if form is Format.COMPRESSED:
+    if form is Format.COMPRESSED or (form is Format.PACKAGE and mapping.table):
         return _read_members(path, name, mapping)
     if form is Format.XLSX and (exported := read_exported(path, name, mapping.sheet)):
         return exported
@@ -98,6 +98,8 @@ def _read_file(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]
 def _read_folder(path: Path, mapping: TableMapping) -> Iterator[Record]:
     if is_archive(path):
         return read_archive(path, str(path))
+    if mapping.table:
+        return _read_members(path, str(path), mapping)
     if exported := read_exported(path, str(path)):
         return exported
     try:

@@ -11,7 +11,7 @@ from twinledger.files import platform, shells
 from twinledger.ledger.errors import Code, LedgerError
 
 _EXCHANGE_LIBRARIES: Final = frozenset(
-    {"basyx", "charset_normalizer", "lxml", "pyarrow", "python_calamine", "xlsxwriter"}
+    {"basyx", "lxml", "pyarrow", "python_calamine", "xlsxwriter"}
 )
 _NODE_LIBRARIES: Final = frozenset(
     {"grpc_health", "grpc_reflection", "plyvel", "psutil", "pydantic"}

@@ -15,7 +15,9 @@ from itertools import pairwise
 from typing import Final, NamedTuple
 
 from twinledger.exchange.questions import Answer, Doubts
+from twinledger.exchange.records import advising
 from twinledger.exchange.tables.table import quoted
+from twinledger.inputs.findings import Weight
 from twinledger.ledger.errors import LedgerError
 
 WESTERN: Final = "cp1252"
@@ -42,6 +44,7 @@ _ICELANDIC: Final = _Language(
 _WEST: Final = (
     _Language("a-zäöüßé", "^ß"),
     _Language("a-zåäöé"),
+    _Language("a-zšž", "[šž](?!V|[kptv]|$)"),  # in names
     _Language(
         "a-zæøåé",
         "(?<!^u)(?<=V)(?!ø[jky]|ænd|øst)[æø]|[æø][aiouæøz]|(?<![sjlrnmbk])[æø]e"
@@ -50,7 +53,7 @@ _WEST: Final = (
     _Language(  # French and Dutch
         "a-zàâçéèêëîïôöùûüœ",
         "à.|(?<=[^jlç])à|â(?!t[eiroé]|ch|bl|[gmnlcp][eé]|qu|ts?$)|ç(?![aouâ])|œ(?![uid])"
-        "|è(?!C[rlhnu]?es?$|Cr?e|s$)|[aeéy]è|^è(?!r)|(?<!g)ièn|iê|ï$"
+        "|è(?!C[rlhnu]?es?$|Cr?e|s$)|([aeéyz]|[jo]u)è|^è(?!r)|(?<!g)ièn|iê|ï$"
         "|ê(?![mlvq]|ch|[np][eéê]|t([eés]|re|$))"
         "|(?<!V)[ëï]|î(?![tnlm]|ch)|(?<=[^aobgd])î|(?<!o)ù|ù."
         "|(?<![oq])(?<!br|fl)û(?!ts?$|re?s?$|ret|ment|ch)(?<!^dû)",
@@ -172,6 +175,19 @@ def code_page_of(pieces: Iterable[bytes], name: str, line: int = 0) -> str:
     likely += [it for it in readings if it.words == western.words and it not in likely]
     example = max([example, *range(len(words))], key=lambda i: len({it.words[i] for it in likely}))
     raise _question(name, line, "not UTF-8, and its encoding is not certain", likely, example)
+
+
+def other_reading(pieces: Iterable[bytes]) -> str | None:
+    """Returns a note if a text that passes for CP1252 is as well spelled in a similar code page."""
+    words = _words(pieces)
+    for page in ("cp1250", "cp1254", "cp1257"):
+        pairs = ((it.decode(WESTERN, "replace"), it.decode(page, "replace")) for it in words)
+        pair = next((it for it in pairs if it[0] != it[1] and it[1].isalpha()), None)
+        is_unit = pair and not _parts(pair[0])
+        if pair and not is_unit and not _reading(page, words).faults_in_one_language:
+            note = f"if {quoted(pair[0])} should be {quoted(pair[1])}, add --encoding {page}"
+            return advising(note, "encoding", weight=Weight.NOTE)
+    return None
 
 
 def _is_western(western: _Reading, readings: Sequence[_Reading], words: Sequence[bytes]) -> bool:

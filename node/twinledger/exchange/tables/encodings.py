@@ -2,6 +2,7 @@
 
 import codecs
 import re
+from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -37,12 +38,21 @@ def encoding_of(path: Path, name: str, given: str | None) -> str:
     if (fault := _first_fault(path, name, encoding)) is None:
         return encoding
     if not stated and encoding == "utf-8":
-        with path.open("rb") as file:
-            pieces = iter(lambda: file.read(_PIECE_BYTES) + file.readline(_PIECE_BYTES), b"")
-            encoding = code_page_of(pieces, name, fault)
+        encoding = code_page_of(pieces_of(path), name, fault)
         if (fault := _first_fault(path, name, encoding)) is None:
             return encoding
     raise _damaged(f"{name}, line {fault}", encoding)
+
+
+def pieces_of(path: Path) -> Iterator[bytes]:
+    """Yields the bytes of a text file in pieces that end between words."""
+    rest = b""
+    with path.open("rb") as file:
+        while piece := file.read(_PIECE_BYTES):
+            end = max(piece.rfind(b"\n"), piece.rfind(b"\r")) + 1 or len(piece)
+            yield rest + piece[:end]
+            rest = piece[end:]
+    yield rest
 
 
 def unicode_form(path: Path) -> str:

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterable, Sequence
-from itertools import groupby, islice
+from itertools import accumulate, islice
 from typing import Final
 
 from twinledger.exchange.tables.header import is_exported_register, names_relationships
@@ -12,8 +12,10 @@ from twinledger.inputs.dates import looks_like_time
 
 _ROWS_EXAMINED: Final = 1000
 _COLUMNS_EXAMINED: Final = 100
-_RUN_OF_DATA: Final = 5
-_TIME: Final = re.compile(r"\d{1,4}[-./]\w{1,3}[-./]\d\d|\d\d?:\d\d|(1\d|20)\d{6}|(19|20)\d\d\b")
+_ROWS_OF_DATA: Final = 5
+_TIME: Final = re.compile(
+    r"\d{1,4}[-./]\w{1,3}[-./]\d\d|\d\d?:\d\d|1\d{9}|(19|20)\d\d(\b|[01]\d[0-3]\d)"
+)
 _NUMBER: Final = re.compile(r"[-+]?\.?\d")
 _DESCRIPTION: Final = re.compile(
     r"(?<![a-z])(read ?me|lies ?mich|lisez.?moi|licen[cs]e|copying|change ?log|citation"
@@ -51,8 +53,11 @@ def holds_data(rows: Iterable[Sequence[object]], mapping: TableMapping) -> bool:
             numbers = [bool(_NUMBER.match(each)) for each in cells]
             has_time = any(map(_is_time, cells)) and (numbers[0] or bool(cells[2:]))
             are_timed.append(has_time or (numbers[0] and any(numbers[1:])))
-    longest = max((len(list(run)) for is_timed, run in groupby(are_timed) if is_timed), default=0)
-    return longest >= _RUN_OF_DATA or 2 * longest >= len(are_timed) > 0
+    # Titles may be many, so it is enough if most rows from some row on have times.
+    counts = enumerate(accumulate(reversed(are_timed)), 1)
+    return any(
+        2 * n >= rows and (n >= _ROWS_OF_DATA or rows == len(are_timed)) for rows, n in counts
+    )
 
 
 def _is_time(cell: str) -> bool:

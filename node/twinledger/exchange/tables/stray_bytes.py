@@ -13,8 +13,9 @@ from typing import Final
 
 from twinledger.exchange.packages import Scratch
 from twinledger.exchange.records import advised_options
+from twinledger.exchange.tables.code_pages import other_reading
 from twinledger.exchange.tables.delimited import open_delimited
-from twinledger.exchange.tables.encodings import LINE_CHARACTERS_MAX, unicode_form
+from twinledger.exchange.tables.encodings import LINE_CHARACTERS_MAX, pieces_of, unicode_form
 from twinledger.exchange.tables.header import HEAD_ROWS
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Table, first_block
@@ -57,11 +58,14 @@ def open_text(path: Path, name: str, mapping: TableMapping) -> Table:
 def _opened(path: Path, name: str, mapping: TableMapping) -> Table | LedgerError:
     """Returns the table, or the error if it is about the encoding."""
     try:
-        return open_delimited(path, name, mapping)
+        table = open_delimited(path, name, mapping)
     except LedgerError as error:
         if "encoding" not in advised_options(error):
             raise
         return error
+    if table.is_encoding_assumed and (note := other_reading(pieces_of(path))):
+        table.notes.append(note)
+    return table
 
 
 def _unpadded(path: Path) -> Iterator[bytes]:
