@@ -3,7 +3,7 @@
 import csv
 import re
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from itertools import chain, islice, repeat
@@ -30,6 +30,7 @@ from twinledger.exchange.tables.table import (
     check_width,
     quoted,
 )
+from twinledger.exchange.tables.wrappers import as_quoted, may_be_wrapped, unwrapped, unwrapper
 from twinledger.files.user_files import errors_naming
 from twinledger.inputs.dates import looks_like_time
 from twinledger.ledger.errors import Code, LedgerError
@@ -52,7 +53,6 @@ _BY_NAME: Final = {
     "semicolon": ";",
 }
 _STATED: Final = re.compile(r'"?sep=(.)"?\s*', re.IGNORECASE)
-_OTHER_FORMAT: Final = re.compile(r'(?i)\s*(<\?xml|<!doctype|<html|<table|\{\s*"|\[\s*\{|%PDF-)')
 _WEIGHT_OF_HEADER: Final = 5
 _LINES_TRIED: Final = 30
 
@@ -62,14 +62,11 @@ def open_delimited(path: Path, name: str, mapping: TableMapping) -> Table:
     encoding = encoding_of(path, name, mapping.encoding)
     with path.open(encoding=encoding, newline="") as file:
         start = file.readlines(_HEAD_CHARACTERS)[:TITLE_ROWS_MAX]
-    if _OTHER_FORMAT.match("".join(start[:5])):
-        detail = f"{name} is not CSV, xlsx or Parquet: it begins with {quoted(start[0])}"
-        raise LedgerError(Code.FILE_UNREADABLE, detail)
     if meters := open_nem(path, name, encoding, start, mapping):
         return meters
     stated = _STATED.fullmatch(start[0]) if start else None
     separator = _given(mapping) or (stated[1] if stated else _separator(start, mapping))
-    text = _Text(path, name, encoding, separator)
+    text = _Text(path, name, encoding, separator, unwrapper("".join(start[:1])))
     heading = find_heading(name, text.head(1 if stated else 0, mapping.header_row or 0), mapping)
     if separator[0] == " " and heading.short_width:  # a missing cell may be any
         heading.widths, heading.short_width = {len(heading.header)}, 0
@@ -105,7 +102,7 @@ def _separator(lines: Sequence[str], mapping: TableMapping) -> str:
         with suppress(csv.Error):  # it is reported when the file is read
             rows.extend(csv.reader(lines, delimiter=separator, skipinitialspace=True))
         begins_with_time = bool(rows and rows[0][1:]) and looks_like_time(rows[0][0])
-        rows = [each[:100] for each in rows if len(each) > 1]
+        rows = [[*map(unwrapped, each[:100])] for each in rows if len(each) > 1]
         return (
             max(Counter(map(len, rows)).values(), default=0)
             + sum(any(map(looks_like_time, each)) for each in rows)
@@ -125,7 +122,7 @@ def _is_aligned(lines: Sequence[str], separator: str) -> bool:
     votes = 0
     for line in lines[:: 1 + len(lines) // _LINES_TRIED]:
         spaced = Shape((0, cells_in(line))).forms
-        other = Shape((0, [each.strip().strip('"') for each in line.split(separator)])).forms
+        other = Shape((0, [unwrapped(it.strip()).strip('"') for it in line.split(separator)])).forms
         numbers = spaced.count(NUMBER)
         if len(other) > 1 and (TIME in other or (NUMBER in other and DIGITS not in other[:1])):
             votes -= TIME in other[:1] or 2 * other.count(WORD) < len(other) or len(other) > 2  # noqa: PLR2004
@@ -147,6 +144,7 @@ class _Text:
     name: str
     encoding: str
     separator: str
+    unwrap: Callable[[str], str]
 
     def head(self, lines_skipped: int, header_line: int) -> Iterator[Row]:
         """Yields the first rows that are not empty. A title may have any quotes."""
@@ -202,7 +200,7 @@ class _Text:
         separator, text = self.separator, "".join(lines)
         if '"' in text or separator[0] == " " or max(map(len, lines)) > CELL_CHARACTERS_MAX:
             return None
-        if set(map(str.count, lines, repeat(separator))) != {width - 1}:
+        if may_be_wrapped(text) or set(map(str.count, lines, repeat(separator))) != {width - 1}:
             return None
         if "\r" in text:
             text = text.replace("\r\n", "\n").replace("\r", "\n")
@@ -213,6 +211,12 @@ class _Text:
 
     def _parsed(self, lines: list[str], file: Iterator[str], line: int) -> tuple[list[Row], int]:
         """Returns the rows that begin in these lines, and the number of the last line read."""
+        if not may_be_wrapped("".join(lines)):
+            return self._rows(lines, file, line)
+        rows, line = self._rows([as_quoted(it, self.separator) for it in lines], file, line)
+        return [(number, [*map(self.unwrap, cells)]) for number, cells in rows], line
+
+    def _rows(self, lines: list[str], file: Iterator[str], line: int) -> tuple[list[Row], int]:
         if self.separator == _SPACES:
             return list(enumerate(map(cells_in, lines), line + 1)), line + len(lines)
         if any('" ' in each for each in lines):

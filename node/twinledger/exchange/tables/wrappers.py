@@ -11,6 +11,7 @@ _INVISIBLE: Final = "\u200b\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2060\ufef
 _WITHOUT_INVISIBLE: Final = dict.fromkeys(map(ord, _INVISIBLE))
 _AROUND: Final = _INVISIBLE + " \t\r\n\xa0\u202f\u200c\u200d"
 _TEXT_FORMULA: Final = re.compile(r'="((?:[^"]|"")*+)"')
+_OPENING_APOSTROPHE: Final = re.compile(r"'(?<!\w')")
 _ESCAPE: Final = re.compile(r"_x000([9ADad])_")
 _GUARDED: Final = re.compile(rf"{FORMULA_SIGN}.*|\.?\d[\d.,:/ Ee+-]*", re.DOTALL)
 """Before anything else but a time, an apostrophe is a letter, as in 's-Hertogenbosch."""
@@ -22,7 +23,9 @@ _OWN_HEADER: Final = re.compile(
 
 def may_be_wrapped(text: str) -> bool:
     """Returns False if no cell in a text has a wrapper. It is quick for a whole block."""
-    if "'" in text or ("=" in text and '="' in text) or ("x" in text and "_x000" in text):
+    if "'" in text and _OPENING_APOSTROPHE.search(text):
+        return True
+    if ("=" in text and '="' in text) or ("x" in text and "_x000" in text):
         return True
     return not text.isascii() and any(each in text for each in _INVISIBLE + "\u200c\u200d")
 
@@ -35,6 +38,15 @@ def is_own_header(line: str) -> bool:
 def unwrapper(first_line: str) -> Callable[[str], str]:
     """Returns what unwraps the cells of a text file. twinledger never writes a formula there."""
     return _without_formula if is_own_header(first_line) else unwrapped
+
+
+def as_quoted(line: str, separator: str) -> str:
+    """Returns a line of CSV with "a,b" for ="a,b", if it has no other quotes."""
+    if '="' not in line:
+        return line
+    edge = re.escape(separator)
+    result, count = re.subn(rf'(?<![^{edge}])=("[^"]+")(?![^{edge}\r\n])', r"\1", line)
+    return result if line.count('"') == 2 * count else line
 
 
 def unwrapped(cell: str) -> str:

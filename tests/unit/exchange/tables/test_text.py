@@ -1,0 +1,129 @@
+"""A text is read in its own encoding, without a logger's padding or a spreadsheet's wrappers."""
+
+# ruff: noqa: RUF001
+
+import pytest
+
+from tests.support.exchange.tables import read
+from tests.support.ledger.refusals import refused
+from twinledger.cli.shell.sample_files import SampleSource
+from twinledger.exchange.tables import code_pages
+from twinledger.exchange.tables.code_pages import code_page_of
+from twinledger.exchange.tables.wrappers import unwrapped
+from twinledger.ledger.errors import Code
+
+T1, T2 = "2026-03-01T08:50:00Z", "2026-03-01T08:55:00Z"
+CLEAN = f"time,°C\n{T1},73.9\n{T2},74\n"
+SERIES = {"p °C": [(T1, 73.9), (T2, 74)]}
+WESTERN = (
+    "°C Temp°C ºC TempºC µS/cm µmol/m²/s m³/h Nm³ kWh/m³ µgm³ ±0.5 ‰ € £ £/kWh Nº 1ª ½ Ø ØTemp ø20"
+    " HOBO® 12\xa0000 Motor\xa0current Tom’s “north” A–B N·m Kühler Außentemperatur GRÖßE Größe Öl"
+    " VorlaufÜberdruck Température Chaudière Arrêt Bâtiment Dépôt Coût Entrée à Pièce Boîte Cœur"
+    " Fenêtre Câble Año Presión ¿Qué Pressão Estação Potência Umidità più Måler Strøm Værdi Tromsø"
+    " Lämpötila Päivämäärä Veður Hæð Þrýstingur Vindhraði Loftþrýstingur België Škoda"
+)
+
+
+def test_western_words_need_no_question_alone_or_together():
+    for each in (*WESTERN.split(" "), WESTERN, "Müller;José;Søren;Muñoz;François"):
+        assert code_page_of([each.encode("cp1252")], each) == "cp1252", each
+
+
+@pytest.mark.parametrize(
+    ("page", "words"),
+    [
+        ("cp1250", "Čerpadlo Plzeň Průtok Napětí Příkon Čas Ohřev Dveře Otáčky Vlhkosť Idő Fűtés"),
+        ("cp1250", "Przepływ Prąd Napięcie Łódź Zużycie Ciepło Kuća Uređaj Točka Temperatură"),
+        ("cp1254", "Akım Değer Giriş Çıkış Hız İstasyon Miktarı Yağış Işık Soğutma Doğalgaz"),
+        ("cp1257", "Slėgis Temperatūra Drėgmė Vērtība Patēriņš"),
+        ("cp1251", "Давление Ток"),
+        ("cp1253", "Πίεση"),
+        ("cp850", "°C Kühler Zähler Température µS"),
+        ("cp932", "圧力"),
+        ("gbk", "压力"),
+        ("cp949", "압력"),
+    ],
+)
+def test_one_word_of_another_code_page_is_shown_in_a_question(page, words):
+    for word in words.split():
+        with refused(Code.FILE_AMBIGUOUS, f"--encoding {page} for '{word}'"):
+            code_page_of([word.encode(page)], "a")
+
+
+@pytest.mark.parametrize(
+    ("page", "names"),
+    [
+        ("cp1250", "Čerpadlo,Průtok,Napětí,Příkon,Vnější,Zátěž"),
+        ("cp1254", "Sıcaklık °C"),
+        ("cp1251", "Температура,Ток"),
+        ("cp866", "Температура,Ток"),
+        ("cp932", "温度,圧力"),
+        ("gbk", "温度,压力"),
+    ],
+)
+def test_a_code_page_that_the_words_prove_is_used_and_stated(tmp_path, page, names):
+    text = f"time,{names}\n{T1}{',1.5' * len(names.split(','))}\n"
+    reading = read(tmp_path, text.encode(page), twin="p")
+    assert list(reading.series) == [f"p {each}" for each in names.split(",")]
+    assert f"encoding {page.upper()}" in reading.notes[0]
+
+
+def test_a_word_that_two_code_pages_spell_well_is_shown_in_both(tmp_path):
+    notes = read(tmp_path, CLEAN.replace("°C", "vzorčna").encode("cp1250"), twin="p").notes
+    assert "a.csv: if 'vzorèna' should be 'vzorčna', add --encoding cp1250" in notes
+    notes = read(tmp_path, CLEAN.replace("°C", "Kühler m³").encode("cp1252"), twin="p").notes
+    assert "--encoding" not in str(notes)
+
+
+def test_a_foreign_word_counts_after_many_western_ones(monkeypatch):
+    monkeypatch.setattr(code_pages, "_WORDS_MAX", 2)
+    with refused(Code.FILE_AMBIGUOUS, "Plzeň"):
+        code_page_of([each.encode("cp1250") for each in ("Köln", "°C", "Süd", "Plzeň")], "a")
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        *(CLEAN.encode() + each for each in (b"\x1a", b"\x1a\r\n", bytes(5000), b"\xff" * 99)),
+        CLEAN.encode("cp1252")[:-1] + b"\x1a",
+        bytes(512) + CLEAN.encode(),
+        CLEAN.replace("\n", "\0\r\n").replace(",", "\0\0,"),
+        CLEAN.replace(T2, "\0" * 600 + T2),
+        CLEAN.encode("utf-16") + bytes(7),
+        ("温度記録計" * 7 + "\n" + CLEAN).encode("utf-16-le"),
+        b"Logger \x81\xfe\0 7\n" + CLEAN.encode(),
+        b"\xef\xbb\xbfK\xfchler\n" + CLEAN.encode(),
+        f'="time",="°C"\n="{T1}",="73.9"\n"=""{T2}""","=""74"""\n',
+        f"time,°C\n'{T1},'73.9\n\t{T2},\t74\n",
+        CLEAN.replace("73.9", '="73,9"'),
+        CLEAN.replace("\n", "_x000D_\n"),
+        CLEAN.replace(",", "\u200b\xa0,\ufeff").replace("-", "\u200e-"),
+    ],
+    ids=lambda each: ascii(each[:12]),
+)
+def test_padding_odd_titles_and_wrappers_change_no_sample(tmp_path, content):
+    reading = read(tmp_path, content, twin="p")
+    assert (reading.series, reading.refusals) == (SERIES, [])
+    raw = (tmp_path / "a.csv").read_bytes()
+    assert SampleSource("a", raw).usual().values == [73.9, 74]
+
+
+@pytest.mark.parametrize("value", ["7\0\0.9", "7" + "\0" * 512], ids=["inside", "sector"])
+def test_nul_bytes_in_place_of_data_are_damage(tmp_path, value):
+    with refused(Code.FILE_UNREADABLE, "line 2 has a NUL byte"):
+        read(tmp_path, CLEAN.replace("73.9", value), twin="p")
+
+
+def test_a_wrapped_code_keeps_its_zeros(tmp_path):
+    reading = read(tmp_path, 'Tag,Code\n="0071",\'0815\n', id="Tag", text="Code")
+    assert reading.twins["0071"].reported == {"Code": "0815"}
+
+
+@pytest.mark.parametrize("text", ["'s-Hertogenbosch", "'90s", "'1'", '="a"&"b"', '"a_x000D_"'])
+def test_what_only_looks_like_a_wrapper_stays(text):
+    assert unwrapped(text) == text
+
+
+def test_the_cells_of_an_exported_table_are_exact(tmp_path):
+    reading = read(tmp_path, f"time,twin,series,value\n{T1},'7,a_x000D_,1\n")
+    assert list(reading.series) == ["'7 a_x000D_"]
