@@ -53,6 +53,8 @@ def _attempts(
     heading: Heading, upper: Sequence[Shape], names: list[str], equal: list[int], every: list[int]
 ) -> Iterator[list[str]]:
     if all(_OF_NEIGHBOUR.fullmatch(names[each]) for each in equal):
+        if not names[equal[0] - 1] or names_time(names[equal[0] - 1]):
+            return  # they stand before their values
         owners = _spread(["" if _OF_NEIGHBOUR.fullmatch(each) else each for each in names])
         yield _joined(names, equal, owners, "{1} {0}")
     for row in (*upper[:1], *heading.rows[1:], *upper[1:]):
@@ -67,6 +69,7 @@ def _attempts(
             # A header of two lines has nothing above its times.
             columns = equal if row.at(0) or row.has_data else every
             begins_groups = len({names[each] for each in equal if cells[each]}) == 1
+            begins_groups &= not all(cells[each] for each in equal)
             for parts in (_spread(cells), cells) if begins_groups else (cells, _spread(cells)):
                 yield _joined(names, columns, parts, "{1} {0}")
 

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from itertools import islice, takewhile
 from typing import Final
 
+from twinledger.exchange.questions import Answer, Doubts
 from twinledger.exchange.tables.body import Heading
 from twinledger.exchange.tables.cells import written
 from twinledger.exchange.tables.column_names import completed_names, names_in
@@ -163,6 +164,8 @@ def _of_samples(name: str, head: Sequence[Shape], mapping: TableMapping) -> Head
     if header is None:
         return heading
     _fit_width(heading, run, anchor)
+    if run[1:] and heading.widths.isdisjoint(each.width for each in run):
+        raise _misfit_header(name, head[header], run[0])
     below = [
         it
         for it in head[header + 1 : first]
@@ -180,6 +183,18 @@ def _of_samples(name: str, head: Sequence[Shape], mapping: TableMapping) -> Head
     if len(heading.header) <= head[header].width or not heading.header[-1]:
         heading.header = completed_names(heading, upper, above.values, mapping)
     return heading
+
+
+def _misfit_header(name: str, header: Shape, row: Shape) -> LedgerError:
+    doubts = Doubts(name)
+    doubts.add(
+        f"the header has {header.width} cells, and the rows have {row.width}: correct it, check"
+        " --separator, or add --header-row 0 to number the columns",
+        "header_row separator",
+        line=header.line,
+        answers=[Answer("call the columns by their numbers", {"header_row": 0})],
+    )
+    return doubts.error()
 
 
 def _fit_width(heading: Heading, data: Sequence[Shape], anchor: Anchor) -> None:

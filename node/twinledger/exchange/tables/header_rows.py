@@ -60,9 +60,9 @@ def find_data(rows: Sequence[Shape]) -> tuple[int, Anchor] | None:
 
     def weight(anchor: Anchor, run: list[int]) -> tuple[int, int]:
         cells = sum(1 + rows[i].forms.count(NUMBER) for i in run)
-        is_first_a_name = rows[run[0]].forms[0] == WORD and len(run) == 1
         factors = (anchor.form != NUMBER) + is_headed(anchor, run)
-        return (1 if is_first_a_name else cells) * _WEIGHT_OF_TIME**factors, run[0]
+        are_settings = rows[run[0]].forms[0] == WORD and (len(run) == 1 or not factors)
+        return (1 if are_settings else cells) * _WEIGHT_OF_TIME**factors, run[0]
 
     main, heaviest = max(runs, key=lambda each: weight(*each))
     usual = rows[heaviest[0]]

@@ -29,6 +29,7 @@ from twinledger.exchange.tables.columns import Columns
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.quantities import Quantities, summed_columns
 from twinledger.exchange.tables.row_counts import row_by_row
+from twinledger.exchange.tables.surveys import Style, Subject
 from twinledger.exchange.tables.table import (
     Block,
     Row,
@@ -42,8 +43,6 @@ from twinledger.exchange.tables.values import (
     ERROR_CELL,
     GAP,
     Fault,
-    Style,
-    Subject,
     ValueReader,
 )
 from twinledger.inputs.headers import beyond_name, unit_under

@@ -9,11 +9,9 @@ import math
 import re
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Sequence
-from dataclasses import dataclass, field
-from enum import Enum, auto
 from typing import Any, Final, NamedTuple
 
-from twinledger.exchange.questions import Answer, Doubts
+from twinledger.exchange.questions import Doubts
 from twinledger.exchange.records import advising
 from twinledger.exchange.tables.cells import (
     GAPS,
@@ -24,12 +22,11 @@ from twinledger.exchange.tables.cells import (
     written,
 )
 from twinledger.exchange.tables.mapping import TableMapping
-from twinledger.exchange.tables.table import Table, argument, listed, quoted
-from twinledger.inputs.digits import REGISTER_CODE, SAMPLE_CODE, VERSION
+from twinledger.exchange.tables.surveys import Style, Subject, Survey, TypeRules
+from twinledger.exchange.tables.table import Table, listed, quoted
 from twinledger.inputs.findings import Weight
 from twinledger.inputs.headers import is_mere_word, may_be_unit, states_known_unit
 from twinledger.inputs.numerals import Numeral, numeral_of
-from twinledger.inputs.unit_names import read_unit
 from twinledger.inputs.units import SAME, conversion, quoted_unit
 from twinledger.inputs.values import BOOLEANS, json_value
 from twinledger.ledger.canonical import INT_MAX, INT_MIN
@@ -60,10 +57,6 @@ BAD_JSON: Final = advising(
 )
 
 _MARKS: Final = {".": ".", ",": ",", "point": ".", "dot": ".", "comma": ","}
-_MARK_ANSWERS: Final = {
-    ".": Answer("the point is the decimal mark", {"decimal": "point"}),
-    ",": Answer("the comma is the decimal mark", {"decimal": "comma"}),
-}
 _PLAIN_BYTES: Final = {mark: f"0123456789+-eE \n{mark}".encode() for mark in ".,"}
 _EXPONENT_CODE: Final = re.compile(r"(?m)^ *\d+[eE]\d")
 _DECIMAL_MARK: Final = {
@@ -85,41 +78,7 @@ _NO_READING: Final = lazy_pattern(
 )
 """Marks a gap among numbers only."""
 _PLAIN_MAX: Final = 10**15
-_UNITS_KEPT: Final = 9
 _NOTES_MAX: Final = 20
-
-
-class Style(Enum):
-    """Who wrote a table, as far as that changes what its cells mean."""
-
-    SAMPLES = auto()
-    REGISTER = auto()
-    """Codes and texts are common, so a few numbers do not make a column numeric."""
-    EXACT = auto()
-    """Written by twinledger, or for `twin record`: JSON means what it says, even among numbers."""
-
-
-class Subject(NamedTuple):
-    """A series or a property.
-
-    Attributes:
-        name: What stands for it in an option such as --text.
-        forced: NUMBER or WORD, if an option says so.
-        is_quantity: Whether it has a unit, so that 007 is a number.
-        is_state: Whether its header speaks of flags or states, among which 1 may be a text.
-        unit: The unit that --convert names.
-    """
-
-    name: str
-    forced: Kind | None = None
-    is_quantity: bool = False
-    is_state: bool = False
-    unit: str = ""
-
-    @property
-    def label(self) -> str:
-        """Its name as it is typed."""
-        return self.name and argument(self.name)
 
 
 class Fault(NamedTuple):
@@ -129,29 +88,6 @@ class Fault(NamedTuple):
 
 
 GAP: Final = Fault("")
-
-
-@dataclass(slots=True)
-class _Survey:
-    """What the cells of one subject are. An example is a line and its cell."""
-
-    counts: Counter[Kind] = field(default_factory=Counter)
-    decimal_marks: dict[str, tuple[int, str]] = field(default_factory=dict)
-    """An example for each decimal mark that some number needs."""
-    doubtful_marks: dict[str, tuple[int, str]] = field(default_factory=dict)
-    """An example for each mark that may separate thousands or decimals."""
-    units: dict[str, tuple[int, str]] = field(default_factory=dict)
-    with_unit: int = 0
-    code: tuple[int, str] | None = None
-    version: tuple[int, str] | None = None
-
-    @property
-    def likely_code(self) -> tuple[int, str] | None:
-        """A cell that would lose digits as a number, such as 0071 or the version 1.10.
-
-        Beside a decimal comma, a point separates thousands and does not make a version.
-        """
-        return self.code or (None if "," in self.decimal_marks else self.version)
 
 
 class _ValueFormat(NamedTuple):
@@ -185,6 +121,7 @@ class ValueReader:
         self._mark = _MARKS.get(mapping.decimal or "")
         self._is_point_known = table.separator == ","
         self._strips_units = mapping.strip_units
+        self._rules = TypeRules(table, style, doubts, self._mark, strips_units=mapping.strip_units)
         self._own_gaps = {each.strip().lower() for each in mapping.gap}
         stated = {it[1] or it[2] for it in map(_STATED_GAP.search, table.titles) if it}
         self._own_gaps |= stated
@@ -352,11 +289,11 @@ class ValueReader:
                 self.notes.append(advising(note, "gap", weight=Weight.NOTE))
 
     def _survey(self) -> dict[Hashable, _ValueFormat]:
-        surveys: dict[Hashable, _Survey] = {}
+        surveys: dict[Hashable, Survey] = {}
         for key, lines, cells in self._cells():
-            self._add(surveys.get(key) or surveys.setdefault(key, _Survey()), lines, cells)
+            self._add(surveys.get(key) or surveys.setdefault(key, Survey()), lines, cells)
         subjects = {key: self._subject_of(key) for key in surveys}
-        kinds = {key: self._kind(subjects[key], each) for key, each in surveys.items()}
+        kinds = {key: self._rules.kind(subjects[key], each) for key, each in surveys.items()}
         numeric = {key: each for key, each in surveys.items() if kinds[key] is Kind.NUMBER}
         marks = {mark for each in numeric.values() for mark in each.decimal_marks}
         formats = {
@@ -364,10 +301,10 @@ class ValueReader:
             for key, kind in kinds.items()
         }
         for key, survey in numeric.items():
-            self._check_codes(subjects[key], survey)
-            if unit := self._cell_unit(subjects[key], survey):
+            self._rules.check_codes(subjects[key], survey)
+            if unit := self._rules.cell_unit(subjects[key], survey):
                 self.cell_units[key] = unit
-            mark = self._mark or self._mark_of(survey, marks)
+            mark = self._mark or self._rules.mark_of(survey, marks)
             formats[key] = _ValueFormat(Kind.NUMBER, mark, unit=unit)
         if not self._mark and any(each.mark == "," for each in formats.values()):
             self.remarks.append("decimal comma")
@@ -379,7 +316,7 @@ class ValueReader:
             )
         return formats
 
-    def _add(self, survey: _Survey, lines: Sequence[int], cells: Sequence[Any]) -> None:
+    def _add(self, survey: Survey, lines: Sequence[int], cells: Sequence[Any]) -> None:
         filled = [each for each in cells if each not in self._quick_gaps]
         counts: Iterable[tuple[Any, int]]
         if representative := self._representative(filled):
@@ -397,7 +334,7 @@ class ValueReader:
             survey.counts[kind_of(text if isinstance(cell, str) else cell)] += count
             if isinstance(cell, str) and (numeral := numeral_of(text)):
                 survey.with_unit += count if numeral.unit else 0
-                self._add_numeral(survey, numeral, (line_of[cell], cell))
+                self._rules.add_numeral(survey, numeral, (line_of[cell], cell))
 
     def _representative(self, cells: Sequence[Any]) -> list[Any]:
         """Returns the cell that best shows the decimal mark; none unless all are plain numbers."""
@@ -414,149 +351,6 @@ class ValueReader:
                 cells[text.count("\n", 0, certain.start() if certain else max(0, text.find(mark)))]
             ]
         return []
-
-    def _add_numeral(self, survey: _Survey, numeral: Numeral, example: tuple[int, str]) -> None:
-        digits = numeral.digits
-        # 1.100.200 is more often a version or an address than a number, so it shows no mark.
-        is_certain = len(numeral.marks) == 1 and ("," in digits or digits.count(".") == 1)
-        is_certain |= bool(numeral.exponent) and digits.count(".") + digits.count(",") == 1
-        for mark in ".,":
-            if is_certain and mark == (numeral.marks if len(numeral.marks) == 1 else digits[-4:-3]):
-                survey.decimal_marks[mark] = survey.decimal_marks.get(mark) or example
-            elif not is_certain and mark in digits:
-                survey.doubtful_marks[mark] = survey.doubtful_marks.get(mark) or example
-        if numeral.unit and numeral.unit not in survey.units and len(survey.units) < _UNITS_KEPT:
-            survey.units[numeral.unit] = example
-        code = REGISTER_CODE if self._style is Style.REGISTER else SAMPLE_CODE
-        if not survey.code and not numeral.unit and code.fullmatch(digits + numeral.exponent):
-            survey.code = example
-        if self._style is Style.REGISTER and not numeral.unit and VERSION.fullmatch(digits):
-            survey.version = survey.version or example
-
-    def _kind(self, subject: Subject, survey: _Survey) -> Kind:
-        numbers, booleans = survey.counts[Kind.NUMBER], survey.counts[Kind.BOOLEAN]
-        words = survey.counts[Kind.WORD]
-        if subject.forced:
-            return subject.forced
-        if self._style is Style.REGISTER:
-            # A spreadsheet stores 0071 as a text only if somebody meant it to be one.
-            if words > numbers + booleans or (survey.likely_code and not self._table.separator):
-                return Kind.WORD
-        elif (
-            subject.is_state
-            and words > numbers
-            and not subject.is_quantity
-            and self._style is Style.SAMPLES
-        ):
-            return Kind.WORD
-        elif survey.with_unit == numbers and not self._strips_units:
-            # States such as "2nd stage" beside "off" are texts, but not "12 bar" beside a "Bad".
-            are_codes = len(survey.units) > 1 and (words or self._style is Style.EXACT)
-            are_codes = are_codes or any(
-                len(re.findall(r"\d", it)) > 1 and " " not in cell.strip()
-                for it, (_, cell) in survey.units.items()
-            )
-            is_measured = all(map(_is_sure_unit, survey.units)) and self._style is Style.SAMPLES
-            numbers = 0 if words >= numbers or (are_codes and not is_measured) else numbers
-        if numbers:
-            return Kind.NUMBER
-        if booleans and booleans >= words and not (words and self._style is Style.EXACT):
-            return Kind.BOOLEAN
-        return Kind.WORD if survey.counts else Kind.NUMBER
-
-    def _check_codes(self, subject: Subject, survey: _Survey) -> None:
-        code = survey.code if self._mark == "," else survey.likely_code
-        if not code or subject.forced or self._style is Style.EXACT:
-            return
-        (line, cell), label = code, subject.label
-        is_measured = subject.is_quantity or (self._style is Style.SAMPLES and survey.decimal_marks)
-        if not is_measured or len(cell.strip()) > len(str(_PLAIN_MAX)):
-            self._doubts.add(
-                f"{quoted(cell)} may be a code or a number: add --text {label} or --number {label}",
-                "text number",
-                line=line,
-                topic=("code", label),
-                answers=[
-                    Answer(
-                        "a code, kept as written",
-                        {"text": subject.name},
-                        is_safe=self._style is Style.REGISTER,
-                    ),
-                    Answer("a number", {"number": subject.name}),
-                ],
-            )
-
-    def _cell_unit(self, subject: Subject, survey: _Survey) -> str:
-        """Returns the unit of numbers that have one in their cells, or adds a doubt."""
-        if not survey.units:
-            return ""
-        unit, (line, cell) = next(iter(survey.units.items()))
-        text = f"--text {subject.label}".strip()
-        as_text = Answer("texts, kept as written", {"text": subject.name or "*"})
-        changes = {each: conversion(each, subject.unit or unit) for each in survey.units}
-        is_whole = survey.with_unit == survey.counts[Kind.NUMBER]
-        can_convert = None not in changes.values() and is_whole and len(changes) < _UNITS_KEPT
-        if subject.unit and can_convert:
-            return subject.unit
-        if others := [it for it in survey.units if conversion(it, unit) is not SAME]:
-            (line, other), choice = survey.units[others[0]], f"{subject.name or '*'}={unit}"
-            advice, answers = f"convert them in the file, or add {text}", [as_text]
-            if can_convert and self._style is not Style.REGISTER:
-                advice = f"add --convert {argument(choice)} or {text}"
-                answers.insert(
-                    0, Answer(f"convert all to {unit}", {"convert": choice}, is_safe=True)
-                )
-            sentence = f"{quoted(cell)} and {quoted(other)} have different units: {advice}"
-            self._doubts.add(sentence, "text convert", line=line, answers=answers)
-            return unit
-        is_apart = self._style is not Style.REGISTER and " " in cell.strip() and read_unit(unit)
-        is_sure = is_whole and self._style is not Style.EXACT and (_is_sure_unit(unit) or is_apart)
-        if self._strips_units or is_sure:
-            return unit
-        if not subject.forced:
-            self._doubts.add(
-                f"{quoted(cell)} may be a number with a unit: add --strip-units or {text}",
-                "strip_units text",
-                line=line,
-                answers=[Answer("a number with a unit", {"strip_units": True}), as_text],
-            )
-        return ""
-
-    def _mark_of(self, survey: _Survey, marks_in_table: set[str]) -> str:
-        """Returns the decimal mark of one subject, or adds a doubt."""
-        advice = "add --decimal point or --decimal comma"
-        if len(survey.decimal_marks) > 1:
-            (_, first), (line, second) = sorted(survey.decimal_marks.values())
-            sentence = f"{quoted(first)} and {quoted(second)} have different decimal marks"
-            self._doubts.add(
-                f"{sentence}: {advice}",
-                "decimal",
-                topic="--decimal",
-                line=line,
-                answers=[*_MARK_ANSWERS.values()],
-            )
-            return "."
-        marks = marks_in_table | ({"."} if self._table.separator == "," else set())
-        mark = next(iter(survey.decimal_marks), None)
-        for each, (line, cell) in survey.doubtful_marks.items():
-            # Only a subject's own numbers show that a mark separates thousands.
-            is_decimal = mark is None and marks == {each} and cell.count(each) == 1
-            is_clear = is_decimal or (mark and (each in (mark, ",") or "." not in marks))
-            if not is_clear or (mark is None and len(survey.doubtful_marks) > 1):
-                sentence = f"the mark in {quoted(cell)} may separate decimals or thousands"
-                self._doubts.add(
-                    f"{sentence}: {advice}",
-                    "decimal",
-                    topic="--decimal",
-                    line=line,
-                    answers=[_MARK_ANSWERS[it] for it in dict.fromkeys(each + ".,")],
-                )
-        return mark or next(iter(survey.doubtful_marks), ".")
-
-
-def _is_sure_unit(unit: str) -> bool:
-    """The letter in 2A may be a room's, and 3rd is no unit at all."""
-    return bool(read_unit(unit)) and (len(unit) > 1 or not unit.isalpha())
 
 
 def _has_exponent_code(text: str) -> bool:

@@ -66,7 +66,7 @@ def test_a_doubtful_time_stops_and_names_the_option(tmp_path, text, words):
 
 def test_one_message_names_all_options(tmp_path):
     with refused(Code.FILE_AMBIGUOUS) as raised:
-        read(tmp_path, "time;a;b\n1/2/2026;0071;12 bar\n")
+        read(tmp_path, "time;a;b\n1/2/2026;0071;12 NTU\n")
     for option in ("--twin", "--time-format", "--zone", "--text a", "--strip-units"):
         assert option in raised.value.detail
 

@@ -1,0 +1,178 @@
+"""Titles, units, types and footers are neither names nor data, and no new heading is missed."""
+
+import pytest
+
+from tests.support.exchange.tables import read
+from tests.support.ledger.refusals import refused
+from twinledger.exchange.records import SampleRun
+from twinledger.exchange.tables import delimited
+from twinledger.exchange.tables.mapping import TableMapping
+from twinledger.exchange.tables.reading import read_table
+from twinledger.inputs.unit_names import read_unit
+from twinledger.ledger.errors import Code
+
+T1, T2 = "2026-03-01T08:50:00Z", "2026-03-01T08:55:00Z"
+DATA = f"{T1},1.5,20\n{T2},2.5,21\n"
+RIGHT = {"p Level": [(T1, 1.5), (T2, 2.5)], "p Temp": [(T1, 20), (T2, 21)]}
+
+
+@pytest.fixture(params=[1, 2**20], ids=["a block for each row", "one block"])
+def blocks(request, monkeypatch):
+    monkeypatch.setattr(delimited, "_BLOCK_CHARACTERS", request.param)
+
+
+def units(folder, **options):
+    records = read_table(folder / "a.csv", "a.csv", TableMapping.of({"twin": "p", **options}))
+    return [read_unit(each.unit) for each in records if isinstance(each, SampleRun)]
+
+
+@pytest.mark.parametrize(
+    "heading",
+    [
+        "TOA5,Weir,CR300\nTIMESTAMP,Level,Temp\nTS,mm,Deg C\n,Min,Avg\n",
+        "Time,Level,Temp\ndatetime,float,int\nUTC,mm,°C\n",
+        "=====,=====,====\nDate,Level,Temp\ny-m-d,mm,C\n-----,-----,----\n",
+        ",Level,Temp\nTime,mm,°C\n",
+        ",SN 7,SN 7\n,Level,Temp\n,Analog,Analog\nyyyy-MM-dd,[mm],[°C]\n",
+        "Unit,mm,°C\nTime,Level,Temp\nSerial number,4711,4712\n",
+        "Fecha,Level,Temp\nUnidad,mm,°C\n",
+        '"Pit 3" east\nFrom,2026-03-01\nTo,2026-03-02\nMean:,2,20.5\nwhen,Level,Temp\n,mm,°C\n',
+        "Gain,1\nOffset,0\n" * 300 + "# time,Level,Temp\n# ,mm,°C\n",
+    ],
+    ids=lambda each: each[:20],
+)
+def test_the_names_and_their_units_are_found(tmp_path, heading):
+    reading = read(tmp_path, heading + DATA, twin="p")
+    assert (reading.series, reading.refusals) == (RIGHT, [])
+    assert units(tmp_path) == ["millimetre", "degreeCelsius"]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"time,Level,Temp\n{T1},1.5 mm,20 °C\n{T2},2.5 mm,21 °C\n",
+        f"time,Level,Unit,Temp,Unit\n{T1},1.5,mm,20,°C\n{T2},2.5,mm,21,°C\n",
+        f"time,Unit,Level,Unit,Temp\n{T1},mm,1.5,°C,20\n{T2},mm,2.5,°C,21\n",
+        (
+            f"time,parameter,value,unit\n{T1},Level,1.5,mm\n{T1},Temp,20,°C\n"
+            f"{T2},Level,2.5,mm\n{T2},Temp,21,°C\n"
+        ),
+    ],
+)
+def test_units_in_and_beside_the_cells_are_used(tmp_path, text):
+    assert read(tmp_path, text, twin="p").series == RIGHT
+    assert units(tmp_path) == ["millimetre", "degreeCelsius"]
+
+
+@pytest.mark.parametrize(("header", "gap"), [("P", " "), ("P,Unit", ",")])
+def test_several_units_in_a_series_are_converted_on_request(tmp_path, header, gap):
+    text = f"time,{header}\n{T1},900{gap}W\n{T2},1.5{gap}kW\n"
+    with refused(Code.FILE_AMBIGUOUS, "--convert P=W"):
+        read(tmp_path, text, twin="p")
+    assert read(tmp_path, text, twin="p", convert="P=kW").values == [0.9, 1.5]
+    assert {*units(tmp_path, convert="P=kW")} == {"kilowatt"}
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"time,Level,Temp\n1,{T1},1.5,20\n2,{T2},2.5,21\n",
+        f"time,Level,Temp,Event\n{DATA}",
+        f'"time" ,"Level" ,"Temp"\n"{T1}" ,1.5,20\n"{T2}" ,2.5,21\n',
+        "Weir 3, east\nDate Time Level Temp\n2026-03-01 08:50 1.5 20\n2026-03-01 08:55  2.5 21\n",
+        "Timestamp  Level  Temp\n2026-03-01 8:50 AM  1.5  20\n2026-03-01 8:55 AM  2.5  21\n",
+        "#YYYY MM DD hh mm Level Temp\n 2026 03 01 08 50 1.5 20\n 2026 03 01 08 55 2.5 21\n",
+    ],
+)
+def test_names_stand_above_their_own_values(tmp_path, text):
+    reading = read(tmp_path, text, twin="p", zone="UTC")
+    assert (reading.series, reading.refusals) == (RIGHT, [])
+
+
+@pytest.mark.parametrize("header", ["Date,Time,Level,Temp", "time,Level, mm,Temp"])
+def test_a_header_that_would_shift_the_names_gives_no_samples(tmp_path, header):
+    with refused(Code.FILE_AMBIGUOUS, "the header has 4 cells, and the rows have 3"):
+        read(tmp_path, f"{header}\n{DATA}", twin="p")
+    reading = read(
+        tmp_path, f"{header}\n{DATA}", twin="p", header_row=0, rename={2: "Level", 3: "Temp"}
+    )
+    assert reading.series == RIGHT
+
+
+@pytest.mark.parametrize(
+    ("heading", "names"),
+    [
+        (",East,,West,\ntime,T,RH,T,RH", ["East T", "East RH", "West T", "West RH"]),
+        (",Temp,Hi,Low,\nTime,Out,Temp,Temp,Rain", ["Temp Out", "Hi Temp", "Low Temp", "Rain"]),
+        ("time,DO,DO,pH,ORP\n,%,mg/L,,mV", ["DO [%]", "DO [mg/L]", "pH", "ORP"]),
+        ("time,NO,Flag,CO,Flag", ["NO", "NO Flag", "CO", "CO Flag"]),
+    ],
+)
+def test_columns_of_one_name_are_told_apart(tmp_path, heading, names):
+    reading = read(tmp_path, f"{heading}\n{T1},1,2,3,4\n", twin="p")
+    assert ([each[2:] for each in reading.series], reading.values) == (names, [1, 2, 3, 4])
+
+
+@pytest.mark.usefixtures("blocks")
+@pytest.mark.parametrize(
+    "rest",
+    [
+        "\nExample Waterworks, 2026",
+        "END,,\n",
+        "Minimum,1.5,20\nMaximum,2.5,21\n",
+        "\nLevel: above the weir (mm)\nExported,2026-03-02\n",
+    ],
+)
+def test_footers_comments_and_repeated_headings_are_no_data(tmp_path, rest):
+    heading = "Read on 2026-03-0{}\ntime,Level,Temp\n"
+    text = f"{heading.format(1)}{T1},1.5,20\n{heading.format(2)}# restart\n{T2},2.5,21\n{rest}"
+    reading = read(tmp_path, text, twin="p")
+    assert (reading.series, reading.refusals) == (RIGHT, [])
+
+
+@pytest.mark.parametrize("last", ["soon,3,22", ",3,22", f"{T2};3;22", "#####,3,22"])
+def test_readings_below_the_data_are_refused_and_not_taken_for_a_footer(tmp_path, last):
+    assert read(tmp_path, f"time,Level,Temp\n{DATA}\n{last}\n", twin="p").refused_lines == [5]
+
+
+@pytest.mark.usefixtures("blocks")
+@pytest.mark.parametrize(
+    "second",
+    [
+        f"time,Temp,Level\n{T2},21,2.5\n",
+        f"\nTemp,time,Spare,Level\n21,{T2},,2.5\n",
+        f"Logger 8\ntime,Level,Temp\n{T2},2.5,21\n",
+        f"Logger 8\n{T2},2.5,21\n",
+        f",mm,°C\n{T2},2.5,21\n",
+    ],
+)
+def test_a_part_with_another_heading_is_never_read_by_the_first(tmp_path, second):
+    text = f"Logger 7\ntime,Level,Temp\n{T1},1.5,20\n{second}"
+    with refused(Code.FILE_AMBIGUOUS, "the heading changes"):
+        read(tmp_path, text, twin="p")
+    assert read(tmp_path, text, twin="p", parts="join").series == RIGHT
+    assert read(tmp_path, text, twin="p", parts="first").values == [1.5, 20]
+    assert read(tmp_path, text, twin="p", parts="apart").series["p part 2/Temp"] == [(T2, 21)]
+
+
+def test_a_column_that_moves_between_parts_is_not_chosen_by_number(tmp_path):
+    text = f"time,a,b\n{T1},1,2\ntime,b,a\n{T2},3,4\n"
+    with refused(Code.BAD_REQUEST, "column 2 differs between the parts"):
+        read(tmp_path, text, twin="p", parts="join", column="2=x")
+    assert read(tmp_path, text, twin="p", parts="join", column="a=x").values == [1, 4]
+
+
+def test_a_register_is_read_by_each_of_its_headers(tmp_path):
+    text = "Tag,Maker,Power\nstring,string,float\nP-1,KSB,3\nTag,Power,Room\nP-2,4,Hall\n"
+    with refused(Code.FILE_AMBIGUOUS, "line 4: the heading changes"):
+        read(tmp_path, text, id="Tag")
+    twins = read(tmp_path, text, id="Tag", parts="join").twins
+    assert {name: it.reported for name, it in twins.items()} == {
+        "P-1": {"Maker": "KSB", "Power": 3},
+        "P-2": {"Power": 4, "Room": "Hall"},
+    }
+
+
+def test_a_title_may_state_the_mark_of_a_gap(tmp_path):
+    reading = read(tmp_path, f"# missing value: -99.9\ntime,a\n{T1},-99.9\n{T2},99\n", twin="p")
+    assert (reading.values, reading.gaps) == ([99], 1)
