@@ -3,7 +3,7 @@
 Ids and paths are the file's own names. The import escapes them (``ledger.escapes``).
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum, auto
 from typing import Any, NamedTuple, TypeAlias
@@ -274,13 +274,17 @@ def dropped(item: Item, fate: Fate, position: Position) -> list[Record]:
     return [Tally(item, Fate.READ), Tally(item, fate, 1, what, position)]
 
 
-def counted_row(records: Iterable[Record], item: Item = Item.ROWS) -> Iterator[Record]:
-    """Yields the records of one row or entry, and then the fate that they show."""
+def fate_of_row(records: Iterable[Record]) -> Fate:
+    """Returns what the records of one row or entry show to have become of it."""
     fate = Fate.GAPS
-    for record in records:
-        if type(record) in (TwinEntry, RelationshipEntry, Tally):
-            fate = Fate.WITH_DATA
-        elif type(record) is Refusal and fate is Fate.GAPS:
-            fate = Fate.REFUSED
-        yield record
-    yield Tally(item, fate)
+    for kind in map(type, records):
+        if kind in (TwinEntry, RelationshipEntry, Tally):
+            return Fate.WITH_DATA
+        fate = Fate.REFUSED if kind is Refusal else fate
+    return fate
+
+
+def counted_row(records: Iterable[Record], item: Item = Item.ROWS) -> list[Record]:
+    """Returns the records of one row or entry, and then its fate."""
+    records = [*records]
+    return [*records, Tally(item, fate_of_row(records))]

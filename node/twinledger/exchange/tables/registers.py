@@ -1,7 +1,7 @@
 """Turns tables without times into records: registers of twins, relationships, and tags."""
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final, TypeVar
@@ -127,18 +127,18 @@ class RegisterReader:
     def records(self) -> Iterator[Record]:
         """Yields the twins and their relationships, and then the notes on how they were read."""
         table = self._table
-        examples: list[TwinEntry] = []
+        examples: list[tuple[TwinEntry, Mapping[str, Any]]] = []
         for block in table.blocks():
             ids = map(self._names.one, block.columns[self._id])
             self._names.known.update(filter(_LIST_MARK.search, ids))
         for record in self._quantities.settled(self._rows):
             if isinstance(record, TwinEntry):
-                examples[1:] = [replace(record)]  # the import escapes the names in its own
+                examples[1:] = [(record, record.reported)]  # before the import escapes its names
             yield record
         self._doubts.stop_if_any()
         yield from table.summary(self._properties.reader.remarks)
-        for example in examples:
-            values = [f"{key} = {value_label(it, 200)}" for key, it in example.reported.items()]
+        for example, reported in examples:
+            values = [f"{key} = {value_label(it, 200)}" for key, it in reported.items()]
             text = printable("   ".join(filter(None, (example.id, example.model, *values))), 200)
             yield Note(f"line {example.position.line} is read as   {text}")
         for each in (*table.notes, *self._columns.notes, *self._properties.reader.notes):
@@ -281,6 +281,10 @@ def _relation(columns: Columns, text: str) -> tuple[str, int]:
 def relationship_records(table: Table, mapping: TableMapping) -> Iterator[Record]:
     """Yields the records of a table with a relationship in each row."""
     doubts = Doubts(table.name)
+    named = (it for text in mapping.column for it in (text, text.partition("=")[0]))
+    is_meant = any(table.find(each) is not None for each in named)  # else for another file
+    summed = map(table.reference, summed_columns(table, mapping))
+    mapping = replace(mapping, column=(*summed, *(mapping.column if is_meant else ())))
     columns = Columns(table, first_block(table), mapping, doubts)
     source = columns.take(mapping.source_column or "source", "--source-column")
     target = columns.take(mapping.target_column or "target", "--target-column")
@@ -288,12 +292,7 @@ def relationship_records(table: Table, mapping: TableMapping) -> Iterator[Record
     if kind is None and not mapping.relationship:
         kind = _column_of_names(table, columns, doubts)
     names, example = _Names(table, mapping, doubts), None
-    named = (it for text in mapping.column for it in (text, text.partition("=")[0]))
-    is_meant = any(table.find(each) is not None for each in named)  # else for another file
-    chosen = columns.take_chosen() if is_meant else {}
-    for index in filter(columns.free.__contains__, summed_columns(table, mapping)):
-        chosen[columns.take(table.reference(index), "--sum")] = table.header[index]
-    columns.check_names(chosen)
+    columns.check_names(chosen := columns.take_chosen())
     described = _PropertyColumns(table, mapping, chosen, doubts, table.blocks)
 
     def row(block: Block, by_column: list[dict[int, Any]], index: int) -> Iterator[Record]:

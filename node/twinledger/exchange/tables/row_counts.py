@@ -1,8 +1,9 @@
 """Counts the rows of a table, so that a plan can say what became of each."""
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
-from twinledger.exchange.records import Fate, Item, Position, Record, Tally, counted_row
+from twinledger.exchange.records import Fate, Item, Position, Record, Tally, fate_of_row
 from twinledger.exchange.tables.table import Block, Table
 
 
@@ -20,8 +21,12 @@ def row_by_row(
 ) -> Iterator[Record]:
     """Yields what `read` makes of each row of a block, given its index, and counts the rows."""
     yield from rows_read(table, block, len(block.lines))
+    fates = Counter[Fate]()
     for index in range(len(block.lines)):
-        yield from counted_row(read(index))
+        records = [*read(index)]
+        fates[fate_of_row(records)] += 1
+        yield from records
+    yield from (Tally(Item.ROWS, *each) for each in fates.items())
 
 
 class SampleRows:
