@@ -2,7 +2,6 @@
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from itertools import accumulate
 from typing import Final
 
 from twinledger.exchange.tables.body import Heading
@@ -81,4 +80,5 @@ def _joined(names: list[str], columns: list[int], parts: Sequence[str], form: st
 
 def _spread(cells: Sequence[str]) -> list[str]:
     """Repeats each cell in the empty ones to its right, as a merged cell is meant."""
-    return list(accumulate(cells, lambda left, cell: cell or left))
+    last = ""
+    return [last := each or last for each in cells]

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
 from itertools import chain, islice
-from typing import IO, Final
+from typing import IO, Any, Final
 
 from twinledger.exchange.records import Record, SampleRun
 from twinledger.exchange.tables.body import Body, Heading, rows_of
@@ -137,7 +137,7 @@ def _fill(spool: IO[bytes], body: Body, rows: _Rows, width: int) -> None:
 
 def _write(spool: IO[bytes], block: Block) -> None:
     if block.lines or block.misfits or block.remarks:
-        raw = marshal.dumps(tuple(block))
+        raw = marshal.dumps(list[Any](block))
         spool.write(len(raw).to_bytes(8) + raw)
 
 
