@@ -366,3 +366,11 @@ def test_a_sample_of_an_earlier_model_is_converted_to_that_models_unit(file, led
     assert "from degreeFahrenheit to kelvin, as a temperature" in str(plan)
     ledger.imports.run(plan)
     assert ledger.twins.samples("vat", "temp").values == [300.5, 293.65]
+
+
+def test_two_units_are_not_mixed_in_a_series_without_a_model(command, file, ledger):
+    name = file("time,t", ",°C", "2026-03-01T08:00Z,20", "time,t", ",°F", "2026-03-01T09:00Z,212")
+    words = "import", name, "--twin", "two-units", "--parts", "join", "--yes"
+    assert "one series is in '°C' and '°F'" in command(*words).stderr
+    assert command(*words, "--convert", "t=°C").exit_code == 0
+    assert ledger.twins.samples("two-units", "t").values == [20, 100]

@@ -41,7 +41,9 @@ from twinledger.client.reading.verified_reads import Reads
 from twinledger.client.wire import PAGE_SIZE
 from twinledger.exchange.records import Fate, Item, Position, advising
 from twinledger.inputs.fitting import ResolvedModel, Slot
-from twinledger.inputs.units import SAME, to_model
+from twinledger.inputs.headers import may_be_label
+from twinledger.inputs.unit_names import bare_symbol, read_unit
+from twinledger.inputs.units import SAME, quoted_unit, to_model
 from twinledger.ledger.canonical import Timestamp
 from twinledger.ledger.domains import ZERO_HASH
 from twinledger.ledger.errors import Code, LedgerError
@@ -105,7 +107,7 @@ class SampleComparison:
     async def add(self, series: StagedSeries) -> None:
         """Plans one series."""
         comparison, spool = self._comparison, self._comparison.staging.spool
-        if cause := self._fault(series):
+        if cause := self._mixed_units(series) or self._fault(series):
             count = sum(len(each.lines) for each in spool.staged(series.number, str(series)))
             detail = f"{series}, all {count:,} samples"
             self._refuse(series.position, cause, detail, count=count)
@@ -153,6 +155,22 @@ class SampleComparison:
             if len(known) + self._new_series[twin_id] > (limit := comparison.limits.max_properties):
                 return f"a twin may have {limit:,} series; a vote can raise max_properties"
         return ""
+
+    def _mixed_units(self, series: StagedSeries) -> str:
+        """Returns a cause if files or parts state different units, and no model converts them."""
+        units = {
+            read_unit(it) or bare_symbol(it): it for it in series.units if not may_be_label(it)
+        }
+        model = self._comparison.model_of(series.twin_id)
+        if (
+            not [*units][1:]
+            or series.is_from_ledger
+            or (model and model.unit_of(Slot.SERIES, series.path))
+        ):
+            return ""
+        stated = " and ".join(map(quoted_unit, [*units.values()][:2]))
+        text = f"one series is in {stated}; --convert COL=UNIT converts all to one unit"
+        return advising(text, "convert", Code.UNIT_MISMATCH)
 
     def _undefined(self, series: StagedSeries, model: ResolvedModel, error: LedgerError) -> str:
         """Returns the cause for a series that its model lacks."""
