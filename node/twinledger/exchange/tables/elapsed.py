@@ -48,7 +48,7 @@ def ask_for_start(table: Table, first: Block, index: int, doubts: Doubts) -> Non
     cells, header = _first_cells(first, index), heading_of(table, index)
     if not cells or looks_like_time(cells[0]):
         return
-    formats: list[str | None] = [None]
+    formats: Sequence[str | None] = [None]
     if nearly_all(lambda it: is_clock(it) or _DURATION.fullmatch(it), cells):
         problem, what = "has no date", "the first row's date, or the time from which it counts"
     elif match := _YEARLESS.fullmatch(cells[0]):

@@ -125,7 +125,7 @@ def _has_local_column(table: Table, first: Block, columns: Sequence[int]) -> boo
     for index, cells in enumerate(first.columns if first.lines else ()):
         cell, header = written(cells[0]), heading_of(table, index)
         is_time = looks_like_time(cell) and (clock_in(cell) or len(columns) > 1)
-        is_time = is_time or (names_time(header) and date_format(header, [cell]))
-        if is_time and index not in columns and not is_utc(header):
+        is_number = names_time(header) and date_format(header, [cell])
+        if (is_time or is_number) and index not in columns and not is_utc(header):
             return True
     return False

@@ -7,7 +7,7 @@ from functools import lru_cache
 from itertools import chain, compress, groupby
 from typing import Any, Final, TypeAlias
 
-from twinledger.exchange.questions import Doubts
+from twinledger.exchange.questions import Answer, Doubts
 from twinledger.exchange.records import (
     Fate,
     Gaps,
@@ -151,6 +151,7 @@ class SampleReader:
                 "time time_format",
                 topic="--time-format",
                 line=block.lines[0],
+                answers=[Answer("its pattern", {"time_format": "PATTERN"}, "PATTERN")],
             )
         return len(causes) < len(block.lines)
 

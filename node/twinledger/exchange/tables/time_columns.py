@@ -406,8 +406,13 @@ class TimeFinder:
             more += self._columns.mostly(re.compile(r"(?i)[ap]\.?m\.?").fullmatch, half)
         if self._columns.cells(last) and not self._is_exact(last) and (times[1:] or self._dates):
             zones = {it for it in self._free if self._parts[it] == "zone"} - self._columns.typed()
-            more += self._columns.mostly(ZONE_CELL.fullmatch, sorted(zones))[:1]
+            more += self._columns.mostly(self._is_zone, sorted(zones))[:1]
         return more
+
+    def _is_zone(self, cell: str) -> bool:
+        """A region may be only that of the site, so --zone overrules it."""
+        is_overruled = "/" in cell and self._mapping.zone not in (None, cell)
+        return bool(ZONE_CELL.fullmatch(cell)) and not is_overruled
 
     def _unnamed_parts(self) -> dict[int, str]:
         """Returns the likely parts of a time in the columns that follow a column of years."""

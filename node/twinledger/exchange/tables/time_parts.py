@@ -223,7 +223,7 @@ class TimeParts:
             elif named[index] in _CLOCK_NUMBERS:
                 self._parts[index] = named[index]
         index = (self.clock_columns or self.date_columns)[0]
-        if len(self.date_columns) > 1 or len(self.clock_columns) > 1:
+        if len(self.date_columns) > 1 or len(self.clock_columns) > 1 or self._has_only_zone:
             self.remarks.append(f"the time is in the columns {self._table.labels(self._columns)}")
         if (part := self._parts.get(index, "")) in _CLOCK_NUMBERS and len(self.clock_columns) == 1:
             self.remarks.append(f"{self._table.label(index)} has {_CLOCK_NUMBERS[part]}")

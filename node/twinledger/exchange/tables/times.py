@@ -31,6 +31,7 @@ from twinledger.inputs.dates import (
     patterned_time,
     spreadsheet_time,
 )
+from twinledger.inputs.numerals import numeral_of
 from twinledger.inputs.times import UNITS_NS, Time, counted_ns
 from twinledger.ledger.limits import DAY_US, HOUR_US, SECOND_US
 
@@ -181,7 +182,8 @@ class TimeReader:
         skipped = {
             clocks_us[index] or 0: index
             for index, (cause, _) in times.faults.items()
-            if cause is SKIPPED_TIME and not self.is_padding(block, index, cause)
+            if cause is SKIPPED_TIME
+            and any(numeral_of(written(block.columns[it][index])) for it in self._values)
         }
         if not skipped:
             return

@@ -63,7 +63,6 @@ def test_a_pattern_never_guesses_where_adjacent_fields_meet(text, pattern):
         ("End;Start", "2026-03-14 21:00;2026-03-14 20:30"),
         ("Start date;Start time;End date;End time", "2026-03-14;20:30;2026-03-15;01:00"),
         ("datetime;tz_cd", "2026-03-14 16:30;EDT"),
-        ("datetime;Time zone", "2026-03-14 21:30;Europe/Berlin"),
         ("TIMESTAMP_START;TIMESTAMP_END", "202603142030;202603142100"),
         ("timestamp", "1773520200"),
         ("unix_ms", "1773520200000"),
@@ -169,6 +168,7 @@ def test_what_has_two_plausible_readings_is_asked(tmp_path, rows):
     ("header", "row", "zone"),
     [
         ("Time (local);Time (GMT)", "2026-07-01 12:00;2026-07-01 10:00", "Europe/Berlin"),
+        ("Time;Time zone", "2026-07-01 12:00;Europe/Berlin", None),
         ("Time (LST)", "2026-07-01 11:00", "Europe/Berlin"),
         ("Time (CET/CEST)", "2026-07-01 12:00", None),
         ("Time Zone: UTC-5:00\nTime", "2026-07-01 05:00", None),
