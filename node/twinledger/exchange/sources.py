@@ -108,15 +108,23 @@ def _read_folder(path: Path, mapping: TableMapping) -> Iterator[Record]:
         if next(hidden_model_files([path], looks_like_dtdl), None) and not mapping.given():
             raise LedgerError(Code.FILE_UNREADABLE, error.detail) from None
         return _read_members(path, str(path), mapping)  # it reports an unreadable file too
+    if _are_metadata(documents.values(), mapping):
+        return _read_members(path, str(path), mapping)
     return _ontology(str(path), documents.items(), len(others))
 
 
 def _read_package(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]:
     files = files_in(path, name, is_model_file, DOCUMENT_BYTES_MAX)
     documents = [(f"{name}:{member}", it) for member, it in files if looks_like_dtdl(it)]
-    if not documents:
+    if not documents or _are_metadata((it for _, it in documents), mapping):
         return _read_members(path, name, mapping)
     return _ontology(name, documents, len(files) - len(documents))
+
+
+def _are_metadata(documents: Iterable[bytes], mapping: TableMapping) -> bool:
+    """Broken JSON may be meant as DTDL, but not if it names no model and tables are expected."""
+    names_a_model = any(b"dtmi:" in each.replace(b"\0", b"") for each in documents)  # also UTF-16
+    return bool(mapping.given()) and not names_a_model
 
 
 def _read_members(path: Path, name: str, mapping: TableMapping) -> Iterator[Record]:

@@ -9,6 +9,7 @@ several words that only this code page spells well. Otherwise its user is asked.
 # ruff: noqa: RUF001 - letters that look like others are the subject
 
 import re
+from codecs import BOM_UTF8
 from collections.abc import Iterable, Sequence
 from functools import cache
 from itertools import pairwise
@@ -22,6 +23,8 @@ from twinledger.ledger.errors import LedgerError
 
 WESTERN: Final = "cp1252"
 """What Windows writes in western Europe and the Americas."""
+MIXED: Final = "utf-8+"
+"""Before a code page, it stands for UTF-8 with some words in that code page."""
 _WORDS_MAX: Final = 300
 _WORD_BYTES_MAX: Final = 200
 _WORDS_OF_PROOF: Final = 4
@@ -155,18 +158,14 @@ def code_page_of(pieces: Iterable[bytes], name: str, line: int = 0) -> str:
     western = _reading(WESTERN, words)
     if not western.faults_in_one_language and not in_utf8:
         return WESTERN
-    distinct: dict[tuple[str, ...], _Reading] = {}
-    for each in sorted(_reading(page, words) for page in _PAGES):
-        if not any("\ufffd" in word for word in each.words):
-            distinct.setdefault(tuple(each.words), each)
-    best, *others = readings = list(distinct.values())
+    best, *others = readings = _readings(words)
     example = max(western.odd or [0], key=lambda i: best.words[i] != western.words[i])
     mixed = [each for each in in_utf8 if re.search(rb"[\xc2-\xc5\xe2]", each)]
     if mixed and (best.faults or 2 * len(mixed) >= len(words)):
-        problem = f"not UTF-8, although {quoted(mixed[0])} is; save all of it as UTF-8"
-        readings.sort(key=lambda it: it.rank)
-        raise _question(name, line, problem, readings[:2], words.index(mixed[0]))
-    if tuple(western.words) in distinct and _is_western(western, readings, words):
+        rest = _readings([each for each in words if each not in in_utf8])
+        problem = f"not UTF-8, although {quoted(mixed[0])} is"
+        raise _question(name, line, problem, rest[:_ANSWERS_MAX], 0, MIXED)
+    if "\ufffd" not in "".join(western.words) and _is_western(western, readings, words):
         return WESTERN
     if _is_proved(best, others, western):
         return best.page
@@ -175,6 +174,20 @@ def code_page_of(pieces: Iterable[bytes], name: str, line: int = 0) -> str:
     likely += [it for it in readings if it.words == western.words and it not in likely]
     example = max([example, *range(len(words))], key=lambda i: len({it.words[i] for it in likely}))
     raise _question(name, line, "not UTF-8, and its encoding is not certain", likely, example)
+
+
+def decoded(raw: bytes, encoding: str) -> str:
+    """Decodes bytes, also in a `MIXED` encoding. It raises as `bytes.decode` does."""
+    if not encoding.startswith(MIXED):
+        return raw.decode(encoding)
+
+    def in_utf8(word: re.Match[bytes]) -> bytes:
+        try:
+            return word[0].decode().encode()
+        except UnicodeError:
+            return word[0].decode(encoding.removeprefix(MIXED)).encode()
+
+    return re.sub(rb"[\x80-\xff][\x40-\xff]*", in_utf8, raw.removeprefix(BOM_UTF8)).decode()
 
 
 def other_reading(pieces: Iterable[bytes]) -> str | None:
@@ -211,12 +224,13 @@ def _is_proved(best: _Reading, others: Sequence[_Reading], western: _Reading) ->
 
 
 def _question(
-    name: str, line: int, problem: str, readings: Sequence[_Reading], example: int
+    name: str, line: int, problem: str, readings: Sequence[_Reading], example: int, prefix: str = ""
 ) -> LedgerError:
     words = {it.page: quoted(it.words[example]) for it in readings[: _ANSWERS_MAX + 1]}
-    advice = ", or ".join(f"--encoding {page} for {word}" for page, word in words.items())
+    advice = ", or ".join(f"--encoding {prefix}{page} for {word}" for page, word in words.items())
     answers = [
-        Answer(f"{it} ({_PAGES[page][0]})", {"encoding": page}) for page, it in words.items()
+        Answer(f"{it} ({_PAGES[page][0]})", {"encoding": prefix + page})
+        for page, it in words.items()
     ]
     doubts = Doubts(name)
     doubts.add(f"{problem}: add {advice}", "encoding", line=line, answers=answers)
@@ -236,6 +250,15 @@ def _words(pieces: Iterable[bytes]) -> list[bytes]:
             if new or (is_wanted and not word.isascii()):
                 words[word], seen = None, seen + new
     return list(words)
+
+
+def _readings(words: Sequence[bytes]) -> list[_Reading]:
+    """Returns the valid readings that differ, the best first. The pages of DOS read any byte."""
+    distinct: dict[tuple[str, ...], _Reading] = {}
+    for each in sorted(_reading(page, words) for page in _PAGES):
+        if not any("\ufffd" in word for word in each.words):
+            distinct.setdefault(tuple(each.words), each)
+    return list(distinct.values())
 
 
 def _reading(page: str, raw: Sequence[bytes]) -> _Reading:

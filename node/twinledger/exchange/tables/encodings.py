@@ -7,7 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from twinledger.exchange.tables.code_pages import WESTERN, code_page_of
+from twinledger.exchange.tables.code_pages import MIXED, WESTERN, code_page_of, decoded
 from twinledger.exchange.tables.table import quoted
 from twinledger.ledger.errors import Code, LedgerError
 
@@ -64,7 +64,11 @@ def unicode_form(path: Path) -> str:
 
 def text_of(raw: bytes, name: str, given: str | None, declared: str) -> str:
     """Decodes a page that may declare its encoding, or raises as `encoding_of` does."""
-    if not (encoding := _marked(raw) or (given and _known(given))):
+    if given and given.startswith(MIXED):
+        encoding: str | None = MIXED + _known(given.removeprefix(MIXED))
+    else:
+        encoding = _marked(raw) or (given and _known(given))
+    if not encoding:
         # Templates declare a western encoding whatever they hold.
         is_western = re.search(r"(?i)1252|8859-1$|latin-?1|utf", declared)
         for each in (_unmarked(raw[:_START_BYTES]), "ascii" if is_western else declared):
@@ -72,7 +76,7 @@ def text_of(raw: bytes, name: str, given: str | None, declared: str) -> str:
                 return raw.decode(each or "ascii")
         encoding = code_page_of([raw], name)
     try:
-        return raw.decode(encoding)
+        return decoded(raw, encoding)
     except UnicodeError:
         raise _damaged(name, encoding) from None
 

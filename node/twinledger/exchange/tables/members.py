@@ -184,6 +184,9 @@ class Members:
         if self._patterns and "" not in names:
             self._choose_named(list(names))
             return
+        if {"manifest.json", "twins.jsonl"} <= {PurePosixPath(each).name for each in names}:
+            detail = f"{self._name} holds an archive of twinledger; import that on its own"
+            raise LedgerError(Code.FILE_UNREADABLE, f"{detail}, as the export wrote it")
         if len(names) > 1 and all(isinstance(each.format, Unread) for each in self.tables):
             detail = f"{self._name} has no tables and no DTDL files, only"
             files = listed(map(_label, self.tables))

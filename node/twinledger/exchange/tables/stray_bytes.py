@@ -7,15 +7,21 @@ it: a card that loses power leaves them in place of data.
 import re
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import replace
 from itertools import chain
 from pathlib import Path
 from typing import Final
 
 from twinledger.exchange.packages import Scratch
 from twinledger.exchange.records import advised_options
-from twinledger.exchange.tables.code_pages import other_reading
+from twinledger.exchange.tables.code_pages import MIXED, other_reading
 from twinledger.exchange.tables.delimited import open_delimited
-from twinledger.exchange.tables.encodings import LINE_CHARACTERS_MAX, pieces_of, unicode_form
+from twinledger.exchange.tables.encodings import (
+    LINE_CHARACTERS_MAX,
+    pieces_of,
+    text_of,
+    unicode_form,
+)
 from twinledger.exchange.tables.header import HEAD_ROWS
 from twinledger.exchange.tables.mapping import TableMapping
 from twinledger.exchange.tables.table import Table, first_block
@@ -31,6 +37,8 @@ _UNKNOWN: Final = "\ufffd"
 
 def open_text(path: Path, name: str, mapping: TableMapping) -> Table:
     """Opens a text file as `open_delimited` does."""
+    if mapping.encoding and mapping.encoding.startswith(MIXED):
+        return _open_mixed(path, name, mapping)
     with path.open("rb") as file:
         file.seek(max(0, path.stat().st_size - 6))
         is_padded = file.read().rstrip(b"\0\r\n").endswith((b"\x1a", b"\xff\xff"))
@@ -51,6 +59,14 @@ def open_text(path: Path, name: str, mapping: TableMapping) -> Table:
         raise result
     if padding:
         table.notes.append(f"bytes of padding, such as NUL or Ctrl-Z, are ignored: {padding:,}")
+    table.blocks = scratch.kept_for(table.blocks)
+    return table
+
+
+def _open_mixed(path: Path, name: str, mapping: TableMapping) -> Table:
+    scratch = Scratch(path, name)
+    copy = scratch.add(text_of(it, name, mapping.encoding, "").encode() for it in pieces_of(path))
+    table = open_text(copy, name, replace(mapping, encoding="utf-8"))
     table.blocks = scratch.kept_for(table.blocks)
     return table
 

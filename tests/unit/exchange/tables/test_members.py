@@ -69,6 +69,7 @@ def test_each_file_of_a_package_or_folder_is_read_or_named(tmp_path):
         "a.refused.csv": APRIL,
         "site.csv": b"key,value\nname,Aalen\nheight,430\n",
         "index.html": b"<html>Hello",
+        "station.json": b'{"name": ',
         "manual.pdf": b"%PDF-1.7",
     }
     files = others | {"a.csv": MARCH, "b.txt": APRIL.replace(b"Temp", b"Flow")}
@@ -118,6 +119,7 @@ def test_one_limit_counts_for_all_that_a_file_unpacks_to(monkeypatch):
     [
         (gzip.compress(MARCH * 999, mtime=0)[:-6], "truncated"),
         (zip_of({"a.csv": MARCH, "b.gz": gzip.compress(APRIL)[:-9]}), "b.gz is truncated"),
+        (zip_of({"a/manifest.json": "", "a/twins.jsonl": "", "a/b.csv": MARCH}), "an archive"),
         (zip_of({}), "has no tables"),
         (b"ISO-10303-21;\nHEADER;\nFILE_SCHEMA(('IFC4'));", "an IFC building model"),
         (b"# Brick\n@prefix brick: <https://example.org/> .", "Turtle"),

@@ -75,6 +75,14 @@ def test_a_word_that_two_code_pages_spell_well_is_shown_in_both(tmp_path):
     assert "--encoding" not in str(notes)
 
 
+def test_the_advice_for_a_file_in_two_encodings_keeps_the_words_of_both(tmp_path):
+    content = "id,a\nKühler,1\n".encode() + "Zähler,2\n".encode("cp1252")
+    with refused(Code.FILE_AMBIGUOUS, "add --encoding utf-8+cp1252 for 'Zähler'"):
+        read(tmp_path, content, id="id")
+    twins = read(tmp_path, content, id="id", encoding="utf-8+cp1252").twins
+    assert list(twins) == ["Kühler", "Zähler"]
+
+
 def test_a_foreign_word_counts_after_many_western_ones(monkeypatch):
     monkeypatch.setattr(code_pages, "_WORDS_MAX", 2)
     with refused(Code.FILE_AMBIGUOUS, "Plzeň"):

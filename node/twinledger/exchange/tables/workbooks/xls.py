@@ -9,7 +9,7 @@ from typing import Final
 from twinledger.exchange.formats import COMPOUND_START
 from twinledger.exchange.packages import UNPACKED_BYTES_ALLOWED
 from twinledger.exchange.tables import number_formats
-from twinledger.exchange.tables.code_pages import code_page_of
+from twinledger.exchange.tables.code_pages import code_page_of, decoded
 from twinledger.exchange.tables.workbooks.compound import CompoundFile
 from twinledger.exchange.tables.workbooks.grid import CELLS_MAX, UNCALCULATED, Grid, Grids
 from twinledger.ledger.errors import Code, LedgerError
@@ -219,7 +219,7 @@ class _Reader:
         if self._encoding is None:
             texts = (it[0][8:] for _, kind, it in _records(self._stream) if kind == _Record.TEXT)
             self._encoding = code_page_of([raw, *texts], self._grids.name)
-        return raw.decode(self._encoding)
+        return decoded(raw, self._encoding)
 
 
 def _error(code: int) -> str:
